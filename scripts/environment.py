@@ -32,8 +32,8 @@ PINS = {
     "3.4": ["apache-airflow-core==3.4.0", "apache-airflow-task-sdk==1.4.0"],
 }
 NEWEST = list(PINS)[-1]
-#: The Pythons that each Airflow version and the standard provider under test take.
-PYTHONS = {"3.1": ">=3.11,<3.14", "3.2": ">=3.11,<3.15", "3.3": ">=3.11,<3.15", "3.4": ">=3.11,<3.15"}
+#: The minor versions of Python 3 that each Airflow version and the pinned standard provider support.
+PYTHONS = {"3.1": range(11, 14), "3.2": range(11, 15), "3.3": range(11, 15), "3.4": range(11, 15)}
 #: Not every package index has the package that only gathers the others: where it is missing, nobody needs it.
 GATHERING = {"3.4": "apache-airflow==3.4.0"}
 EXTRAS = ["airflow", "client", "server"]
@@ -94,7 +94,7 @@ def make(version: str) -> None:
     venv = ROOT / f".venv-{version}"
     if not (venv / "bin" / "python").exists():
         print(f"making {venv.name}: fetching {PINS[version][0]} and what goes with it", flush=True)
-        run("venv", "--seed", "--clear", "--python", os.environ.get("PYTHON") or PYTHONS[version], venv)
+        run("venv", "--seed", "--clear", "--python", interpreter(version), venv)
     run(
         *("pip", "install", "--compile-bytecode", "--python", venv, "--constraint", constraints(version)),
         *("--editable", f".[{','.join(EXTRAS)}]", *groups(version), *PINS[version]),
@@ -107,6 +107,20 @@ def make(version: str) -> None:
     if version == NEWEST and (usual.is_symlink() or not usual.exists()):
         usual.unlink(missing_ok=True)
         usual.symlink_to(venv.name)
+
+
+def interpreter(version: str) -> str:
+    """Return ``$PYTHON`` if the Airflow version supports it, or else a range for uv to choose from."""
+    minors = PYTHONS[version]
+    supported = f">=3.{minors.start},<3.{minors.stop}"
+    requested = os.environ.get("PYTHON")
+    if not requested:
+        return supported
+    minor = int(subprocess.check_output([requested, "-c", "import sys; print(sys.version_info.minor)"]))
+    if minor in minors:
+        return requested
+    print(f"Airflow {version} cannot be tested on Python 3.{minor}; using Python {supported}.", flush=True)
+    return supported
 
 
 def without_missing(version: str) -> list[str | Path]:
