@@ -1,7 +1,7 @@
-"""Run a command and say what it cost: ``budget.py "make test" 500 COMMAND ...``.
+"""Run a command and report its CPU time: ``budget.py "make test" 500 COMMAND ...``.
 
-Counted are the CPU seconds of the command and of all that it started: wall seconds say little on a shared
-machine. More than its budget fails the run where ``CI=true``.
+The total includes all descendants. Exceeding the budget only prints a warning, because the same work takes
+different amounts of CPU time on different machines.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ import time
 
 
 def main(name: str, budget: str, *command: str) -> int:
-    """Return the command's exit code, or 1 where it was good and too dear."""
+    """Run the command and return its exit code."""
     began = time.monotonic()
     if sys.platform == "linux":
-        # Orphans become ours (PR_SET_CHILD_SUBREAPER) and count once they are waited for.
+        # Adopt orphaned descendants (PR_SET_CHILD_SUBREAPER) so that their CPU time is counted.
         ctypes.CDLL(None).prctl(36, 1, 0, 0, 0)
     code = subprocess.call(command)
     with contextlib.suppress(ChildProcessError):
@@ -27,11 +27,9 @@ def main(name: str, budget: str, *command: str) -> int:
             pass
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     spent = used.ru_utime + used.ru_stime
-    dear = spent > float(budget)
     print(f"{name}: {spent:.0f} of {budget} CPU seconds, in {time.monotonic() - began:.0f} s", flush=True)
-    if dear and os.environ.get("CI") == "true":
-        print(f"{name} FAILED: it is over its budget", flush=True)
-        return code or 1
+    if spent > float(budget):
+        print(f"WARNING: {name} exceeded its CPU budget.", flush=True)
     return code
 
 

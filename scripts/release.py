@@ -98,7 +98,7 @@ def try_out(package: Path, version: str) -> None:
     """Install a package beside an Airflow in a new environment, and run a Dag there."""
     with tempfile.TemporaryDirectory(prefix="handoff-release-") as name:
         home = Path(name)
-        environment.run("venv", "--python", environment.PYTHONS[version], home / "env")
+        environment.run("venv", "--python", environment.interpreter(version), home / "env")
         environment.run(
             *("pip", "install", "--python", home / "env", "--constraint", environment.constraints(version)),
             *(
@@ -124,7 +124,7 @@ def try_sdks(go_module: str, go_tree: Path) -> None:
             values = ("--task", "numbers.double", "--xcom", "values=[1, 2, 3]")
             run(handoff, "run", *values, "--", *program, folder=folder)
 
-        environment.run("venv", "--python", environment.PYTHONS[environment.NEWEST], home / "env")
+        environment.run("venv", "--python", environment.interpreter(environment.NEWEST), home / "env")
         (wheel,) = DIST.glob("airflow_handoff_sdk-*.whl")
         environment.run("pip", "install", "--python", home / "env", wheel)
         write_starter("python", home / "python" / "numbers")

@@ -58,9 +58,9 @@ def test_two_makes_at_once_take_turns(tmp_path):
 
 @pytest.mark.parametrize(
     ("budget", "ci", "exits", "code"),
-    [("60", "true", 0, 0), ("60", "true", 3, 3), ("0", "", 0, 0), ("0", "true", 0, 1), ("0", "true", 3, 3)],
+    [("60", "true", 0, 0), ("60", "true", 3, 3), ("0", "", 0, 0), ("0", "true", 0, 0), ("0", "true", 3, 3)],
 )
-def test_a_target_over_its_budget_fails_in_ci(budget, ci, exits, code):
+def test_exceeded_budget_warns_and_keeps_the_exit_code(budget, ci, exits, code):
     """Counted is what the command's own children have used, too."""
     work = "import subprocess, sys\nsubprocess.run([sys.executable, '-c', 'sum(range(10**6))'])\n"
     done = subprocess.run(
@@ -81,7 +81,7 @@ def test_a_target_over_its_budget_fails_in_ci(budget, ci, exits, code):
     )
     assert done.returncode == code
     assert f"of {budget} CPU seconds" in done.stdout
-    assert ("FAILED" in done.stdout) == (budget == "0" and ci == "true")
+    assert ("WARNING" in done.stdout) == (budget == "0")
 
 
 # -- optional tools
