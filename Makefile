@@ -122,7 +122,7 @@ features: environments ## Record what the system tests show on each Airflow, and
 
 BENCHMARKS := bench-hitl bench-language bench-sdks bench-capabilities bench-taskflow bench-runtime bench-telemetry \
 	bench-whole-dags
-$(BENCHMARKS): environments ## Beside what Airflow ships: see docs/benchmarks.md
+$(BENCHMARKS): environments ## Beside what Airflow ships: see docs/reference/benchmarks.md
 	@$(BIN)/python benchmarks/$(subst -,_,$(@:bench-%=%)).py
 
 bench-answers: environments

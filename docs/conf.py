@@ -10,14 +10,14 @@ from typing import Any
 import airflow_handoff
 from airflow_handoff.sdk_path import python_sdk_path
 
-# The pages of the Python SDK are made from its docstrings.
+# autodoc imports the Python SDK.
 sys.path.insert(0, str(python_sdk_path()))
 
 project = "Handoff"
 copyright = "the Handoff contributors"
 release = version = airflow_handoff.__version__
 extensions = ["myst_parser", "sphinx.ext.autodoc", "sphinx_click"]
-smartquotes = False  # the examples of the commands are text, and are copied
+smartquotes = False  # CLI examples must survive copy and paste
 autodoc_typehints = "signature"
 myst_enable_extensions = ["colon_fence", "deflist"]
 myst_heading_anchors = 3
@@ -29,13 +29,13 @@ html_title = f"Handoff {release.partition('.dev')[0]}"
 
 
 def show_guide(_app: Any, page: str, source: list[str]) -> None:
-    """Show the guide of an SDK in place of the link to it: GitHub has it beside the code."""
-    guide = re.search(r"\((\.\./sdks/\w+/README\.md)\)", source[0])
-    if page.startswith("sdks_") and guide:
+    """Replace an SDK's placeholder page with the README that it links to."""
+    guide = re.search(r"\(\.\./(\.\./sdks/\w+/README\.md)\)", source[0])
+    if page.startswith("language-sdks/sdk-") and guide:
         text = (Path(__file__).parent / guide[1]).read_text()
-        source[0] = text.replace("```rust,no_run", "```rust").replace("](../../docs/", "](")
+        source[0] = text.replace("```rust,no_run", "```rust").replace("](../../docs/", "](../")
 
 
 def setup(app: Any) -> None:
-    """Take part in the build."""
+    """Register the build hooks."""
     app.connect("source-read", show_guide)

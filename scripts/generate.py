@@ -551,16 +551,19 @@ def with_examples(page: str) -> str:
 def outputs() -> dict[Path, str]:
     """Return the text of every file that is written, whole or in part."""
     python, docs = SDKS / "python" / "src" / "airflow_handoff_sdk", ROOT / "docs"
-    shown = {page: with_examples(page.read_text(encoding="utf-8")) for page in docs.glob("*.md")}
+    pages = {page: page.read_text(encoding="utf-8") for page in docs.glob("[!_]*/*.md")}
+    tables = {
+        "hitl/operators.md": {"operators": operators()},
+        "language-sdks/compatibility-matrix.md": {"operations": operations()},
+        "language-sdks/native-dags.md": {"options": options_table()},
+        "reference/messages.md": {"index": index(), "messages": sections()},
+        "reference/policy.md": {"arguments": policy()},
+        "reference/rest-api.md": {"routes": routes()},
+        "reference/settings.md": {"settings": settings()},
+    }
+    pages |= {docs / name: filled(docs / name, **texts) for name, texts in tables.items()}
     return {
-        **shown,
-        docs / "howto_native_dags.md": filled(docs / "howto_native_dags.md", options=options_table()),
-        docs / "messages.md": filled(docs / "messages.md", index=index(), messages=sections()),
-        docs / "people.md": filled(docs / "people.md", operators=operators()),
-        docs / "policy.md": filled(docs / "policy.md", arguments=policy()),
-        docs / "rest.md": filled(docs / "rest.md", routes=routes()),
-        docs / "settings.md": filled(docs / "settings.md", settings=settings()),
-        docs / "matrix.md": filled(docs / "matrix.md", operations=operations()),
+        **{page: with_examples(text) for page, text in pages.items()},
         python / "requests.py": python_requests(),
         python / "replies.py": python_replies(),
         python / "options.py": python_options(),

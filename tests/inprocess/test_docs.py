@@ -35,8 +35,8 @@ def dags_of(page: str) -> list[str]:
 
 @pytest.fixture
 def project(tmp_path: Path) -> Path:
-    """A user's project, as docs/testing.md writes it."""
-    for name, text in files_of("testing.md").items():
+    """A user's project, as docs/getting-started/testing.md writes it."""
+    for name, text in files_of("getting-started/testing.md").items():
         path = tmp_path / name
         path.parent.mkdir(exist_ok=True)
         path.write_text(text)
@@ -70,7 +70,7 @@ def test_the_tests_of_the_page_pass(project: Path) -> None:
 @pytest.mark.slow
 def test_the_commands_of_the_page(project: Path) -> None:
     """With a file of answers, one that lacks the answer, and typed; --serve has a system test."""
-    page = (ROOT / "docs" / "testing.md").read_text()
+    page = (ROOT / "docs" / "getting-started/testing.md").read_text()
     commands = [line for line in page.splitlines() if line.startswith("handoff test ")]
     assert [command.split()[-1] for command in commands] == ["answers.yaml", "--interactive", "--serve"]
     scripted = run(project, "airflow_handoff.cli", *shlex.split(commands[0])[1:], "--json")
@@ -111,7 +111,7 @@ def test_the_dags_of_the_page_run(human: Human, tmp_path: Path) -> None:
     human.will("plan", "sea")
     human.will("plan", "OK", form={"nights": 2})
     values = []
-    for number, text in enumerate(dags_of("decorators.md")):
+    for number, text in enumerate(dags_of("hitl/decorators.md")):
         path = tmp_path / f"flow_{number}.py"
         path.write_text(text)
         done = human.run(path)
@@ -125,12 +125,14 @@ def test_the_page_about_callbacks(human: Human, tmp_path: Path, monkeypatch: pyt
     monkeypatch.setenv("AIRFLOW__API__BASE_URL", "https://airflow.example/base")
     monkeypatch.setenv("AIRFLOW__HANDOFF__SECRET_KEY", "a key that only this test knows")
     (tmp_path / "dags").mkdir()
-    (dag_file,) = dags_of("callbacks.md")
+    (dag_file,) = dags_of("hitl/callbacks.md")
     (tmp_path / "dags" / "paying.py").write_text(dag_file)
     (test,) = (
-        text for _, text in FENCE.findall((ROOT / "docs" / "callbacks.md").read_text()) if "human." in text
+        text
+        for _, text in FENCE.findall((ROOT / "docs" / "hitl/callbacks.md").read_text())
+        if "human." in text
     )
     names: dict[str, object] = {}
-    exec(compile(test, "callbacks.md", "exec"), names)
+    exec(compile(test, "hitl/callbacks.md", "exec"), names)
     monkeypatch.chdir(tmp_path)
     names["test_a_payment_is_booked"](human)  # type: ignore[operator]

@@ -21,7 +21,9 @@ from tests.system.stack import ROOT
 DAG = "callbacks_flows"
 SCRIPT = next(
     block
-    for block in re.findall(r"^```bash\n(.*?)^```", (ROOT / "docs" / "callbacks.md").read_text(), re.S | re.M)
+    for block in re.findall(
+        r"^```bash\n(.*?)^```", (ROOT / "docs" / "hitl/callbacks.md").read_text(), re.S | re.M
+    )
     if block.startswith("post()")
 )
 

@@ -41,7 +41,7 @@ def shell(stack: Stack, folder: Path, *command: str) -> subprocess.CompletedProc
 
 def test_the_walk_through_of_the_documentation_runs(stack: Stack, tmp_path: Path) -> None:
     """Trigger, poll to Interrupted, approve, poll to Completed with its result: every block, as printed."""
-    page = (ROOT / "docs" / "rest.md").read_text()
+    page = (ROOT / "docs" / "reference/rest-api.md").read_text()
     blocks = re.findall(r"^```bash\n(.*?)^```", page, re.M | re.S)
     assert len(blocks) == 4
     done = shell(stack, tmp_path, "bash", "-euo", "pipefail", "-c", "\n".join(blocks))

@@ -42,6 +42,6 @@ def test_the_discrepancies_of_the_npm_sdk_are_those_of_the_page():
     manifest.write_text(json.dumps(claims_of(readme.read_text(encoding="utf-8"))))
     report = conform([str(NODE), str(bundle)], manifest=manifest, bundle=bundle, schema="2026-06-16")
     seen = {one.result.case.name for one in report.red}
-    page = (ROOT / "docs" / "published_sdks.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "language-sdks/third-party-sdks.md").read_text(encoding="utf-8")
     rows = re.findall(r"^\| `[\w-]+` \|.*\| (.*) \|$", page, re.M)
     assert seen == {name for row in rows for name in re.findall(r"`([\w/-]+)`", row)}

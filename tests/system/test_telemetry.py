@@ -19,7 +19,7 @@ from tests.system.keys import LINK_KEY
 from tests.system.rest import StackError
 
 MARKER = "MARKER"
-#: Where Airflow's audit log keeps what a person has answered, see docs/observability.md.
+#: Where Airflow's audit log keeps what a person has answered, see docs/operations/observability.md.
 DOCUMENTED = {
     "handoff_answer": {"chosen_options", "params_input", "comment", "votes"},
     "update_hitl_detail": {"chosen_options", "params_input"},

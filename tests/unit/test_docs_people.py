@@ -11,7 +11,7 @@ from airflow.sdk import DAG
 
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLBranchOperator, HITLOperator
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "people.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs" / "hitl/operators.md"
 TEXT = PAGE.read_text()
 BLOCKS = re.findall(r"^```python\n(.*?)^```", TEXT, re.MULTILINE | re.DOTALL)
 

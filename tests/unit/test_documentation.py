@@ -19,7 +19,7 @@ from airflow_handoff.cli import COMMANDS, handoff
 from airflow_handoff.exceptions import EnvironmentUnfit
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGES = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").glob("*.md"))]
+PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "docs/index.md", *sorted(ROOT.glob("docs/[!_]*/*.md"))]
 #: The guides of the SDKs have tests of their own, for their code.
 GUIDES = sorted(ROOT.glob("sdks/*/README.md"))
 READERS = {
@@ -115,7 +115,7 @@ def test_links_lead_somewhere(page):
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(ROOT).as_posix())
 def test_pages_need_no_sphinx_to_be_read(page):
     """GitHub shows them, too: links are links, and examples stand where they are talked about."""
-    if not page.stem.startswith("sdks_"):  # these begin as `handoff new-language` writes them
+    if not page.stem.startswith("sdk-"):  # these begin as `handoff new-language` writes them
         assert re.findall(r"\{(?:doc|ref|download)\}`|\{(?:literal)?include\}", page.read_text()) == []
 
 
@@ -138,7 +138,11 @@ def test_every_command_of_the_table_is_there(name):
 def test_what_the_architecture_names_is_there() -> None:
     """Its last table leads to functions and files; each is still where it says."""
     package = ROOT / "provider" / "airflow_handoff"
-    table = (ROOT / "docs" / "architecture.md").read_text(encoding="utf-8").partition("## Where is")[2]
+    table = (
+        (ROOT / "docs" / "contributing/architecture.md")
+        .read_text(encoding="utf-8")
+        .partition("## Where is")[2]
+    )
     rows = re.findall(r"^\| .+? \| (.+) \|$", table, re.MULTILINE)[1:]
     assert len(rows) > 10
     for row in rows:
@@ -150,9 +154,10 @@ def test_what_the_architecture_names_is_there() -> None:
             assert f"def {name.rpartition('.')[2]}(" in text, row
 
 
-def test_every_page_is_on_a_shelf():
-    """The index lists each page, and that of the SDKs the pages of their languages."""
-    shelves = re.findall(r"^```{toctree}\n(.*?)^```", (ROOT / "docs" / "index.md").read_text(), re.M | re.S)
-    listed = [line for shelf in shelves for line in shelf.splitlines() if line and line[0] != ":"]
-    pages = {page.stem for page in PAGES if page.parent.name == "docs"}
-    assert sorted(listed) == sorted(p for p in pages if p != "index" and not p.startswith("sdks_"))
+def test_index_lists_every_page():
+    """Each page is in exactly one table of contents."""
+    docs = ROOT / "docs"
+    trees = re.findall(r"^```{toctree}\n(.*?)^```", (docs / "index.md").read_text(), re.M | re.S)
+    entries = [line for tree in trees for line in tree.splitlines() if line and line[0] != ":"]
+    listed = [page for entry in entries for page in docs.glob(f"{entry}.md")]
+    assert sorted(listed) == sorted(docs.glob("[!_]*/*.md"))

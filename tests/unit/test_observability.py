@@ -19,7 +19,7 @@ from airflow_handoff.operators import telemetry as requests
 from airflow_handoff.server import telemetry as answers
 
 DOCS = Path(__file__).parents[2] / "docs"
-PAGE = (DOCS / "observability.md").read_text()
+PAGE = (DOCS / "operations/observability.md").read_text()
 FOLDER = DOCS / "observability"
 METRICS = {
     answers.PENDING: ("gauge", ["dag_id"]),

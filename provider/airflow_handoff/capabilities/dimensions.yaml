@@ -1,5 +1,5 @@
 # The only list of what a language SDK can claim. Everything else (checks, tables, JSON Schema, the page
-# docs/dimensions.md) is derived from it; to add a dimension, add a line with its `since`.
+# docs/language-sdks/compatibility-matrix.md) is derived from it; to add a dimension, add a line with its `since`.
 #
 # tier:        MUST, SHOULD or MAY as in RFC 2119
 # since:       the revision of Airflow's specification in which the dimension appeared, one of `revisions`, oldest

@@ -120,7 +120,7 @@ def pieces(name: str, title: str | None = None) -> tuple[Piece, ...]:
         ),
         Piece(f"sdks/{name}/conformance/TARGET.md", "the conformance target", _target(shown)),
         Piece(
-            f"docs/sdks_{name}.md", "the page for its users", made(_PAGE),
+            f"docs/language-sdks/sdk-{name}.md", "the page for its users", made(_PAGE),
             start=_TO_COME, left="how a task is written and built",
         ),
         Piece(
@@ -166,7 +166,7 @@ def _target(title: str) -> str:
 _TO_COME = "*To be written: a task in this language, and the command that builds it.*"
 _PAGE = f"""# Tasks in @Title@
 
-The SDK is `sdks/@name@`; [the matrix](matrix.md) shows what it can do.
+The SDK is `sdks/@name@`; [the matrix](compatibility-matrix.md) shows what it can do.
 
 {_TO_COME}
 
@@ -186,7 +186,7 @@ In the Dag the task is a stub of that queue:
 def double(): ...
 ```
 
-[Coordinators](coordinators.md) have more settings, and [`@task.runtime`](runtime.md) is the way for Airflow before 3.3.
+[Coordinators](coordinators.md) have more settings, and [`@task.runtime`](task-runtime.md) is the way for Airflow before 3.3.
 """
 _SYSTEM_TEST = '''"""`sdks/@name@` on the real Airflow: trigger, wait, all success, one XCom, and what the log says.
 

@@ -45,7 +45,7 @@ def new_language(name: str, title: str | None, only_check: bool, as_json: bool) 
         for line in left if only_check else ():
             click.echo(f"to write {line}")
         if not lacking and not only_check:
-            click.echo("What is left is the SDK itself: docs/howto_language.md leads there.")
+            click.echo("What is left is the SDK itself: docs/language-sdks/new-language.md leads there.")
         elif not lacking and not left:
             click.echo(f"{name} has everything that a language needs.")
     raise SystemExit(1 if lacking or (left and only_check) else 0)

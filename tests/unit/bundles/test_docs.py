@@ -9,7 +9,7 @@ import pytest
 
 from airflow_handoff.bundles.metadata import parse_manifest
 
-PAGE = (Path(__file__).parents[3] / "docs" / "bundles.md").read_text()
+PAGE = (Path(__file__).parents[3] / "docs" / "language-sdks/bundles.md").read_text()
 
 
 def test_the_examples_of_the_page_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -17,7 +17,7 @@ def test_the_examples_of_the_page_run(tmp_path: Path, monkeypatch: pytest.Monkey
     monkeypatch.chdir(tmp_path)
     names: dict[str, object] = {}
     for block in re.findall(r"^```python\n(.*?)^```", PAGE, re.M | re.S):
-        exec(compile(block, "bundles.md", "exec"), names)
+        exec(compile(block, "language-sdks/bundles.md", "exec"), names)
 
 
 def test_the_manifest_of_the_page_is_valid() -> None:

@@ -38,9 +38,9 @@ def test_the_python_example_approves_at_each_gate_and_returns_the_result() -> No
         httpx.Response(200, json={"status": "Completed", "result": {"post": 120}}),
     )
     server.script("POST", f"{path}/approve/manager_approval", httpx.Response(200, json={}))
-    code = block("client.md", "python")
+    code = block("reference/python-client.md", "python")
     names: dict[str, object] = {}
-    exec(compile(code, "docs/client.md", "exec"), names)
+    exec(compile(code, "docs/reference/python-client.md", "exec"), names)
     client = HandoffClient("http://airflow.test", "t", transport=httpx.MockTransport(server))
     assert names["pay"](client, 120)["result"] == {"post": 120}  # type: ignore[operator]
     assert server.bodies == [
@@ -51,7 +51,7 @@ def test_the_python_example_approves_at_each_gate_and_returns_the_result() -> No
 
 def test_the_page_has_every_command() -> None:
     """Each command is named in the table, and has help."""
-    named = set(re.findall(r"`handoff ([a-z-]+)", (DOCS / "commands.md").read_text(encoding="utf-8")))
+    named = set(re.findall(r"`handoff ([a-z-]+)", (DOCS / "reference/cli.md").read_text(encoding="utf-8")))
     assert named == set(root.COMMANDS)
     for name in named:
         assert CliRunner().invoke(root.handoff, [name, "--help"]).exit_code == 0, name
@@ -59,12 +59,12 @@ def test_the_page_has_every_command() -> None:
 
 def test_the_exit_codes_of_the_page_are_those_of_the_help() -> None:
     """Both lists have the same codes."""
-    page = (DOCS / "commands.md").read_text(encoding="utf-8")
+    page = (DOCS / "reference/cli.md").read_text(encoding="utf-8")
     assert re.findall(r"^\| (\d+) \|", page, re.MULTILINE) == list(map(str, cli.EXIT_CODES))
 
 
 def test_the_mcp_configuration_is_json() -> None:
     """The block loads as written and starts a command that exists."""
-    server = json.loads(block("howto_agents.md", "json"))["mcpServers"]["handoff"]
+    server = json.loads(block("hitl/ai-agents.md", "json"))["mcpServers"]["handoff"]
     assert server["command"] == "handoff"
     assert server["args"][0] in root.COMMANDS

@@ -30,7 +30,7 @@ def series(monkeypatch: pytest.MonkeyPatch) -> Mapping[str, set[str]]:
     stats = logger(MeterProvider(metric_readers=[reader], shutdown_on_exit=False), "airflow")
     for name, value in {"are_on": True, "_tagged": True, "_stats": stats}.items():
         monkeypatch.setattr(metrics, name, lambda value=value: value)
-    page = (FOLDER.parent / "observability.md").read_text()
+    page = (FOLDER.parent / "operations/observability.md").read_text()
     for name, kind, tags in re.findall(
         r"^\| `(handoff\.\w+)` \| (\w+) \| \w+ \| (.*?) \|", page, re.MULTILINE
     ):

@@ -27,7 +27,7 @@ ROOT = Path(__file__).resolve().parents[3]
 FILES = [
     "sdks/cpp/capabilities.yaml",
     "sdks/cpp/conformance/TARGET.md",
-    "docs/sdks_cpp.md",
+    "docs/language-sdks/sdk-cpp.md",
     "tests/system/test_sdk_cpp.py",
 ]
 
@@ -56,10 +56,10 @@ def test_a_language_costs_four_files(checkout):
     assert done.exit_code == 0, done.output
     assert done.output.splitlines() == [
         *(f"wrote    {path}" for path in (*FILES, "handoff.toml", "README.md")),
-        "What is left is the SDK itself: docs/howto_language.md leads there.",
+        "What is left is the SDK itself: docs/language-sdks/new-language.md leads there.",
     ]
     assert "| go | cpp |" in (checkout / "README.md").read_text()
-    assert (checkout / "docs/sdks_cpp.md").read_text().startswith("# Tasks in C++\n")
+    assert (checkout / "docs/language-sdks/sdk-cpp.md").read_text().startswith("# Tasks in C++\n")
     assert run("capabilities", "check", "sdks/cpp/capabilities.yaml").exit_code == 0
     assert "wrote " not in run("new-language", "cpp").output
 
@@ -67,7 +67,7 @@ def test_a_language_costs_four_files(checkout):
     assert (done.exit_code, done.output) == (
         1,
         "to write sdks/cpp/capabilities.yaml: what the SDK can do; it claims no success yet\n"
-        "to write docs/sdks_cpp.md: how a task is written and built\n"
+        "to write docs/language-sdks/sdk-cpp.md: how a task is written and built\n"
         "to write tests/system/test_sdk_cpp.py: BUILD, the command for the program with the task `double`\n",
     )
     for piece in pieces("cpp"):

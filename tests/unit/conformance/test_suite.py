@@ -14,7 +14,7 @@ from airflow_handoff.compat.versions import HAS_COORDINATORS
 
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="once is enough: with the newest Airflow")
 
-PAGE = (Path(__file__).parents[3] / "docs" / "conformance.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[3] / "docs" / "language-sdks/conformance.md").read_text(encoding="utf-8")
 SKIP = next(each for each in MINIATURES if each.caught_by == "states/skipped-exits-with-zero")
 
 #: What an SDK author's evidence says before the kit has run.

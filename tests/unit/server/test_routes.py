@@ -213,10 +213,10 @@ async def test_openapi_has_examples_and_every_status(api):
 
 
 async def test_the_documentation_names_every_route(api):
-    """The table of docs/rest.md and the OpenAPI description say the same."""
+    """The table of docs/reference/rest-api.md and the OpenAPI description say the same."""
     from pathlib import Path
 
-    page = (Path(__file__).parents[3] / "docs" / "rest.md").read_text()
+    page = (Path(__file__).parents[3] / "docs" / "reference/rest-api.md").read_text()
     document = (await api.call("GET", "/handoff/openapi.json", user=None)).json()
     for path, operations in document["paths"].items():
         short = path.replace("/v1/dags/{dag_id}/runs/{run_id}", "/v1/runs/{run_id}")

@@ -9,14 +9,14 @@ from tests.unit.wire.vectors import VECTORS, read
 
 from airflow_handoff.wire.states import SUPERVISOR_TABLE, TASK_TABLE
 
-PAGE = (Path(__file__).parents[3] / "docs" / "wire.md").read_text()
+PAGE = (Path(__file__).parents[3] / "docs" / "reference/wire-protocol.md").read_text()
 
 
 def test_the_examples_of_the_page_run() -> None:
     """Each block goes on where the one before ended."""
     names = {"startup_details": read(VECTORS / "StartupDetails.json")[0].decoded[1]}
     for block in re.findall(r"^```python\n(.*?)^```", PAGE, re.M | re.S):
-        exec(compile(block, "wire.md", "exec"), names)
+        exec(compile(block, "reference/wire-protocol.md", "exec"), names)
 
 
 def test_the_table_of_the_page_is_the_table_of_the_code() -> None:

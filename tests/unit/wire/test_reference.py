@@ -18,7 +18,7 @@ from airflow_handoff.wire.readable import frames_in, plain
 from airflow_handoff.wire.reference import json_schema
 
 ROOT = Path(__file__).resolve().parents[3]
-PAGE = (ROOT / "docs" / "messages.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs" / "reference/messages.md").read_text(encoding="utf-8")
 
 
 def run(*arguments, **more):
