@@ -1,8 +1,7 @@
-"""What programs, scripts and deployments may rely on, a line each, read from the running package.
+"""List the public API of the installed package and the SDKs, one line per item.
 
-``public.txt`` beside this file holds what there was at the commit from which on everything keeps working.
-After a release add what is new in it: run this file and put what it prints there. A heading that names a
-module makes it public; all others are private, whatever their names.
+``public.txt`` holds everything that commits 769aa2f and d1a843a offered. After a release, run this file to
+add the new items; existing lines are never removed. A module is public only if a heading there names it.
 """
 
 from __future__ import annotations
@@ -26,30 +25,58 @@ import click
 
 PUBLIC = Path(__file__).with_name("public.txt")
 ROOT = Path(__file__).parents[3]
-#: What the sources of the SDKs for other languages declare for programs.
+#: Patterns for the exported declarations of the Go and Rust SDKs.
 DECLARED = {
     "sdks/go": r"^(?:func (?:\(\w+ \*?[A-Z]\w*\) )?[A-Z]|(?:type|const|var) [A-Z]).*?(?= \{| =|$)",
     "sdks/rust/src": r"^ *pub (?:fn|struct|enum|trait|type|const) [^{;]*?(?=\s*[{;]|\s+where\b)",
+}
+DECLARED["sdks/go/messages"] = DECLARED["sdks/go"]
+#: For each file suffix, pairs of patterns: a block with its name, and an exported member inside that block.
+MEMBERS = {
+    ".go": [
+        (r"^type ([A-Z]\w*)\S* (?:struct|interface) \{(.*\}$|(?s:.*?)^\})", r"^[\t ]([A-Z][^`/\n]*)"),
+        (r"^(const|var) \(((?s:.*?))^\)", r"^\t([A-Z]\w*)"),
+    ],
+    ".rs": [
+        (r"^pub struct (\w+)[^{;]*\{$((?s:.*?))^\}", r"^    pub (\w+: .*),$"),
+        (r"^pub enum (\w+)[^{;]*\{$((?s:.*?))^\}", r"^    ([A-Z]\w*(?:\(.*\))?)"),
+        (r"^pub (use|mod) (?:\w+::)*([^;]*);", r"(\w+)"),
+    ],
 }
 HEADING = "# "
 
 
 def public() -> dict[str, list[str]]:
-    """Return what the package has today under each heading of ``public.txt``."""
-    headings = [line.removeprefix(HEADING) for line in PUBLIC.read_text().splitlines() if line[:2] == HEADING]
-    rooms = {
+    """Return the current API under each heading of ``public.txt``."""
+    headings = promised()
+    readers = {
         "command line": lambda: _command("handoff", _object("airflow_handoff.cli", "handoff")),
         "routes": _routes,
         **{folder: partial(_sources, folder) for folder in DECLARED},
         "settings": _settings,
         "what Airflow and pip find": _found,
     }
-    return {name: sorted(set(rooms.get(name, partial(_module, name))())) for name in headings}
+    return {name: sorted(set(readers.get(name, partial(_module, name))())) for name in headings}
+
+
+def promised() -> dict[str, list[str]]:
+    """Return the lines of ``public.txt`` by heading."""
+    sections = re.split(f"^{HEADING}", PUBLIC.read_text(), flags=re.MULTILINE)[1:]
+    return {heading: lines for heading, *lines in map(str.splitlines, sections)}
+
+
+def _fields(file: Path) -> Iterator[str]:
+    """Yield struct fields, enum variants, grouped constants and re-exports."""
+    for block, member in MEMBERS[file.suffix]:
+        for owner, body in re.findall(block, file.read_text(), re.MULTILINE):
+            for found in re.findall(member, body, re.MULTILINE):
+                yield f"{owner}: {' '.join(found.removesuffix(' }').split())}"
 
 
 def _sources(folder: str) -> Iterator[str]:
     for file in (ROOT / folder).iterdir():
-        if file.is_file():
+        if file.suffix in MEMBERS and not file.name.endswith("_test.go"):
+            yield from _fields(file)
             for found in re.finditer(DECLARED[folder], file.read_text(), re.MULTILINE):
                 yield " ".join(found[0].split())
 
@@ -59,7 +86,7 @@ def _object(module: str, name: str) -> Any:
 
 
 def _module(name: str) -> Iterator[str]:
-    if name == "airflow_handoff_sdk":  # lies in a folder of its own, for programs
+    if name == "airflow_handoff_sdk":  # not on sys.path by default
         sys.path.append(str(_object("airflow_handoff.sdk_path", "python_sdk_path")()))
     module = importlib.import_module(name)
     names = getattr(module, "__all__", None) or [*_defined(module), *(set(dir(module)) - set(vars(module)))]
@@ -70,7 +97,7 @@ def _module(name: str) -> Iterator[str]:
 
 
 def _defined(module: ModuleType) -> Iterator[str]:
-    """Yield the public names that a module without ``__all__`` defines: what it imports is not its own."""
+    """Yield the public names that a module without ``__all__`` defines, excluding its imports."""
     for node in ast.parse(inspect.getsource(module)).body:
         targets = node.targets if isinstance(node, ast.Assign) else [getattr(node, "target", node)]
         names = [getattr(target, "id", getattr(target, "name", None)) for target in targets]
@@ -78,14 +105,14 @@ def _defined(module: ModuleType) -> Iterator[str]:
 
 
 def _class(cls: type, name: str, public_classes: list[type]) -> Iterator[str]:
-    """Yield how an object is made, what it is, and its members but for those of another listed class."""
+    """Yield a class's signature, bases and members, except those inherited from another listed class."""
     yield name + _call(cls)
-    told: set[type] = set()
+    inherited: set[type] = set()
     for base in cls.__mro__:
         if base is not cls and (base in public_classes or issubclass(base, Exception)):
             yield f"{name} is {base.__name__}"
-            told.update(base.__mro__ if base in public_classes else ())
-        if base in told or not base.__module__.startswith("airflow_handoff"):
+            inherited.update(base.__mro__ if base in public_classes else ())
+        if base in inherited or not base.__module__.startswith("airflow_handoff"):
             continue
         for member in {*vars(base), *getattr(base, "__annotations__", ()), *_assigned(base)} - {
             "model_config"
@@ -106,7 +133,7 @@ def _assigned(cls: type) -> set[str]:
 
 
 def _call(value: Any) -> str:
-    """Return how it is called, without types; and long defaults only as ``...``."""
+    """Return the signature without annotations, with long defaults shown as ``...``."""
     if not (inspect.isroutine(value) or inspect.isclass(value)):  # an alias of a type is callable, too
         return ""
     try:
@@ -209,5 +236,6 @@ def _members(schema: Any, document: Mapping[str, Any], path: str = "") -> Iterat
 
 
 if __name__ == "__main__":
-    for heading, lines in public().items():
-        sys.stdout.writelines(f"{line}\n" for line in (HEADING + heading, *lines))
+    before = promised()
+    merged = [[HEADING + heading, *sorted({*before[heading], *lines})] for heading, lines in public().items()]
+    PUBLIC.write_text("".join(f"{line}\n" for section in merged for line in section))

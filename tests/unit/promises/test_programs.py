@@ -60,12 +60,7 @@ def _stricter(before: Signature, now: Signature) -> Iterator[str]:
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="once is enough: with the newest Airflow")
 def test_nothing_public_is_missing() -> None:
     """What a line of ``public.txt`` says holds, unless it was wrong and is listed above."""
-    before: dict[str, list[str]] = {}
-    for line in surface.PUBLIC.read_text().splitlines():
-        if line.startswith(surface.HEADING):
-            lines = before.setdefault(line.removeprefix(surface.HEADING), [])
-        else:
-            lines.append(line)
+    before = surface.promised()
     now = surface.public()
     missing = {
         f"{heading}: {what}" for heading, lines in before.items() for what in changes(lines, now[heading])
