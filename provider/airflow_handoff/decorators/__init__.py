@@ -1,8 +1,7 @@
-"""TaskFlow over the operators: functions that compute a question, and functions that ask while they run.
+"""TaskFlow decorators for human-in-the-loop tasks.
 
-Airflow finds the decorators by their provider and offers them as ``@task.approval``, ``@task.hitl``,
-``@task.hitl_entry``, ``@task.hitl_branch`` and ``@task.asking``. What a Dag file imports from here is
-``Question``, ``ask`` and ``once``; nothing is imported before it is used.
+Airflow registers them as ``@task.approval``, ``@task.hitl``, ``@task.hitl_entry``, ``@task.hitl_branch`` and
+``@task.asking``. Dag files import ``Question``, ``ask`` and ``once`` from here; these are loaded lazily.
 """
 
 from __future__ import annotations

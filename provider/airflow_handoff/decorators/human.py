@@ -1,4 +1,4 @@
-"""The decorators for people: each wraps a function into the operator of the same name."""
+"""Human-in-the-loop task decorators. Each wraps a function in the corresponding operator."""
 
 from __future__ import annotations
 
@@ -18,41 +18,41 @@ __all__ = ["approval", "asking", "hitl", "hitl_branch", "hitl_entry"]
 
 
 def approval(python_callable: Callable[..., Any] | None = None, **kwargs: Any) -> Any:
-    """``@task.approval``: what the function returns becomes the task's value once a person has approved it.
+    """``@task.approval``: pass the function's result downstream once it is approved.
 
-    :param kwargs: of :class:`airflow_handoff.operators.hitl.ApprovalOperator`, and *form* and *edit*, see
-        :class:`airflow_handoff.operators.taskflow.ApprovalFunctionOperator`.
+    :param kwargs: The arguments of :class:`airflow_handoff.operators.hitl.ApprovalOperator`, plus *form* and
+        *edit* (see :class:`airflow_handoff.operators.taskflow.ApprovalFunctionOperator`).
     """
     return decorator(ApprovalFunctionOperator, python_callable, kwargs)
 
 
 def hitl(python_callable: Callable[..., Any] | None = None, **kwargs: Any) -> Any:
-    """``@task.hitl``: the function computes the question, the answer is the task's value.
+    """``@task.hitl``: the function computes the question, and the task returns the answer.
 
-    :param kwargs: of :class:`airflow_handoff.operators.hitl.HITLOperator`, and *form*.
+    :param kwargs: The arguments of :class:`airflow_handoff.operators.hitl.HITLOperator`, plus *form*.
     """
     return decorator(HITLFunctionOperator, python_callable, kwargs)
 
 
 def hitl_entry(python_callable: Callable[..., Any] | None = None, **kwargs: Any) -> Any:
-    """``@task.hitl_entry``: the function computes the form, what was filled in is the task's value.
+    """``@task.hitl_entry``: the function computes a form, and the task returns the submitted values.
 
-    :param kwargs: of :class:`airflow_handoff.operators.hitl.HITLEntryOperator`, and *form*.
+    :param kwargs: The arguments of :class:`airflow_handoff.operators.hitl.HITLEntryOperator`, plus *form*.
     """
     return decorator(HITLEntryFunctionOperator, python_callable, kwargs)
 
 
 def hitl_branch(python_callable: Callable[..., Any] | None = None, **kwargs: Any) -> Any:
-    """``@task.hitl_branch``: the function computes the question, the answer says which tasks run.
+    """``@task.hitl_branch``: the function computes the question, and the answer selects a branch.
 
-    :param kwargs: of :class:`airflow_handoff.operators.hitl.HITLBranchOperator`, and *form*.
+    :param kwargs: The arguments of :class:`airflow_handoff.operators.hitl.HITLBranchOperator`, plus *form*.
     """
     return decorator(HITLBranchFunctionOperator, python_callable, kwargs)
 
 
 def asking(python_callable: Callable[..., Any] | None = None, **kwargs: Any) -> Any:
-    """``@task.asking``: a function that calls ``ask`` while it runs.
+    """``@task.asking``: run a function that requests user input by calling ``ask``.
 
-    :param kwargs: of :class:`airflow_handoff.operators.conversation.AskingFunctionOperator`.
+    :param kwargs: The arguments of :class:`airflow_handoff.operators.conversation.AskingFunctionOperator`.
     """
     return decorator(AskingFunctionOperator, python_callable, kwargs)

@@ -1,4 +1,4 @@
-"""``@task.runtime``: a function's signature stands for a program in another language."""
+"""The ``@task.runtime`` decorator, which declares a non-Python task with a function signature."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ __all__ = ["runtime"]
 
 
 def runtime(runtime: Any = None, **kwargs: Any) -> Any:
-    """``@task.runtime("name")``: calling the function runs the program with these arguments.
+    """``@task.runtime("name")``: run a program with the arguments passed to the decorated function.
 
-    The function has no body: only its name (the task id) and its parameters matter.
+    The function needs no body. Only its name (the task ID) and its parameters are used.
 
-    :param runtime: as for :class:`airflow_handoff.operators.runtime.ExternalRuntimeOperator`.
-    :param kwargs: of that operator.
+    :param runtime: See :class:`airflow_handoff.operators.runtime.ExternalRuntimeOperator`.
+    :param kwargs: Further arguments for that operator.
     """
     if callable(runtime) and not hasattr(runtime, "prepare"):
         raise TypeError('@task.runtime needs the name of a runtime: @task.runtime("name")')

@@ -1,4 +1,4 @@
-"""The question, the answer and the verdict: pure values and functions, no Airflow, no I/O."""
+"""Models and rules for human-in-the-loop requests, with no Airflow imports and no I/O."""
 
-#: Who answers in Airflow's row where a system does: no user has this id, so nobody else may.
+#: The assignee of a callback request. No user has this ID, so no user can answer the request.
 CALLBACK_ID = "handoff:callback"

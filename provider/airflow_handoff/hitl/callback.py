@@ -1,7 +1,7 @@
-"""A callback of another system: what it may say, and how it proves who it is.
+"""Payloads and signatures of callbacks from external systems.
 
-The secret of one callback is derived from the deployment's key and from where the callback belongs, so an
-integrator can post to that one only, and it is known before the task that waits has begun.
+Each callback's secret is derived from the deployment key and the callback's address. A secret is therefore
+valid for one callback only, and can be computed before the waiting task starts.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ from airflow_handoff.hitl.state import PAYLOAD as PAYLOAD
 from airflow_handoff.hitl.state import STATUS as STATUS
 from airflow_handoff.hitl.token import LinkKeys, NoKey, key_id
 
-#: Who answers in Airflow's row.
+#: The respondent that Airflow records for a callback.
 SYSTEM = Respondent(id=CALLBACK_ID, name="callback")
 #: The option that a callback chooses.
 RECEIVED = "Received"
-#: Seconds by which the time of a signature may differ from the api-server's.
+#: Maximum difference, in seconds, between a signature's timestamp and the API server's clock.
 MAX_SKEW = 300
 _SALT = "airflow_handoff.hitl.callback"
-# One spelling for each signature: by its text a replay is known.
+# Replays are detected by comparing headers, so each signature must have exactly one valid spelling.
 _HEADER = re.compile(r"t=([1-9][0-9]{0,11}),k=([0-9a-f]{10}),v1=([0-9a-f]{64})")
 
 OnFatal = Literal["fail", "skip", "hitl_escalate"]
@@ -39,15 +39,15 @@ Status = Literal["progress", "success", "fatal"]
 
 
 class SignatureRefused(HandoffError):
-    """A post is not signed, or not by whom it may be."""
+    """Raised when a callback's signature is missing or invalid."""
 
 
 class Post(BaseModel):
-    """What an integrator posts.
+    """The body of a callback.
 
-    :param status: ``progress`` keeps the wait alive, ``success`` and ``fatal`` end it.
-    :param payload: any JSON value; of a success it has to satisfy the schema, and is the task's value.
-    :param message: one line for the page and the task log.
+    :param status: ``progress`` keeps the task waiting; ``success`` and ``fatal`` resume it.
+    :param payload: Any JSON value. On success it must match the schema, and becomes the task's return value.
+    :param message: One line of text for the request page and the task log.
     """
 
     model_config = ConfigDict(defer_build=True, frozen=True, extra="forbid")
@@ -63,18 +63,19 @@ class Post(BaseModel):
 
 
 def kept(post: Post, at: datetime, idempotency: str, attempt: str | None = None) -> dict[str, Any]:
-    """Return a post as the Variable has it in which posts wait for their task.
+    """Serialize a callback for the Variable that queues it until its task is ready.
 
-    :param attempt: the only one that takes it; ``None`` for whichever asks next.
+    :param attempt: The only attempt that may consume it, or ``None`` for the next attempt that waits.
     """
     return {**post.model_dump(), "at": at.isoformat(), "idempotency": idempotency, "attempt": attempt}
 
 
 @dataclass(frozen=True)
 class Address:
-    """Where a callback belongs: its key, and -1 for a task that is not mapped.
+    """Identifies a callback.
 
-    :param iteration: of a loop; the latest takes what names none.
+    :param map_index: -1 if the task is not mapped.
+    :param iteration: The loop iteration. Defaults to the latest.
     """
 
     dag_id: str
@@ -84,11 +85,11 @@ class Address:
     iteration: int | None = None
 
     def name(self) -> str:
-        """Return a text that stands for the address and tells nothing of it."""
+        """Return an opaque identifier for this address."""
         return hashlib.sha256(self._salted()).hexdigest()[:40]
 
     def secret(self, key: str) -> str:
-        """Return the secret of this callback under one key of the deployment, 64 hexadecimal digits."""
+        """Derive this callback's secret (64 hexadecimal digits) from a deployment key."""
         return hmac.new(key.encode(), self._salted(), hashlib.sha256).hexdigest()
 
     def _salted(self) -> bytes:
@@ -98,20 +99,20 @@ class Address:
 
 
 def secret_of(keys: LinkKeys, address: Address) -> str:
-    """Return what the integrator signs with: the id of the key, a dot, and the secret.
+    """Return the signing secret for the external system, as ``<key ID>.<secret>``.
 
-    :raises NoKey: if the deployment has no key.
+    :raises NoKey: If no key is configured.
     """
     if not keys:
-        raise NoKey("A callback needs a key: set [handoff] secret_key for workers and api-servers.")
+        raise NoKey("Callbacks require a signing key. Set [handoff] secret_key on workers and API servers.")
     return f"{key_id(keys.keys[0])}.{address.secret(keys.keys[0])}"
 
 
 def sign(secret: str, body: bytes, now: int, idempotency_key: str = "") -> str:
-    """Return the value of the header ``Handoff-Signature``: ``t=TIME,k=KEY ID,v1=HMAC``.
+    """Return the ``Handoff-Signature`` header value: ``t=TIME,k=KEY ID,v1=HMAC``.
 
-    :param secret: of :func:`secret_of`.
-    :param now: seconds since 1970.
+    :param secret: The result of :func:`secret_of`.
+    :param now: Unix time in seconds.
     """
     named, _, key = secret.partition(".")
     text = f"{now}.{idempotency_key}.".encode() + body
@@ -121,24 +122,26 @@ def sign(secret: str, body: bytes, now: int, idempotency_key: str = "") -> str:
 def verify(
     keys: LinkKeys, address: Address, header: str, body: bytes, now: float, idempotency_key: str = ""
 ) -> str:
-    """Return the id of the key that signed *body* for *address*.
+    """Return the ID of the key that signed *body* for *address*.
 
-    :raises SignatureRefused: for anything else; it does not say what would have been right.
+    :raises SignatureRefused: If verification fails. The message never reveals the expected signature.
     """
     if (shape := _HEADER.fullmatch(header)) is None:
-        raise SignatureRefused('The signature has to read "t=SECONDS,k=KEY ID,v1=HMAC".')
+        raise SignatureRefused('The signature must have the format "t=SECONDS,k=KEY ID,v1=HMAC".')
     moment, named = int(shape[1]), shape[2]
     if abs(now - moment) > MAX_SKEW:
-        raise SignatureRefused(f"The time of the signature is more than {MAX_SKEW} seconds off.")
+        raise SignatureRefused(
+            f"The signature's timestamp differs from the server time by more than {MAX_SKEW} seconds."
+        )
     key = keys.named(named)
     expected = sign(f"{named}.{address.secret(key or 'no key')}", body, moment, idempotency_key)
     if not hmac.compare_digest(expected, header) or key is None:
-        raise SignatureRefused("The signature does not fit.")
+        raise SignatureRefused("The signature does not match.")
     return named
 
 
 def form() -> dict[str, FormField]:
-    """Return the fields of a callback's row."""
+    """Return the form fields of a callback request. Their descriptions are part of stored digests."""
     statuses = {"type": "string", "enum": ["success", "fatal"]}
     return {
         STATUS: FormField(STATUS, statuses, "How it ended", True, "success"),
@@ -147,5 +150,5 @@ def form() -> dict[str, FormField]:
 
 
 def post_of(values: Mapping[str, Any]) -> Post:
-    """Read a callback out of the values of its fields."""
+    """Build a callback from form values."""
     return Post(status=values.get(STATUS) or "success", payload=values.get(PAYLOAD))

@@ -1,4 +1,4 @@
-"""Who may answer for whom for a while: kept in a Variable, and with each request that it concerns."""
+"""Temporary delegations, stored in a Variable and copied into each request that they apply to."""
 
 from __future__ import annotations
 
@@ -17,23 +17,25 @@ log = logging.getLogger(__name__)
 
 #: The Variable that holds all delegations, as a JSON list.
 VARIABLE = "handoff_delegations"
-#: Event of one request that was handed over, in Airflow's audit log; the XCom by which a task asks for those
-#: that were handed over before it began.
+#: The audit log event for a reassignment. Also the XCom key that a task reads to get the reassignments made
+#: before it started.
 HANDED_OVER = "handoff_handed_over"
-#: Until when that holds.
+#: The expiry of a reassignment, which is permanent.
 FOR_GOOD = datetime(9999, 1, 1, tzinfo=timezone.utc)
-#: More than that are not kept at a time.
+#: Maximum number of stored delegations.
 MOST = 1_000
-#: Nor more of one giver: nobody takes the places of all.
+#: Maximum per delegator, so that one user cannot use up the overall limit.
 MOST_OF_ONE = 20
 
 
 class Delegated(BaseModel):
-    """A delegation as it is kept and shown.
+    """A delegation, as stored and as returned by the API.
 
-    :param giver: who is away: an id or a name.
-    :param giver_id: their id, where they have made it themselves: a request may name them by either.
-    :param by: who has made it, and *at* when.
+    :param giver: The ID or name of the delegator.
+    :param giver_id: The delegator's ID, if they created the delegation. A request may list them by ID or
+        name.
+    :param by: The user who created the delegation.
+    :param at: When it was created.
     """
 
     model_config = ConfigDict(defer_build=True, frozen=True, populate_by_name=True)
@@ -46,10 +48,10 @@ class Delegated(BaseModel):
     at: datetime | None = None
 
     def within(self, state: RequestState) -> tuple[Delegation, ...]:
-        """Return what a waiting task remembers of it: its giver as the request has them, by id or by name.
+        """Return the entries to store in *state*, identifying the delegator the same way as the request.
 
-        Whoever is out of the decision is known to the policy by name. By an id alone it could not tell that
-        somebody answers for them.
+        Policies exclude users by name. An excluded delegator is never matched by ID, because the policy could
+        not then detect that the delegate answers on their behalf.
         """
         rules, person = state.policy, Respondent(id=self.giver_id or self.giver, name=self.giver)
         is_out = rules is not None and rules.excludes(person) is not None
@@ -63,34 +65,34 @@ class Delegated(BaseModel):
 
 
 def read(stored: Any) -> tuple[Delegated, ...]:
-    """Read what the Variable holds; what cannot be read is left out, and logged."""
+    """Parse the Variable. Invalid entries are logged and skipped."""
     try:
         items = json.loads(stored or "[]") if isinstance(stored, str | None) else stored
     except ValueError as error:
-        log.warning("The Variable %s is no JSON (%s): no delegation holds.", VARIABLE, error)
+        log.warning("Ignoring all delegations because Variable %s is not valid JSON: %s", VARIABLE, error)
         return ()
     found = []
     for item in items if isinstance(items, Sequence) else ():
         try:
             found.append(Delegated.model_validate(item))
         except ValidationError as error:
-            log.warning("A delegation in the Variable %s cannot be read: %s", VARIABLE, error)
+            log.warning("Ignoring an invalid delegation in Variable %s: %s", VARIABLE, error)
     return tuple(found)
 
 
 def handed(given: Any) -> tuple[Delegation, ...]:
-    """Read whose place was given to whom, the latest last, as the api-server tells a task."""
+    """Parse the reassignments that the API server returns to a task, oldest first."""
     places = dict(given) if isinstance(given, list) else {}
     return tuple(Delegation(giver=giver, receiver=who, until=FOR_GOOD) for giver, who in places.items())
 
 
 def written(delegations: Iterable[Delegated]) -> str:
-    """Return what the Variable is to hold."""
+    """Serialize delegations for the Variable."""
     return json.dumps([one.model_dump(mode="json", by_alias=True) for one in delegations])
 
 
 def concerning(
     delegations: Iterable[Delegated], state: RequestState, now: datetime
 ) -> tuple[Delegation, ...]:
-    """Return those that hold at *now* and whose giver may answer the request."""
+    """Return the delegations that are active at *now* and whose delegator is assigned to the request."""
     return tuple(found for one in delegations if one.until > now for found in one.within(state))

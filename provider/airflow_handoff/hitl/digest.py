@@ -1,7 +1,7 @@
-"""What an answer was given to, as one line that anybody can check later; the formulas are in docs/answers.md.
+"""Digests that identify exactly what a user answered.
 
-A formula never changes: another one has another name. So a field that a model gets later is in no digest
-until a formula names it, and the digest of an old audit line can be computed again.
+A formula never changes; a new formula gets a new prefix. Fields added to a model are not hashed until a
+formula lists them, so the digest in an old audit log entry can always be recomputed.
 """
 
 from __future__ import annotations
@@ -17,31 +17,31 @@ from pydantic_core import to_jsonable_python
 if TYPE_CHECKING:
     from airflow_handoff.hitl.question import Question
 
-#: The name of the formula that is in use; digests without a name are older.
+#: Prefix of the current formula. Older digests have no prefix.
 CURRENT = "v2:"
-#: What all formulas are about.
+#: The fields that every formula covers.
 _FIELD = {"name", "schema", "description", "has_default", "value"}
 _ASKED: dict[str, Any] = {
     **dict.fromkeys(("subject", "body", "options", "multiple"), True),
     "form": {"__all__": _FIELD},
 }
-#: From here on JSON numbers are not exact everywhere.
+#: JSON implementations may lose integer precision from this value up.
 _EXACT = 2**53
 
 
 def of_question(question: Question, held: str | None = None) -> str:
-    """Return the digest of what is asked and, if something is held until then, of what an approval releases.
+    """Return the digest of a question and of the result pending approval, if there is one.
 
-    :param held: its digest, see :func:`of_value`.
+    :param held: The digest of that result, from :func:`of_value`.
     """
     asked = question.model_dump(mode="json", include=_ASKED)
     return CURRENT + _sha256(_plain(asked if held is None else {**asked, "held": held}))
 
 
 def names(digest: str, question: Question, held: str | None = None) -> bool:
-    """Say whether *digest*, by whichever formula, is that of *question*.
+    """Return whether *digest* matches *question* under any formula.
 
-    The first formulas say nothing of what is held.
+    The unprefixed formulas do not cover *held*.
     """
     if digest.startswith(CURRENT):
         return digest == of_question(question, held)
@@ -51,9 +51,9 @@ def names(digest: str, question: Question, held: str | None = None) -> bool:
 
 
 def of_value(value: Any, encode: Callable[[Any], Any] | None = None) -> str:
-    """Return the SHA-256 of a value as canonical JSON: the same before it is an XCom and after.
+    """Return the SHA-256 of a value's canonical JSON, which is stable across an XCom round trip.
 
-    :param encode: returns JSON values for an object that JSON does not know.
+    :param encode: Converts objects that are not JSON serializable.
     """
     return _sha256(_plain(value, encode))
 
@@ -63,7 +63,7 @@ def _sha256(value: Any) -> str:
 
 
 def _plain(value: Any, encode: Callable[[Any], Any] | None = None) -> Any:
-    """Return JSON values that do not depend on who has stored them: databases rewrite numbers."""
+    """Normalize a value for hashing, because databases change the representation of JSON numbers."""
     if isinstance(value, BaseModel):
         value = value.model_dump(by_alias=True)
     if isinstance(value, Mapping):

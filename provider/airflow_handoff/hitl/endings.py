@@ -1,7 +1,7 @@
-"""Links end with their person: which were ended at once, and whom a task is to tell no more.
+"""Revoked signed links, and the lookup of deactivated users.
 
-Only the api-server knows people's accounts, so a task asks it: for an XCom that does not exist and whose key
-names them.
+Only the API server can read user accounts. To find out who should no longer be notified, a task requests a
+virtual XCom whose key encodes the users.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.token import decoded, encoded
 
-#: The Variable that holds since when the links of whom are ended: ``{"ada": "2026-12-24T09:00:00+00:00"}``.
+#: The Variable that maps users to revocation times: ``{"ada": "2026-12-24T09:00:00+00:00"}``.
 VARIABLE = "handoff_ended_links"
-#: No link lives longer: ``[handoff] link_lifetime`` goes no further.
+#: The maximum value of ``[handoff] link_lifetime``.
 LONGEST = timedelta(days=365)
-#: Begins the key of the XCom that a task asks for.
+#: Key prefix of the virtual XCom.
 LEFT_AMONG = "handoff_left_among_"
 
 
@@ -29,34 +29,35 @@ _TIMES: TypeAdapter[dict[str, datetime]] = TypeAdapter(
 
 
 class EndingsUnreadable(HandoffError):
-    """Nobody can tell which links were ended, so none answers."""
+    """Raised when the revocation list is invalid, which disables all signed links."""
 
 
 def read(stored: str | None) -> dict[str, datetime]:
-    """Read what the Variable holds.
+    """Parse the revocation list.
 
-    :raises EndingsUnreadable: if somebody has written something else there.
+    :raises EndingsUnreadable: If the Variable's value is invalid.
     """
     try:
         return _TIMES.validate_json(stored or "{}")
     except ValidationError:
         raise EndingsUnreadable(
-            f"Which links were ended cannot be read, so none answers: the Variable {VARIABLE} has to be a "
-            "JSON object of names and times. Repair or delete it."
+            f"All signed links are disabled because the revocation list is invalid. Variable {VARIABLE} "
+            "must be a JSON object that maps users to timestamps. Fix it, or delete it (this "
+            "re-enables revoked links)."
         ) from None
 
 
 def with_one_more(stored: str | None, name: str, at: datetime) -> str:
-    """Return what the Variable is to hold, without what concerns no link any more."""
+    """Add a revocation to the serialized list, and drop entries older than any valid link."""
     kept = {called: then for called, then in read(stored).items() if at - then < LONGEST}
     return _TIMES.dump_json({**kept, name: at}).decode()
 
 
 def ended_at(stored: str | None, person: Iterable[Respondent], made_at: datetime | None) -> datetime | None:
-    """Return when a link was ended; ``None`` where it was not.
+    """Return when a link was revoked, or ``None`` if it was not.
 
-    :param person: whom it was made for, as the link and as the auth manager name them.
-    :param made_at: ``None`` for a link of 0.1, which does not say: any end is its end.
+    :param person: The link's user, as identified by the link and by the auth manager.
+    :param made_at: When the link was created. Links from 0.1 have no timestamp, so any revocation applies.
     """
     names = {name for one in person for name in one.known_by}
     found = [at for name, at in read(stored).items() if name in names and (made_at is None or made_at <= at)]
@@ -64,14 +65,14 @@ def ended_at(stored: str | None, person: Iterable[Respondent], made_at: datetime
 
 
 def key_of(people: Iterable[Respondent]) -> str:
-    """Return the key under which the api-server says who of *people* has left."""
+    """Return the XCom key under which the API server reports which of *people* are deactivated."""
     return LEFT_AMONG + encoded([[person.id, person.name] for person in people])
 
 
 def people_of(key: str) -> list[Respondent]:
-    """Read what :func:`key_of` has made.
+    """Decode a key created by :func:`key_of`.
 
-    :raises ValueError: if it is none.
+    :raises ValueError: If the key is malformed.
     """
     people = TypeAdapter(list[tuple[str, str]]).validate_python(decoded(key.removeprefix(LEFT_AMONG)))
     return [Respondent(id=person, name=name) for person, name in people]

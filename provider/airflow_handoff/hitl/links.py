@@ -1,4 +1,4 @@
-"""Addresses of a request: Airflow's own page, which takes values to fill in, our page, and callbacks."""
+"""URLs for a request: the Airflow UI, Handoff's request page and the callback endpoint."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class NoBaseUrl(HandoffError, ValueError):
-    """No link can lead to Airflow: where people reach it is not known."""
+    """Raised when a link cannot be built because Airflow's base URL is missing or invalid."""
 
 
 def required_actions_url(
@@ -29,11 +29,11 @@ def required_actions_url(
     params_input: Mapping[str, Any] | None = None,
     region: Mapping[str, Any] | None = None,
 ) -> str:
-    """Return the address of Airflow's "required actions" page for one task instance.
+    """Return the URL of a task instance's Required Actions page in the Airflow UI.
 
-    :param options: one option or several to preselect.
-    :param params_input: values to fill into the form; ``None`` values are left out.
-    :param region: what names a task instance in a loop to Airflow, which finds none there without it.
+    :param options: The option or options to preselect.
+    :param params_input: Values to prefill. ``None`` values are omitted.
+    :param region: The query parameters that Airflow needs to find a task instance inside a loop.
     """
     query = {}
     if options:
@@ -47,12 +47,12 @@ def required_actions_url(
 
 
 def run_path(dag_id: str, run_id: str) -> str:
-    """Return the path of Airflow's page of a run."""
+    """Return the path of a Dag run in the Airflow UI."""
     return f"/{_path('dags', dag_id, 'runs', run_id)}"
 
 
 def task_path(dag_id: str, run_id: str, task_id: str, map_index: int = -1) -> str:
-    """Return the path of Airflow's page of a task instance, which begins with its log."""
+    """Return the path of a task instance in the Airflow UI, which opens on its log."""
     mapped = ["mapped", str(map_index)] if map_index >= 0 else []
     return f"{run_path(dag_id, run_id)}/{_path('tasks', task_id, *mapped)}"
 
@@ -66,20 +66,20 @@ def answer_page_url(
     map_index: int = -1,
     iteration: int | None = None,
 ) -> str:
-    """Return the address of our own page for one request.
+    """Return the URL of Handoff's page for a request.
 
-    :param iteration: of a loop; the page shows the latest where it is left out.
+    :param iteration: The loop iteration. Defaults to the latest.
     """
     return below(base_url, "/handoff/answer", request_query(dag_id, run_id, task_id, map_index, iteration))
 
 
 def signed_link_url(base_url: str, token: str) -> str:
-    """Return the address that a signed link leads to."""
+    """Return the URL of a signed link."""
     return below(base_url, "/handoff/link", f"token={token}")
 
 
 def callback_path(address: Address) -> str:
-    """Return the path that a system posts its callback to, below the address of Airflow."""
+    """Return the path of a callback endpoint, relative to Airflow's base URL."""
     path = _path("dags", address.dag_id, "runs", address.run_id, "callbacks", address.key)
     query = urlencode(_instance(address.map_index, address.iteration))
     return f"/handoff/v1/{path}{'?' if query else ''}{query}"
@@ -88,7 +88,7 @@ def callback_path(address: Address) -> str:
 def request_query(
     dag_id: str, run_id: str, task_id: str, map_index: int = -1, iteration: int | None = None
 ) -> str:
-    """Return what names a request in the query of a page's address."""
+    """Return the query string that identifies a request."""
     named = {"dag_id": dag_id, "run_id": run_id, "task_id": task_id, **_instance(map_index, iteration)}
     return urlencode(named, quote_via=quote, safe="")
 
@@ -103,11 +103,11 @@ def _path(*parts: str) -> str:
 
 
 def below(base_url: str, path: str, query: str) -> str:
-    """Return an address of the api-server that people reach at *base_url*, whose path is kept."""
+    """Append a path and query to *base_url*, preserving its path prefix."""
     base = urlsplit(base_url)
     if base.scheme not in ("http", "https") or not base.netloc:
         example = "https://airflow.example.org"
-        raise NoBaseUrl(f"base_url must be an absolute http(s) address such as {example}, not {base_url!r}")
+        raise NoBaseUrl(f"base_url must be an absolute http(s) URL such as {example}, got {base_url!r}")
     return base._replace(path=base.path.rstrip("/") + path, query=query, fragment="").geturl()
 
 
@@ -118,9 +118,9 @@ def _text(value: Any) -> str:
 
 
 def prefilled(fields: Mapping[str, Any], query: str) -> dict[str, Any]:
-    """Fill in the values that the query of a link to Airflow's page asks for.
+    """Prefill form fields from the query string of a link to the Airflow UI.
 
-    :param fields: the fields as a request's row has them: ``{name: {"value", "description", "schema"}}``.
+    :param fields: The params as Airflow stores them: ``{name: {"value", "description", "schema"}}``.
     """
     wanted = parse_qs(query, keep_blank_values=True)
     return {
@@ -132,7 +132,7 @@ def prefilled(fields: Mapping[str, Any], query: str) -> dict[str, Any]:
 
 
 def value_of(text: str, schema: Mapping[str, Any]) -> Any:
-    """Read a text as the value that it stands for in a field with this schema."""
+    """Parse a query parameter according to the field's schema."""
     types = schema.get("type")
     if "string" in ([types] if isinstance(types, str) else types or ()) or text in (schema.get("enum") or ()):
         return text
@@ -140,5 +140,5 @@ def value_of(text: str, schema: Mapping[str, Any]) -> Any:
         value = json.loads(text)
     except ValueError:
         return text
-    # Python reads more than JSON has, NaN for one; a browser would not read it back.
+    # Python accepts values such as NaN that a browser's JSON parser does not.
     return text if json_problems(value) else value

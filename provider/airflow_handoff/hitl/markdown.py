@@ -1,4 +1,4 @@
-"""The body of a request as people read it: one Markdown for pages, mails and texts."""
+"""Render the Markdown body of a request for pages, emails and chat messages."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ if TYPE_CHECKING:
     from markdown_it import MarkdownIt
     from markdown_it.tree import SyntaxTreeNode
 
-#: Longer texts are cut before they are parsed.
+#: Longer input is truncated before parsing.
 MAX_CHARS = 200_000
-#: A wider table is written row by row: mail programs and chats break long lines.
+#: Wider tables are rendered one cell per line, because email and chat clients wrap long lines.
 MAX_COLUMNS = 76
 _NUMBER = re.compile(r"[-+]?[\d.,' ]*\d")
-#: Names and their values are a table without a headline, which Markdown does not know.
+#: Markdown requires a header row, so key-value tables have an empty one.
 _BLANK_HEAD = re.compile(r"<thead>\s*<tr>\s*(?:<th></th>\s*)+</tr>\s*</thead>\s*")
-#: A value that is no table, see :func:`airflow_handoff.hitl.text.of_value`.
+#: A value rendered as JSON by :func:`airflow_handoff.hitl.text.of_value`.
 _VALUE = re.compile(r'<pre><code class="language-value">.*?</code></pre>', re.DOTALL)
 
 
@@ -27,23 +27,23 @@ _VALUE = re.compile(r'<pre><code class="language-value">.*?</code></pre>', re.DO
 def _parser() -> MarkdownIt:
     from markdown_it import MarkdownIt
 
-    # No HTML, no dangerous links, and no images: they would tell their host who reads.
+    # Raw HTML and unsafe links are disabled. So are images, which would let their host track readers.
     parser = MarkdownIt("commonmark", {"html": False, "maxNesting": 20})
     return parser.enable(["table", "strikethrough"]).disable(["image", "html_block", "html_inline"])
 
 
 def as_html(text: str | None) -> str:
-    """Render Markdown as HTML that is safe to show: all that is no Markdown is escaped."""
+    """Render Markdown as safe HTML. Raw HTML in the input is escaped."""
     if not text:
         return ""
     shown = _BLANK_HEAD.sub("", _parser().render(text[:MAX_CHARS]))
     shown = _VALUE.sub(r"<details><summary>Show</summary>\g<0></details>", shown)
-    # Do not send the page's address to linked sites.
+    # Do not leak the page's URL to linked sites.
     return shown.replace("<a href=", '<a rel="noopener noreferrer nofollow" target="_blank" href=')
 
 
 def as_text(text: str | None) -> str:
-    """Render Markdown for readers of plain text: without its marks, tables in columns."""
+    """Render Markdown as plain text, with tables aligned in columns."""
     if not text:
         return ""
     from markdown_it.tree import SyntaxTreeNode
@@ -94,7 +94,7 @@ def _inline(node: SyntaxTreeNode) -> str:
 
 
 def _table(rows: Sequence[Sequence[str]]) -> str:
-    """Write a table in columns, or one cell a line where that is too wide."""
+    """Format a table in columns, or one cell per line if it is too wide."""
     rows = [[" ".join(cell.split()) for cell in row] for row in rows]
     widths = [max(map(_width, column)) for column in zip(*rows, strict=True)]
     head, *body = rows
@@ -103,7 +103,7 @@ def _table(rows: Sequence[Sequence[str]]) -> str:
     if sum(widths) + 2 * (len(widths) - 1) > MAX_COLUMNS:
         named = ["\n".join(f"{name}: {cell}" for name, cell in zip(head, row, strict=True)) for row in body]
         return "\n\n".join(named)
-    # Numbers are compared by their last digit.
+    # Numeric columns are right-aligned.
     numbers = [all(map(_NUMBER.fullmatch, column)) for column in zip(*body, strict=True)] or [False] * len(
         head
     )
@@ -117,5 +117,5 @@ def _padded(cell: str, width: int, right: bool) -> str:
 
 
 def _width(text: str) -> int:
-    """Count the columns of a text: signs of East Asia take two."""
+    """Return the display width of a string. Wide East Asian characters take two columns."""
     return sum(1 + (unicodedata.east_asian_width(sign) in "WF") for sign in text)

@@ -1,4 +1,4 @@
-"""How long a server asks its caller to wait: the header ``Retry-After`` of RFC 9110. Pure."""
+"""Parse the ``Retry-After`` header (RFC 9110)."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from email.utils import parsedate_to_datetime
 
 
 def retry_after(header: str | None, now: datetime | None = None) -> float | None:
-    """Return the seconds that the header means, a number or a date; ``None`` where it says nothing."""
+    """Return the delay in seconds for a number or a date, or ``None`` if it is missing or invalid."""
     text = (header or "").strip()
     if text.isascii() and text.isdecimal():
         return float(text)
     try:
         at = parsedate_to_datetime(text)
-    except (TypeError, ValueError):  # Python 3.10 up to 3.12 raise either
+    except (TypeError, ValueError):  # The type depends on the Python version.
         return None
     at = at if at.tzinfo else at.replace(tzinfo=timezone.utc)
     return max(0.0, (at - (now or datetime.now(timezone.utc))).total_seconds())

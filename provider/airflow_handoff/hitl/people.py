@@ -1,4 +1,4 @@
-"""Who may answer a request: one rule for the task, the api-server, pages, lists, links and mails."""
+"""Eligibility to answer a request, shared by the task, API server, pages and notifications."""
 
 from __future__ import annotations
 
@@ -13,23 +13,24 @@ from airflow_handoff.hitl.policy import Rules, each_once
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import Delegation, RequestState
 
-#: A resolver that did not name somebody who wants to answer is asked again, but not more often than that.
+#: Minimum interval between resolver calls triggered by an unlisted user trying to answer.
 LOOK_UP_EVERY = timedelta(minutes=1)
 
 Because = Literal["excluded", "not_assigned", "person"]
 
 
 class MayAnswer(msgspec.Struct, frozen=True):
-    """Yes: for somebody else, or ``None`` for themselves."""
+    """The user is eligible. *on_behalf_of* is set if they answer as a delegate."""
 
     on_behalf_of: Respondent | None = None
 
 
 class MayNot(msgspec.Struct, frozen=True):
-    """No.
+    """The user is not eligible.
 
-    :param reason: one sentence.
-    :param because: ``excluded`` by the policy, ``not_assigned``, or at this step not the right ``person``.
+    :param reason: A one-sentence explanation.
+    :param because: ``excluded`` by the policy, ``not_assigned``, or ``person`` if the user belongs to a
+        different escalation level.
     """
 
     reason: str
@@ -40,11 +41,11 @@ Standing = MayAnswer | MayNot
 
 
 def open_to(state: RequestState, at: datetime | None = None) -> tuple[Respondent, ...]:
-    """List whom a request is assigned to, and those who answer for them; nobody means everybody.
+    """Return the assignees and their delegates. An empty result means that the request is unrestricted.
 
-    The auth manager is asked about these people, and Airflow's row names them.
+    These users are passed to the auth manager and stored in Airflow's HITL row.
 
-    :param at: without it, delegations that have ended count, too.
+    :param at: If omitted, expired delegations are included.
     """
     people = state.question.assigned_users
     receivers = dict.fromkeys(Respondent.of(item.receiver) for item in _delegations(state, at))
@@ -54,10 +55,10 @@ def open_to(state: RequestState, at: datetime | None = None) -> tuple[Respondent
 def standing(
     state: RequestState, person: Respondent, now: datetime, *, admitted: bool | None = None
 ) -> Standing:
-    """Say whether *person* may answer at *now*, for whom, or why not.
+    """Return whether *person* may answer at *now*, and either on whose behalf or why not.
 
-    :param admitted: what the auth manager says about them and :func:`open_to`; ``None`` where it cannot be
-        asked, as in a task.
+    :param admitted: The auth manager's decision for this user and :func:`open_to`, or ``None`` if the auth
+        manager is unavailable, as it is in a task.
     """
     people = state.question.assigned_users
     if state.policy is None and not people:
@@ -66,7 +67,7 @@ def standing(
         return MayNot(reason, "excluded")
     if not (was_admitted(state, person) if admitted is None else admitted):
         names = ", ".join(other.name for other in open_to(state, now))
-        return MayNot(f"{person.name} is not assigned to this request: {names} may answer.", "not_assigned")
+        return MayNot(f"{person.name} is not assigned to this request. Assignees: {names}.", "not_assigned")
     givers = [] if person.is_one_of(people) else _givers(state, person, now)
     objections = {one: _objection(state, one, now) for one in givers or [person]}
     able = [one for one, objection in objections.items() if objection is None]
@@ -74,16 +75,17 @@ def standing(
         return next(filter(None, objections.values()))
     if not givers:
         return MayAnswer()
-    # A delegate changes their vote, or else votes for somebody who has none yet.
+    # A delegate updates their existing vote, or else votes for a delegator who has not voted.
     own = state.vote_of(person)
     again = [giver for giver in able if own is not None and own.on_behalf_of == giver]
     return MayAnswer([*again, *(giver for giver in able if state.vote_of(giver) is None), *able][0])
 
 
 def turns(state: RequestState, now: datetime) -> dict[Respondent, Respondent | None]:
-    """List whose turn it is at *now*, each with the person for whom they answer, or ``None``.
+    """Map each user who can answer at *now* to their delegator, or to ``None``.
 
-    They are told of the request: whoever may answer later is told then. Nobody means everybody.
+    These are the users to notify; later escalation levels are notified when they are reached. An empty result
+    means that the request is unrestricted.
     """
     known = {one: standing(state, one, now, admitted=True) for one in open_to(state, now)}
     return {
@@ -94,10 +96,10 @@ def turns(state: RequestState, now: datetime) -> dict[Respondent, Respondent | N
 
 
 def was_admitted(state: RequestState, person: Respondent) -> bool:
-    """Say whether the auth manager has admitted somebody who has answered, as far as a task can tell.
+    """Return whether the auth manager authorized a respondent, as far as a task can determine.
 
-    Airflow or our plugin asked it before the answer was written. Only where Airflow asked about other people
-    than these has the task to look itself.
+    Airflow or the plugin checks authorization before storing an answer. The task only needs its own check if
+    Airflow's row lists different assignees than the request.
     """
     people = open_to(state)
     if not people or {other.id for other in people} == {other.id for other in state.row_people}:
@@ -113,24 +115,24 @@ def _delegations(state: RequestState, at: datetime | None) -> list[Delegation]:
 
 
 def _givers(state: RequestState, person: Respondent, at: datetime) -> list[Respondent]:
-    """List those for whom *person* may answer by a delegation."""
+    """Return the assignees who have delegated to *person*."""
     known = _delegations(state, at)
     givers = [Respondent.of(item.giver) for item in known if person.is_one_of([Respondent.of(item.receiver)])]
     return [one for one in state.question.assigned_users if one.is_one_of(givers)]
 
 
 def may_name_others(state: RequestState, at: datetime) -> bool:
-    """Say whether the resolver may name more people by now and can be asked before the next timer."""
+    """Return whether the resolver's result is stale and can be refreshed before the next timer."""
     if state.people_at is None or at - state.people_at < LOOK_UP_EVERY:
         return False
     return state.wakes_at is None or state.wakes_at - at > LOOK_UP_EVERY
 
 
-# -- the steps of an escalation
+# -- Escalation levels
 
 
 def level_at(state: RequestState, at: datetime) -> int:
-    """Return the step of the escalation that holds at *at*; never below the one that was announced."""
+    """Return the escalation level at *at*, which is never below the last announced level."""
     if state.policy is None or state.asked_at is None:
         return state.level
     due = sum(state.asked_at + level.after <= at for level in state.policy.levels)
@@ -138,13 +140,13 @@ def level_at(state: RequestState, at: datetime) -> int:
 
 
 def at_level(rules: Rules, level: int) -> tuple[Respondent, ...]:
-    """Return who may answer at *level*; nobody means that it is not limited."""
+    """Return the users who may answer at *level*. An empty result means unrestricted."""
     begin, people = _reach(rules, level)
     return people if begin or rules.first else ()
 
 
 def _reach(rules: Rules, level: int) -> tuple[int, tuple[Respondent, ...]]:
-    """Return the latest exclusive step up to *level*, 0 for none, and who may answer since."""
+    """Return the last exclusive level up to *level* (0 if none) and the users assigned since then."""
     begin, found = 0, list(rules.first)
     for number, step in enumerate(rules.levels[:level], 1):
         if step.exclusive and step.people:
@@ -154,9 +156,9 @@ def _reach(rules: Rules, level: int) -> tuple[int, tuple[Respondent, ...]]:
 
 
 def _objection(state: RequestState, person: Respondent, now: datetime) -> MayNot | None:
-    """Say what the policy has against a vote of *person* at this step.
+    """Return why the policy denies *person* a vote at the current level, or ``None``.
 
-    Somebody whom the auth manager admits, though no step names them, counts as asked from the beginning.
+    A user who is authorized by the auth manager but not listed at any level counts as an initial assignee.
     """
     rules, level = state.policy or Rules(), level_at(state, now)
     if reason := rules.excludes(person):
@@ -166,14 +168,16 @@ def _objection(state: RequestState, person: Respondent, now: datetime) -> MayNot
         return None
     if begin:
         names = listed([other.name for other in now_open])
-        return MayNot(f"{person.name} could have answered earlier: now {names} may.", "person")
+        return MayNot(
+            f"{person.name} can no longer answer because the request was escalated to {names}.", "person"
+        )
     later = [step for step in rules.levels[level:] if person.is_one_of(step.people)]
     if not later or not rules.first:
         return None
     when = "later"
     if state.asked_at is not None:
         when = f"from {(state.asked_at + later[0].after).astimezone(timezone.utc):%Y-%m-%d %H:%M} UTC"
-    text = f"It is not {person.name}'s turn yet: {person.name} may answer {when}, if it is still open then."
+    text = f"{person.name} cannot answer yet, but may answer {when} if the request is still pending."
     return MayNot(text, "person")
 
 

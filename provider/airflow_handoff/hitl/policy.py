@@ -1,7 +1,7 @@
-"""Who decides, how many of them, by when, and what happens otherwise: written once, judged everywhere.
+"""Approval policies: approvers, quorum, escalation and timeout behavior.
 
-A Dag author writes an :class:`ApprovalPolicy`, some of it perhaps as templates. When the task starts it is
-read into :class:`Rules`: numbers, people and times only, which travel with the request.
+A Dag author writes an :class:`ApprovalPolicy`, which may contain templates. When the task starts, the policy
+is resolved into :class:`Rules`, which are stored with the request.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from pydantic import BaseModel, ConfigDict
 
 from airflow_handoff.hitl.question import Respondent
 
-#: More reminders than that tell nobody anything new.
+#: Maximum number of reminders for a request.
 MAX_REMINDERS = 100
-#: Rounds of request changes, the first question included.
+#: Maximum number of revision rounds, including the first question.
 MAX_ROUNDS = 5
 BRANCH = "branch:"
 
@@ -32,12 +32,13 @@ COMMENT_MODES: tuple[str, ...] = get_args(CommentMode)
 
 @dataclass(frozen=True, kw_only=True)
 class EscalationStep:
-    """The next people, once nobody has decided for a while.
+    """Escalates a request that is still pending after a given time.
 
-    :param after: how long after the question was asked. Templated, as is *users*.
-    :param users: who may answer from then on, as ``assigned_users``; nobody new where left out.
-    :param notifiers: who is told; the request's own notifiers where left out.
-    :param exclusive: whether those who could answer until then no longer may.
+    :param after: The time since the request was created. (templated)
+    :param users: Additional users who may answer from then on, in the format of ``assigned_users``.
+        (templated)
+    :param notifiers: The notifiers for this step. Defaults to the request's notifiers.
+    :param exclusive: If true, the previous assignees can no longer answer.
     """
 
     after: Any
@@ -48,11 +49,11 @@ class EscalationStep:
 
 @dataclass(frozen=True, kw_only=True)
 class Group:
-    """People of whom some have to approve.
+    """A group of users with its own quorum.
 
-    :param name: how the group is called in what people are told.
-    :param users: its members, as ``assigned_users``. Templated, as is *required*.
-    :param required: how many of them have to approve.
+    :param name: The name shown on pages and in notifications.
+    :param users: The members, in the format of ``assigned_users``. (templated)
+    :param required: The number of members who must approve. (templated)
     """
 
     name: str
@@ -62,32 +63,35 @@ class Group:
 
 @dataclass(frozen=True, kw_only=True)
 class ApprovalPolicy:
-    """A policy as a Dag author writes it; every field may be an argument of the operator instead.
+    """A reusable approval policy. Each field can also be passed directly to the operator.
 
-    :param required_approvals: how many different people have to approve; with groups, at least as many as
-        they require together. ``"all"`` is everybody who is asked at first.
-    :param required_rejections: how many have to reject; 1 makes each of them a veto.
-    :param groups: groups with counts of their own; nobody fills two places.
-    :param allow_self_approval: whether the person who triggered the run may decide.
-    :param distinct_from: task ids; who decided there may not decide here.
-    :param resolver: names the people of groups, roles and e-mails: a callable ``(kind, name) -> people``, its
-        path, a mapping ``{"group:finance": [...]}``, or ``"variable:NAME"`` for such a mapping in a Variable.
-    :param approve_if: a template, a value or a callable of the context; true means that nobody is asked.
-    :param remind_after: when to remind for the first time.
-    :param remind_every: how often from then on.
-    :param escalation: who may answer next.
-    :param on_timeout: what happens when the time is up: ``"fail"``, ``"skip"``, ``"reject"``, ``"default"``
-        or ``"auto_approve"``.
-    :param on_reject: what a Reject does: ``"skip"``, ``"fail"`` or ``"branch:<task_id>"``.
-    :param revise: ``(context, comment) -> Question``: a Reject asks the changed question instead.
-    :param max_rounds: how many questions are asked at most, the first included.
-    :param comment: whether to ask for a comment: ``"optional"``, ``"required"`` or ``"required_on_reject"``.
-    :param reminder_notifiers: who is reminded; the request's own notifiers where left out.
-    :param answered_notifiers: who is told of the decision.
-    :param escalated_notifiers: who is told of an escalation, beside the step's own.
-    :param timeout_notifiers: who is told that the time was up.
-    :param cancelled_notifiers: who is told that an earlier question no longer counts: the task was cleared,
-        or failed and is tried again.
+    :param required_approvals: The number of distinct users who must approve, or ``"all"`` for all initial
+        assignees. With groups, at least the sum of the group quorums is required.
+    :param required_rejections: The number of users who must reject. With 1, every approver has a veto.
+    :param groups: Groups with their own quorums. Each user counts toward one group only.
+    :param allow_self_approval: Whether the user who triggered the Dag run may answer.
+    :param distinct_from: IDs of tasks whose respondents may not answer this request.
+    :param resolver: Resolves groups, roles and email addresses to users. A callable ``(kind, name) ->
+        users``, its import path, a mapping ``{"group:finance": [...]}``, or ``"variable:NAME"`` to read such
+        a mapping from a Variable.
+    :param approve_if: A template, a value or a callable that takes the context. If true, the task is approved
+        without creating a request.
+    :param remind_after: The delay before the first reminder.
+    :param remind_every: The interval between further reminders.
+    :param escalation: The escalation steps.
+    :param on_timeout: The action on timeout: ``"fail"``, ``"skip"``, ``"reject"``, ``"default"`` or
+        ``"auto_approve"``.
+    :param on_reject: The action on rejection: ``"skip"``, ``"fail"`` or ``"branch:<task_id>"``.
+    :param revise: A callable ``(context, comment) -> Question``. If set, a rejection starts a new round with
+        the revised question.
+    :param max_rounds: The maximum number of rounds, including the first.
+    :param comment: Whether a comment is ``"optional"``, ``"required"`` or ``"required_on_reject"``.
+    :param reminder_notifiers: Notifiers for reminders. Defaults to the request's notifiers.
+    :param answered_notifiers: Notifiers called when the request is decided.
+    :param escalated_notifiers: Notifiers called on escalation, in addition to the step's notifiers.
+    :param timeout_notifiers: Notifiers called when the request times out.
+    :param cancelled_notifiers: Notifiers called when an earlier request becomes obsolete because the task was
+        cleared or retried.
     """
 
     required_approvals: Any = None
@@ -112,13 +116,13 @@ class ApprovalPolicy:
     cancelled_notifiers: Any = None
 
     def written(self) -> dict[str, Any]:
-        """Return the fields that were written, by name."""
+        """Return the fields that are set, by name."""
         fields = {field.name: getattr(self, field.name) for field in dataclasses.fields(self)}
         return {name: value for name, value in fields.items() if value is not None}
 
 
 FIELDS: tuple[str, ...] = tuple(field.name for field in dataclasses.fields(ApprovalPolicy))
-#: Fields that only an approval has: there is nothing to count where anything can be chosen.
+#: Fields that apply only to approvals, because other requests have no votes to count.
 APPROVAL_ONLY = frozenset(
     {"required_approvals", "required_rejections", "groups", "on_reject", "revise", "max_rounds"}
 )
@@ -129,7 +133,7 @@ class _Rule(BaseModel):
 
 
 class GroupRule(_Rule):
-    """So many of these people have to approve."""
+    """A group's resolved members and quorum."""
 
     name: str
     required: int
@@ -137,10 +141,10 @@ class GroupRule(_Rule):
 
 
 class Level(_Rule):
-    """A step of an escalation.
+    """A resolved escalation step.
 
-    :param after: since the question was asked.
-    :param people: who may answer from then on, too, or only they if *exclusive*.
+    :param after: The time since the request was created.
+    :param people: The users to add. If *exclusive* is true, they replace the previous assignees.
     """
 
     after: timedelta
@@ -149,21 +153,21 @@ class Level(_Rule):
 
 
 class Excluded(_Rule):
-    """Somebody who may not decide, with the reason as a sentence about them."""
+    """A user who may not answer, with a one-sentence reason."""
 
     person: Respondent
     reason: str
 
     def means(self, person: Respondent) -> bool:
-        """Say whether *person* is out: by any name, for Airflow tells only the name of who triggers a run."""
+        """Match *person* by ID or name, because Airflow records only the name of the triggering user."""
         return bool({person.id, person.name} & ({self.person.id, self.person.name} - {""}))
 
 
 class Rules(_Rule):
-    """A policy with its people resolved: JSON values only.
+    """A resolved, JSON-serializable policy.
 
-    :param first: who may answer from the beginning; nobody means everybody whom Airflow lets answer.
-    :param max_rounds: how many questions may be asked; 1 where a Reject is final.
+    :param first: The initial assignees. If empty, any user authorized by Airflow may answer.
+    :param max_rounds: The maximum number of rounds; 1 if a rejection is final.
     """
 
     required_approvals: int = 1
@@ -180,16 +184,16 @@ class Rules(_Rule):
 
     @property
     def everyone(self) -> tuple[Respondent, ...]:
-        """All who may answer at any level, without those excluded; nobody means that it is not limited."""
+        """The eligible users of all levels. Empty if the request is unrestricted."""
         return self.named if self.first else ()
 
     @property
     def named(self) -> tuple[Respondent, ...]:
-        """All who are named at any level, without those excluded."""
+        """The users listed at any level, except excluded users."""
         return self.able(chain(self.first, *(level.people for level in self.levels)))
 
     def joined_by(self, later: Rules) -> Rules:
-        """Add the people that *later*, the same policy read again, has beside these."""
+        """Merge in the users from *later*, a newer resolution of the same policy."""
 
         def joined(known: Sequence[Any], others: Sequence[Any]) -> tuple[Any, ...]:
             return tuple(
@@ -202,41 +206,41 @@ class Rules(_Rule):
         return self.model_copy(update={"groups": groups, "levels": levels, "first": first})
 
     def excludes(self, person: Respondent) -> str | None:
-        """Say why *person* may not decide at all; ``None`` where nothing is against it."""
+        """Return why *person* is excluded, or ``None`` if they are not."""
         return next((item.reason for item in self.excluded if item.means(person)), None)
 
     def able(self, people: Iterable[Respondent]) -> tuple[Respondent, ...]:
-        """Return *people* without those excluded, each once."""
+        """Return *people* without excluded users and duplicates."""
         return each_once(person for person in people if self.excludes(person) is None)
 
 
 def each_once(people: Iterable[Respondent]) -> tuple[Respondent, ...]:
-    """Leave out whoever comes again, by id."""
+    """Deduplicate users by ID."""
     return tuple({person.id: person for person in people}.values())
 
 
 def needed_approvals(rules: Rules) -> int:
-    """Return how many people have to approve in all."""
+    """Return the total number of approvals required."""
     return max(rules.required_approvals, sum(group.required for group in rules.groups))
 
 
 def rule_problems(rules: Rules) -> list[str]:
-    """List, one sentence each, what keeps *rules* from ever being satisfied."""
+    """Return an error message for each reason why *rules* can never be satisfied."""
     counts = ("required_approvals", "required_rejections", "max_rounds")
     numbers = {f'"{name}"': getattr(rules, name) for name in counts}
     numbers |= {f'"required" of group {group.name!r}': group.required for group in rules.groups}
-    found = [f"{name} has to be at least 1, not {value}." for name, value in numbers.items() if value < 1]
+    found = [f"{name} must be at least 1, got {value}." for name, value in numbers.items() if value < 1]
     names = [group.name for group in rules.groups]
     if len(set(names)) < len(names):
-        found.append(f'"groups" repeats a name: {names!r}.')
+        found.append(f'"groups" contains duplicate names: {names!r}.')
     return found or _people_problems(rules) or [*_exclusive_problems(rules)]
 
 
 def _people_problems(rules: Rules) -> list[str]:
-    """List what there are too few people for."""
+    """Return an error message for each quorum that has too few eligible users."""
     everyone, groups = rules.everyone, rules.groups
     if rules.first and not everyone:
-        return [f"nobody is left who may answer: {'; '.join(item.reason for item in rules.excluded)}"]
+        return [f"all assignees are excluded: {'; '.join(item.reason for item in rules.excluded)}"]
     found = []
     out = f" ({len(rules.excluded)} excluded)" if rules.excluded else ""
     for needed, what in ((needed_approvals(rules), "approval"), (rules.required_rejections, "rejection")):
@@ -244,31 +248,31 @@ def _people_problems(rules: Rules) -> list[str]:
             found.append(f"{_too_few(needed, what, len(everyone))}{out}.")
     for group in groups:
         if group.required > (able := len(rules.able(group.people))):
-            needs = f"{group.required} approval{'s' * (group.required > 1)} of {group.name} required"
-            found.append(f"{needs}, but only {able} of {group.name} may answer.")
+            needs = f"group {group.name} requires {group.required} approval{'s' * (group.required > 1)}"
+            found.append(f"{needs}, but only {able} of its members may answer.")
     if not found and everyone and (short := unfilled(groups, everyone)):
-        needs = f"the groups require {sum(group.required for group in groups)} different people"
-        found.append(f"{needs}, but the same people are in several: {_named(short)} cannot be filled.")
+        needs = f"the groups require {sum(group.required for group in groups)} distinct users"
+        found.append(f"{needs}, but their members overlap: {_named(short)} cannot be filled.")
     return found
 
 
 def _exclusive_problems(rules: Rules) -> Iterator[str]:
-    """Yield what could no longer be decided once a step takes the earlier people away."""
+    """Yield an error message for each exclusive step that makes the quorum unreachable."""
     needed = needed_approvals(rules)
     for number, step in enumerate(rules.levels, 1):
         left = rules.able(person for later in rules.levels[number - 1 :] for person in later.people)
         short = unfilled(rules.groups, left)
         if step.exclusive and not step.people:
-            yield f"escalation step {number} is exclusive, but names nobody: give its users."
+            yield f"escalation step {number} is exclusive, so it must specify users."
         elif step.exclusive and (needed > len(left) or short):
-            since = f"from escalation step {number} on, which is exclusive"
+            since = f"after exclusive escalation step {number}"
             since += f" and {_named(short)} cannot be filled" if short else ""
-            more = "name more users there, or leave out exclusive=True"
+            more = "add users to that step, or remove exclusive=True"
             yield f"{_too_few(needed, 'approval', len(left))} {since}: {more}."
 
 
 def _too_few(needed: int, what: str, able: int) -> str:
-    people = "1 person" if able == 1 else f"{able} people"
+    people = "1 user" if able == 1 else f"{able} users"
     return f"{needed} {what}{'s' * (needed > 1)} required, but only {people} may answer"
 
 
@@ -277,9 +281,9 @@ def _named(missing: Mapping[str, int]) -> str:
 
 
 def unfilled(groups: Sequence[GroupRule], people: Iterable[Respondent]) -> dict[str, int]:
-    """Count the places of each group that stay empty if each of *people* takes at most one.
+    """Count each group's unfilled quorum slots if every user fills at most one.
 
-    The places are given out so that as few as possible stay empty.
+    Uses maximum bipartite matching, so that as few slots as possible stay unfilled.
     """
     places = [group for group in groups for _ in range(group.required)]
     taken_by: dict[int, Respondent] = {}
@@ -289,7 +293,7 @@ def unfilled(groups: Sequence[GroupRule], people: Iterable[Respondent]) -> dict[
             if place in tried or not person.is_one_of(group.people):
                 continue
             tried.add(place)
-            # Whoever sits there may find another place.
+            # Try to move the slot's current user to another slot.
             if place not in taken_by or seat(taken_by[place], tried):
                 taken_by[place] = person
                 return True

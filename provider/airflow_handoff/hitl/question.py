@@ -1,4 +1,4 @@
-"""What is asked of a person and what comes back: plain, frozen values that travel as JSON."""
+"""Immutable, JSON-serializable models for questions, answers and votes."""
 
 from __future__ import annotations
 
@@ -14,23 +14,23 @@ from pydantic import AliasChoices, BaseModel, ConfigDict, Field, model_validator
 
 from airflow_handoff.hitl.digest import names, of_question
 
-#: Keys that Airflow's serialization gives a meaning to; anywhere in a value they make it unreadable.
+#: Keys reserved by Airflow's serialization. A value that contains one cannot be deserialized.
 SERIALIZATION_KEYS = frozenset(
     {"__classname__", "__version__", "__data__", "__id__", "__cache__", "__type", "__source", "__var"}
 )
-#: Beside the form fields: a comment, the question that a page has shown, and a sign that the api-server
-#: resumes answered tasks at once.
+#: Extra keys sent with the form fields: the comment, the question that the page displayed, and a flag that
+#: the API server resumes answered tasks immediately.
 COMMENT, SEEN, RESUMES = "comment", "handoff:seen", "handoff:resumes"
-#: Names that Airflow's page and our routes use beside the form fields.
+#: Names reserved by the Airflow UI and Handoff's endpoints.
 RESERVED_FIELDS = frozenset({"_options", "map_index", COMMENT, SEEN, RESUMES})
 MAX_COMMENT_CHARS = 4_096
 MAX_DEPTH = 32
-#: What MessagePack holds; Airflow's supervisors hand every answer over in it and die of a larger number.
+#: The integer range of MessagePack. A larger number in an answer crashes Airflow's supervisor.
 SMALLEST_INTEGER, LARGEST_INTEGER = -(2**63), 2**64 - 1
 
 
 class Respondent(BaseModel):
-    """A person who may answer, or who did: the auth manager's id as text, and the name to show."""
+    """An assignee or respondent: the auth manager's user ID as a string, and a display name."""
 
     model_config = ConfigDict(defer_build=True, frozen=True, coerce_numbers_to_str=True)
 
@@ -47,36 +47,37 @@ class Respondent(BaseModel):
 
     @classmethod
     def of(cls, value: Any) -> Respondent:
-        """Read a person from an id, or from a mapping that has an id or a name."""
+        """Create a respondent from an ID, or from a mapping with an ID or a name."""
         return cls.model_validate(value)
 
     @property
     def known_by(self) -> frozenset[str]:
-        """By what others may mean this person: the id, and a name that cannot be somebody else's id.
+        """The identifiers that refer to this user: the ID, and the name unless it is numeric.
 
-        Many auth managers count their users, and let them choose a number for a name.
+        Many auth managers use sequential IDs, so a numeric name could be another user's ID.
         """
-        # An auth manager may leave a name empty: that is nobody's name.
+        # An auth manager may return an empty name, which must not match anyone.
         return frozenset({self.id, "" if self.name.isdecimal() else self.name} - {""})
 
     def is_same_as(self, other: Respondent) -> bool:
-        """Say whether both are one person: two may share a name, but nobody has another's id for a name.
+        """Return whether both are the same user. A shared name alone is not a match.
 
-        An auth manager's ids may be numbers, while a Dag, and so a signed link, names people by their logins.
+        An ID may match a name, because Dags and signed links identify users by username even if the auth
+        manager's IDs are numeric.
         """
         return self.id in other.known_by or other.id in self.known_by
 
     def is_one_of(self, people: Iterable[Respondent]) -> bool:
-        """Say whether this person is among *people*, by id or by name."""
+        """Return whether this user is in *people*, by ID or name."""
         return any(self.known_by & other.known_by for other in people)
 
 
 @dataclass(frozen=True)
 class FormField:
-    """One field of the form.
+    """A form field.
 
-    :param schema: JSON schema that a value has to satisfy; empty means any JSON value.
-    :param has_default: whether *value* stands in for a missing value; a field without one is required.
+    :param schema: The JSON Schema for the value. An empty schema allows any JSON value.
+    :param has_default: Whether *value* is used if the field is omitted. If not, the field is required.
     """
 
     name: str
@@ -87,12 +88,12 @@ class FormField:
 
 
 class Question(BaseModel):
-    """Everything a person sees and may answer.
+    """The content of a request and the answers that it allows.
 
-    :param body: details as Markdown.
-    :param multiple: whether more than one option may be chosen.
-    :param form: the fields to fill in, by name.
-    :param assigned_users: who may answer; empty means everybody whom Airflow lets answer.
+    :param body: Details in Markdown.
+    :param multiple: Whether more than one option may be chosen.
+    :param form: The form fields, by name.
+    :param assigned_users: The assignees. If empty, any user authorized by Airflow may answer.
     """
 
     model_config = ConfigDict(frozen=True)
@@ -105,44 +106,45 @@ class Question(BaseModel):
     assigned_users: tuple[Respondent, ...] = ()
 
     def filled_in(self, values: Mapping[str, Any]) -> Question:
-        """Return the question with *values* in its form, for others to see and to take over."""
+        """Return a copy with *values* as the form's defaults."""
         known = {name: field for name, field in self.form.items() if name in values}
         filled = {name: replace(field, has_default=True, value=values[name]) for name, field in known.items()}
         return self.model_copy(update={"form": {**self.form, **filled}})
 
     @property
     def digest(self) -> str:
-        """One line over what is read and may be answered, whoever is asked; see :mod:`.digest`.
+        """The digest of the question's content; see :mod:`.digest`.
 
-        A group may have other members the next time; the question is the same.
+        Assignees are not included, because a change in group membership does not change the question.
         """
         return of_question(self)
 
     def has_digest(self, digest: str) -> bool:
-        """Say whether *digest* is that of this question, by the formula of whichever version wrote it."""
+        """Return whether *digest* matches this question under any formula."""
         return names(digest, self)
 
 
-#: Outcomes that let the run go on as if a person had said yes.
+#: Outcomes that count as an approval.
 APPROVED = ("approved", "approved_by_rule", "auto_approved")
 APPROVE, REJECT = "Approve", "Reject"
 
 
-#: A result names the person as Airflow's operators do.
+#: Task results use the standard provider's key for the respondent.
 _RESPONDENT = AliasChoices("respondent", "responded_by_user")
 
 
 class Answer(BaseModel):
-    """What a person answered; ``Answer.model_validate`` reads the result of a task, too.
+    """A user's answer. ``Answer.model_validate`` also accepts the result of a HITL task.
 
-    :param params_input: values of the form fields.
-    :param respondent: who answered; ``None`` for a default that was applied on timeout.
-    :param channel: how the answer came in, for example ``page`` or ``cli``.
-    :param timedout: whether the time was up. This and what follows is in a result only.
-    :param outcome: for example ``approved``, ``rejected`` or ``timed_out``.
-    :param code: the name of the error that failed the task, if one did.
-    :param digest: SHA-256 of the question as it was asked.
-    :param votes: who said what, in the order of voting.
+    :param params_input: The form values.
+    :param respondent: The user who answered, or ``None`` if defaults were applied on timeout.
+    :param channel: How the answer was submitted, for example ``page`` or ``cli``.
+    :param timedout: Whether the request timed out. This and the following fields are set only in task
+        results.
+    :param outcome: For example ``approved``, ``rejected`` or ``timed_out``.
+    :param code: The name of the error that failed the task, if any.
+    :param digest: The SHA-256 digest of the question.
+    :param votes: The votes in chronological order.
     """
 
     model_config = ConfigDict(frozen=True)
@@ -153,7 +155,7 @@ class Answer(BaseModel):
     responded_at: datetime | None = None
     comment: str | None = None
     channel: str | None = Field(None, validation_alias=AliasChoices("channel", "door"))
-    # An answer is stored without what a result adds to it.
+    # Result-only fields are not stored with an answer.
     timedout: bool = Field(default=False, exclude=True)
     outcome: str | None = Field(default=None, exclude=True)
     code: str | None = Field(default=None, exclude=True)
@@ -167,16 +169,16 @@ class Answer(BaseModel):
 
     @property
     def approved(self) -> bool:
-        """Whether this is an approval: by people, by rule, or by a timeout that was told to approve."""
+        """Whether the request was approved by users, by a rule, or automatically on timeout."""
         return self.chosen_options == (APPROVE,) if self.outcome is None else self.outcome in APPROVED
 
 
 class Vote(Answer):
-    """An answer that was counted.
+    """An answer that counts toward a quorum.
 
-    :param level: the step of the escalation at which it was given, from 0.
-    :param on_behalf_of: for whom the respondent answered, if for somebody else.
-    :param changed: what an approval has in the form that was not there: by field, before and after.
+    :param level: The escalation level when the vote was cast, starting at 0.
+    :param on_behalf_of: The delegator, if the respondent voted as a delegate.
+    :param changed: The fields that the approver corrected, as ``{name: (old, new)}``.
     """
 
     level: int = 0
@@ -185,40 +187,40 @@ class Vote(Answer):
 
     @property
     def counts_for(self) -> Respondent:
-        """Whose vote it is."""
+        """The user on whose behalf the vote is counted."""
         return self.on_behalf_of or self.respondent or NOBODY
 
     @property
     def plain(self) -> Answer:
-        """The vote as the answer that it was."""
+        """The answer without the vote-specific fields."""
         return Answer(**self.model_dump(exclude={"level", "on_behalf_of", "changed"}))
 
     @property
     def verb(self) -> Literal["approved", "rejected"]:
-        """What was done."""
+        """The decision, as a past-tense verb."""
         return "approved" if APPROVE in self.chosen_options else "rejected"
 
 
-#: Stands in where nobody is named.
+#: Placeholder for a missing respondent.
 NOBODY = Respondent.model_construct(id="", name="nobody")
-# Its votes are known by now; subclasses elsewhere could not name them.
+# Resolve the forward reference to Vote here, because subclasses in other modules cannot.
 Answer.model_rebuild()
 
 
 def option_problems(options: Sequence[Any]) -> list[str]:
-    """List, one sentence each, what keeps *options* from being offered."""
+    """Validate *options* and return the error messages."""
     if not options:
-        return ['"options" cannot be empty: give at least one text.']
+        return ['"options" cannot be empty. Provide at least one option.']
     if wrong := [option for option in options if not isinstance(option, str) or not option]:
-        return [f'"options" has to be a list of non-empty texts; these are not: {wrong!r}.']
+        return [f'"options" must contain only non-empty strings, got {wrong!r}.']
     if problems := json_problems(options):
         return [f'"options" {problems[0]}.']
     repeated = sorted({option for option in options if options.count(option) > 1})
-    return [f'"options" repeats {repeated!r}: give each option once.'] if repeated else []
+    return [f'"options" contains duplicates: {repeated!r}.'] if repeated else []
 
 
 def default_problems(defaults: Sequence[Any], options: Sequence[str], multiple: bool) -> list[str]:
-    """List what keeps *defaults* from standing in for an answer."""
+    """Validate *defaults* against the options and return the error messages."""
     problems = []
     if unknown := [default for default in defaults if default not in options]:
         expected = f"a subset of options {list(options)!r}"
@@ -229,22 +231,22 @@ def default_problems(defaults: Sequence[Any], options: Sequence[str], multiple: 
 
 
 def form_problems(form: Mapping[str, FormField]) -> list[str]:
-    """List what keeps *form* from being shown: reserved names, broken schemas, defaults that are no JSON."""
+    """Return error messages for reserved field names, invalid schemas and non-JSON defaults."""
     found = []
     for name, asked in form.items():
         if name in RESERVED_FIELDS or name in SERIALIZATION_KEYS:
-            found.append(f'"{name}" is not allowed in params: Airflow or the form uses it. Rename the field.')
+            found.append(f'"{name}" is not allowed in params because the name is reserved. Rename the field.')
         try:
             jsonschema.Draft202012Validator.check_schema(asked.schema)
         except jsonschema.SchemaError as error:
-            found.append(f"the schema of field {name!r} is no JSON schema: {error.message}.")
+            found.append(f"the schema of field {name!r} is not a valid JSON Schema: {error.message}.")
         found += [f"the schema of field {name!r} {problem}." for problem in json_problems(asked.schema)]
         found += [f"the default of field {name!r} {problem}." for problem in json_problems(asked.value)]
     return found
 
 
 def json_problems(value: Any) -> list[str]:
-    """List what keeps *value* from travelling as JSON through Airflow's database and serialization."""
+    """Return the reasons why Airflow cannot store or serialize *value* as JSON."""
     return list(dict.fromkeys(_json_problems(value, 0)))
 
 
@@ -258,21 +260,21 @@ def _json_problems(value: Any, depth: int) -> Iterator[str]:
             elif isinstance(key, str):
                 yield from _json_problems(key, depth)
             else:
-                yield f"has the key {key!r}, which is not a text"
+                yield f"has the key {key!r}, which is not a string"
             yield from _json_problems(item, depth + 1)
     elif isinstance(value, (list, tuple)):
         for item in value:
             yield from _json_problems(item, depth + 1)
     elif isinstance(value, str):
         if "\0" in value:
-            yield "has a NUL character, which databases refuse"
+            yield "contains a NUL character, which cannot be stored in the database"
         if re.search("[\ud800-\udfff]", value):
-            yield "has half a surrogate pair, which is no text"
+            yield "contains an unpaired surrogate, which is not valid Unicode"
     elif isinstance(value, int):
         if not SMALLEST_INTEGER <= value <= LARGEST_INTEGER:
-            yield "has a whole number of more than 64 bits, which Airflow cannot hand to a task"
+            yield "contains an integer of more than 64 bits, which Airflow cannot pass to a task"
     elif isinstance(value, float):
         if not math.isfinite(value):
-            yield f"has the number {value}, which JSON does not know"
+            yield f"contains the number {value}, which is not valid JSON"
     elif value is not None:
-        yield f"has a {type(value).__name__}, which JSON does not know"
+        yield f"contains a {type(value).__name__}, which is not JSON serializable"

@@ -1,4 +1,4 @@
-"""The signature of a webhook: who sent it, and when, so that a receiver can believe it. Pure."""
+"""Sign and verify webhook notifications."""
 
 from __future__ import annotations
 
@@ -7,24 +7,25 @@ import hmac
 from datetime import datetime, timedelta
 
 TIMESTAMP, SIGNATURE = "Handoff-Timestamp", "Handoff-Signature"
-#: How old a message may be when it is checked.
+#: The maximum age of a message at verification.
 MAX_AGE = timedelta(minutes=5)
 
 
 def sign(secret: str, timestamp: int, body: bytes) -> str:
-    """Return the value of ``Handoff-Signature``: HMAC-SHA256 over the timestamp, a dot, and the body.
+    """Return the ``Handoff-Signature`` header value, an HMAC-SHA256 of ``<timestamp>.<body>``.
 
-    :param timestamp: seconds since 1970, as in ``Handoff-Timestamp``.
+    :param timestamp: Unix time in seconds, as sent in ``Handoff-Timestamp``.
     """
     digest = hmac.new(secret.encode(), f"{timestamp}.".encode() + body, hashlib.sha256).hexdigest()
     return f"sha256={digest}"
 
 
 def is_genuine(secret: str, timestamp: str, signature: str, body: bytes, now: datetime) -> bool:
-    """Say whether a message was signed with *secret* within the last five minutes.
+    """Return whether a message was signed with *secret* within the last five minutes.
 
-    :param timestamp: as the header has it, likewise *signature*.
-    :param now: with time zone.
+    :param timestamp: The ``Handoff-Timestamp`` header value.
+    :param signature: The ``Handoff-Signature`` header value.
+    :param now: The current time, timezone-aware.
     """
     if not timestamp.isascii() or not timestamp.isdecimal() or len(timestamp) > 12:
         return False

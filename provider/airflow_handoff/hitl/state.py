@@ -1,4 +1,4 @@
-"""What a waiting task remembers: one versioned dictionary in the resume kwargs of every park."""
+"""The state of a pending request, stored as a versioned dictionary in the task's resume kwargs."""
 
 from __future__ import annotations
 
@@ -18,19 +18,19 @@ from airflow_handoff.hitl.values import value_reasons
 
 HANDOFF_KEY = "handoff"
 STATE_VERSION = 1
-#: After so many refused answers the task stops asking.
+#: The task fails after this many invalid answers.
 MAX_REFUSED = 20
-#: A request that is refused or reminded of more often keeps its first events only.
+#: Events beyond this limit are dropped.
 MAX_EVENTS = 100
-#: The latest progress posts of a callback are kept.
+#: The number of recent progress updates stored for a callback.
 MAX_PROGRESS = 20
-#: Marks the event that resumes a task to look up its people again, not for a timer.
+#: Marks a resume event that makes the task resolve its assignees again.
 LOOK_UP = "look_up"
-#: Marks the event that resumes a task to tell somebody who has been given a place.
+#: Marks a resume event that makes the task notify a new assignee.
 TELL = "tell"
-#: The ``error_type`` of the event that resumes a task to end it: ``by`` whom, with a ``note``.
+#: The ``error_type`` of the resume event for a withdrawn request. The event also has ``by`` and ``note``.
 WITHDRAWN = "withdrawn"
-#: The XCom by which a task asks for the ``threads`` of the attempt before.
+#: The XCom key that a task reads to get the previous attempt's ``threads``.
 THREADS = "handoff_threads"
 #: Form fields that a callback fills in.
 STATUS, PAYLOAD = "status", "payload"
@@ -55,7 +55,7 @@ class _Part(BaseModel):
 
 
 class Refusal(_Part):
-    """An answer that reached the task and was refused there, with a sentence for each broken rule."""
+    """An answer that failed validation in the task, with one message per error."""
 
     reasons: tuple[str, ...]
     chosen_options: tuple[str, ...] = ()
@@ -63,13 +63,13 @@ class Refusal(_Part):
     at: datetime | None = None
 
     def __str__(self) -> str:
-        who = self.respondent.name if self.respondent else "somebody"
+        who = self.respondent.name if self.respondent else "unknown user"
         when = f" at {self.at.isoformat(timespec='seconds')}" if self.at else ""
         return f"{who}{when}: {' '.join(self.reasons)}"
 
 
 class _Texts(_Part):
-    """Stored as a list of texts: the api-server can add one to a parked task, however Airflow encodes it."""
+    """A model stored as a list of strings, which both of Airflow's serializers leave unchanged."""
 
     @model_validator(mode="before")
     @classmethod
@@ -82,7 +82,7 @@ class _Texts(_Part):
 
 
 class Delegation(_Texts):
-    """Until a certain time, *receiver* may answer for *giver*; both are ids or names."""
+    """Allows *receiver* to answer on behalf of *giver* until a given time. Both are IDs or names."""
 
     giver: str
     receiver: str
@@ -90,9 +90,9 @@ class Delegation(_Texts):
 
 
 class Event(_Texts):
-    """Something that happened to a request while it waited, for its trace.
+    """An event in a request's trace.
 
-    :param detail: a channel, the code of a reason or a number; never a text written by a person.
+    :param detail: A channel, reason code or number. Never user-provided text.
     """
 
     at: datetime
@@ -101,12 +101,12 @@ class Event(_Texts):
 
 
 class Untold(_Part):
-    """Who could not be told that it is their turn.
+    """Notifications that could not be delivered.
 
-    :param reasons: for each of them the name and what went wrong.
-    :param nobody: whether nobody else was told either, so that the request waits unknown to all.
-    :param tries: how often it was tried.
-    :param again_at: when the task tries again; ``None`` where it does not.
+    :param reasons: The recipient and error for each failure.
+    :param nobody: Whether every delivery failed, so that no assignee knows about the request.
+    :param tries: The number of delivery attempts.
+    :param again_at: The time of the next attempt, or ``None`` if there is none.
     """
 
     reasons: tuple[str, ...]
@@ -115,21 +115,18 @@ class Untold(_Part):
     again_at: datetime | None = None
 
     def __str__(self) -> str:
-        who = (
-            "Nobody could be told of this request"
-            if self.nobody
-            else "Some could not be told of this request"
-        )
-        again = f" The next try is at {self.again_at:%H:%M} UTC." if self.again_at else ""
+        who = "No assignee could be notified" if self.nobody else "Some assignees could not be notified"
+        again = f" Retrying at {self.again_at:%H:%M} UTC." if self.again_at else ""
         return f"{who}: {'; '.join(self.reasons)}.{again}"
 
 
 class Terms(_Part):
-    """What is agreed with a system that answers.
+    """The settings of a callback request.
 
-    :param schema_: JSON schema of the payload of a success; empty takes any.
-    :param manual: whether a person may end the wait in the system's place.
-    :param extends: seconds from a progress post to the new deadline; ``None`` leaves the deadline.
+    :param schema_: The JSON Schema for a success payload. An empty schema allows any payload.
+    :param manual: Whether a user may answer instead of the external system.
+    :param extends: Seconds from a progress update to the new deadline. ``None`` leaves the deadline
+        unchanged.
     """
 
     schema_: dict[str, Any] = Field(default_factory=dict)
@@ -137,37 +134,37 @@ class Terms(_Part):
     extends: float | None = None
 
     def payload_reasons(self, payload: Any) -> tuple[str, ...]:
-        """Say what breaks the schema, one sentence each."""
+        """Validate a payload and return the error messages."""
         return tuple(value_reasons(FormField(name=PAYLOAD, schema=self.schema_), payload))
 
 
 class RequestState(_Part):
-    """The state of one request between two rounds.
+    """The state of a request while its task is suspended.
 
-    :param defaults: options that are taken on timeout; ``None`` means that a timeout fails the task.
-    :param policy: who decides and how; ``None`` means that the first valid answer decides.
-    :param refused: answers that were refused in this try.
-    :param level: the step of the escalation that was announced, from 0.
-    :param asked_at: when the question of this round was first asked; timers count from it.
-    :param wakes_at: when a timer resumes the task, at the latest.
-    :param round: from 1; each request for changes begins the next.
-    :param earlier: votes on the questions of earlier rounds.
-    :param handed: places that were given to others in the requests of this task alone.
-    :param held: digest of the value that an approval releases, where it lies outside of this state.
-    :param ti_id: the task instance's id, which is new in each attempt.
-    :param row_people: whom Airflow's row names, and so whom Airflow's own route asks the auth manager about.
-        They differ from the question's where Airflow kept an earlier question.
-    :param admitted: ids of people whom the auth manager admitted to this question, where *row_people* differ.
-    :param people_at: when a resolver was last asked who may answer; ``None`` where people are written by id.
-    :param channel: how the answer came in that resumes the task, if our plugin took it.
-    :param events: kept only where the worker that asks is traced.
-    :param asked_in: ``traceparent`` of the span in which the question was first asked.
-    :param callback: the terms for the system that answers; ``None`` where a person does.
-    :param progress: time and message of its latest progress posts.
-    :param fatal: the payload of a fatal callback that a person decides about, as JSON text.
-    :param told: the ids and addresses that know of the request, each with the digest of what they were told.
-    :param untold: who could not be told.
-    :param threads: by address, what later messages answer.
+    :param defaults: The options chosen on timeout. If ``None``, a timeout fails the task.
+    :param policy: The resolved policy. If ``None``, the first valid answer decides.
+    :param refused: The invalid answers received in this attempt.
+    :param level: The last announced escalation level, starting at 0.
+    :param asked_at: When this round started. Timers are relative to it.
+    :param wakes_at: The latest time at which a timer resumes the task.
+    :param round: The revision round, starting at 1.
+    :param earlier: Votes on earlier versions of the question.
+    :param handed: Reassignments, which apply only to this task's requests.
+    :param held: The digest of the result pending approval, if that is stored elsewhere.
+    :param ti_id: The task instance ID, which changes with each attempt.
+    :param row_people: The assignees in Airflow's HITL row, which Airflow's endpoint uses for authorization.
+        They differ from the question's assignees if Airflow kept the row of an earlier question.
+    :param admitted: IDs of the users that the auth manager authorized, if *row_people* is outdated.
+    :param people_at: When the resolver was last called, or ``None`` if assignees are listed by ID.
+    :param channel: The channel of the answer that resumes the task, if the plugin received it.
+    :param events: Trace events. Recorded only if tracing is enabled on the worker.
+    :param asked_in: The ``traceparent`` of the span that created the request.
+    :param callback: The callback settings, or ``None`` if a user answers.
+    :param progress: The timestamp and message of each recent progress update.
+    :param fatal: The JSON payload of a fatal callback that was escalated to a user.
+    :param told: Maps each notified user ID or address to the digest of the question that was sent.
+    :param untold: The notifications that could not be delivered.
+    :param threads: Maps each address to the message that follow-ups reply to.
     """
 
     version: int = STATE_VERSION
@@ -212,10 +209,10 @@ class RequestState(_Part):
 
     @classmethod
     def from_kwargs(cls, next_kwargs: Mapping[str, Any] | None) -> RequestState | None:
-        """Read the state from resume kwargs, as a task gets them or as they lie in Airflow's database.
+        """Load the state from resume kwargs, either deserialized or as stored in the database.
 
-        :returns: ``None`` where the key is missing: the task was not parked by this package.
-        :raises UnknownStateVersion: if a newer version of this package parked the task.
+        :returns: ``None`` if the task was not suspended by Handoff.
+        :raises UnknownStateVersion: If a newer version of Handoff wrote the state.
         """
         kwargs = unwrapped(next_kwargs)
         if not isinstance(kwargs, Mapping) or not isinstance(raw := kwargs.get(HANDOFF_KEY), Mapping):
@@ -237,16 +234,16 @@ class RequestState(_Part):
         progress: tuple[str, str] | None = None,
         **fields: Any,
     ) -> Any:
-        """Change the state in the resume kwargs of a waiting task, encoded as they lie in Airflow's database.
+        """Return a copy of serialized resume kwargs with an updated state.
 
-        :param admitted: ids to add; *event* and *progress* are added, too.
-        :param fields: ``channel``, ``deadline``, ``delegations`` or ``handed``, to replace; ``None`` changes
-            nothing.
-        :raises ValueError: if the kwargs are not encoded as expected.
+        :param admitted: User IDs to append. *event* and *progress* are also appended.
+        :param fields: New values for ``channel``, ``deadline``, ``delegations`` or ``handed``. ``None`` is
+            ignored.
+        :raises ValueError: If the kwargs have an unexpected encoding.
         """
         changed = copy.deepcopy(next_kwargs)
         known = _inside(_inside(changed).get(HANDOFF_KEY))
-        # Both encodings of Airflow leave texts and lists as they are.
+        # Both of Airflow's serializers leave strings and lists unchanged.
         known.update({name: to_jsonable_python(new) for name, new in fields.items() if new is not None})
         known["admitted"] = list(dict.fromkeys([*(known.get("admitted") or ()), *admitted]))
         if event is not None:
@@ -257,34 +254,34 @@ class RequestState(_Part):
 
     @staticmethod
     def removed(next_kwargs: Any) -> Any:
-        """Return the resume kwargs of a waiting task without the state, encoded as in Airflow's database."""
+        """Return a copy of serialized resume kwargs without the state."""
         changed = copy.deepcopy(next_kwargs)
         del _inside(changed)[HANDOFF_KEY]
         return changed
 
     def asking(self, question: Question, *, held: str | None = None) -> RequestState:
-        """Return the state with another question, and perhaps another digest of what it releases."""
+        """Return a copy with a new question and, optionally, a new digest of the pending result."""
         held = held or self.held
         digest = of_question(question, held)
         return self.model_copy(update={"question": question, "held": held, "digest": digest})
 
     def is_about(self, digest: str) -> bool:
-        """Say whether an answer with this digest was given to what is asked, whichever version wrote it."""
+        """Return whether *digest* matches the current question under any formula."""
         return names(digest, self.question, self.held)
 
     def with_event(self, event: Event) -> RequestState:
-        """Return the state with one more event."""
+        """Return a copy with *event* appended."""
         return self.model_copy(update={"events": (*self.events, event)[:MAX_EVENTS]})
 
     def vote_of(self, person: Respondent) -> Vote | None:
-        """Return the vote that *person* has given, or that was given for them."""
+        """Return the vote cast by or on behalf of *person*."""
         own = (vote for vote in self.votes if vote.respondent and vote.respondent.is_same_as(person))
         given = (vote for vote in self.votes if vote.on_behalf_of and person.is_one_of([vote.on_behalf_of]))
         return next(own, None) or next(given, None)
 
 
 def unwrapped(value: Any) -> Any:
-    """Take off the envelopes of Airflow's two serializations; a time becomes RFC 3339 text."""
+    """Strip the envelopes of Airflow's two serializers. Datetimes become RFC 3339 strings."""
     if isinstance(value, (list, tuple)):
         return [unwrapped(item) for item in value]
     if not isinstance(value, Mapping):
@@ -300,9 +297,9 @@ def unwrapped(value: Any) -> Any:
 
 
 def _inside(value: Any) -> Any:
-    """Return the mapping in an envelope of Airflow's serializations, itself and no copy."""
+    """Return the mapping inside a serialization envelope, without copying it."""
     while isinstance(value, Mapping) and set(value) == {"__type", "__var"}:
         value = value["__var"]
     if not isinstance(value, dict):
-        raise ValueError(f"expected a mapping, not a {type(value).__name__}")
+        raise ValueError(f"expected a mapping, got {type(value).__name__}")
     return value

@@ -1,4 +1,7 @@
-"""Values and names as people read them, written as Markdown: what somebody has written stays text."""
+"""Format values and names as Markdown, escaping user-provided text.
+
+The output becomes part of request bodies, so changing it changes their digests.
+"""
 
 from __future__ import annotations
 
@@ -7,27 +10,27 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-#: Wider tables are read better as JSON.
+#: Tables with more columns are shown as JSON.
 _MOST_COLUMNS = 12
-#: Values in values are tables of their own up to here, below that JSON.
+#: Nested values are shown as tables up to this depth, and as JSON below it.
 _DEEPEST = 1
 _NOTHING = "\N{EN DASH}"
 
 
 def escaped(text: str) -> str:
-    """Return *text* so that Markdown shows it as it is: people may have written some of it."""
-    # Between letters an underscore is one: most task ids are read as they stand.
+    """Escape Markdown syntax in *text*."""
+    # Underscores inside a word are literal in Markdown, so most task IDs need no escaping.
     return re.sub(r"(?<=[^\W_])_+(?=[^\W_])|([\\`*_\[\]<>~|])", lambda m: f"\\{m[1]}" if m[1] else m[0], text)
 
 
 def titled(name: str) -> str:
-    """Return the name of a field as a headline: ``cost_center`` is ``Cost center``."""
+    """Convert a field name to a label: ``cost_center`` becomes ``Cost center``."""
     words = name.replace("_", " ").strip() or name
     return f"{words[:1].upper()}{words[1:]}"
 
 
 def starter(name: str | None, run_type: str | None) -> str:
-    """Say who or what has started a run, as Airflow knows it."""
+    """Describe the user or event that triggered a Dag run."""
     if name:
         return name
     kinds = {"scheduled": "the schedule", "backfill": "a backfill", "operator_triggered": "another run"}
@@ -40,9 +43,9 @@ def starter(name: str | None, run_type: str | None) -> str:
 
 
 def of_value(value: Any, titles: Mapping[str, str] | None = None) -> str:
-    """Describe a JSON value as a person reads it: a mapping as a table, and so a list of mappings.
+    """Format a JSON value as Markdown. Mappings and lists of mappings become tables.
 
-    :param titles: of fields, by their names; others get theirs from the name.
+    :param titles: Labels by field name. Other labels are derived from the name.
     """
     return "\n\n".join(_blocks(value, titles or {}, 0))
 
@@ -71,7 +74,7 @@ def _blocks(value: Any, titles: Mapping[str, str], depth: int) -> Iterator[str]:
 
 
 def _columns(value: Sequence[Any]) -> list[str]:
-    """Return the columns of a list of like mappings; none if it is something else."""
+    """Return the columns of a list of flat mappings, or an empty list for any other value."""
     if not all(isinstance(row, Mapping) and all(map(_fits, row.values())) for row in value):
         return []
     names = list(dict.fromkeys(name for row in value for name in row))
@@ -83,7 +86,7 @@ def _is_plain(value: Any) -> bool:
 
 
 def _fits(value: Any) -> bool:
-    """Say whether a value can stand in a cell: one line, or a few of them."""
+    """Return whether a value fits in a table cell: a single-line scalar or a list of them."""
     if _is_plain(value):
         return "\n" not in str(value)
     return not isinstance(value, Mapping) and all(_is_plain(item) and _fits(item) for item in value)

@@ -1,7 +1,7 @@
-"""Signed links: what a link may answer, and how it is signed and read back.
+"""Create and verify the tokens of signed links.
 
-A link stands for one person before one question of one attempt until a moment, optionally for one of its
-options. Whoever holds a key can make links, so it is a key of its own; whoever holds a link can answer.
+A token is valid for one user, question and task attempt until it expires, and can be limited to one option.
+Anyone with the link can answer, and anyone with the key can create links, so Handoff uses a dedicated key.
 """
 
 from __future__ import annotations
@@ -18,23 +18,23 @@ from typing import Any
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.question import Respondent
 
-#: A key that could be guessed signs nothing.
+#: Shorter keys are too easy to guess.
 MIN_KEY_CHARS = 16
 _SALT = "airflow_handoff.hitl.token"
-# No link needs more characters; what is longer is not looked at.
+# The length limit is above that of any valid token.
 _SHAPE = re.compile(r"([0-9a-f]{10})\.([A-Za-z0-9_-]{1,4000})\.[A-Za-z0-9_-]{43}")
 
 
 class WeakKey(HandoffError):
-    """A key of ``[handoff] secret_key`` is too short to sign with."""
+    """Raised when a key in ``[handoff] secret_key`` is too short."""
 
 
 class NoKey(HandoffError):
-    """There is no key to sign a link with."""
+    """Raised when no signing key is configured."""
 
 
 class LinkRefused(HandoffError):
-    """A token is none of ours, or it was and has *expired*."""
+    """Raised when a token is invalid or has expired."""
 
     def __init__(self, message: str, *, expired: bool = False) -> None:
         super().__init__(message)
@@ -43,12 +43,12 @@ class LinkRefused(HandoffError):
 
 @dataclass(frozen=True)
 class LinkClaim:
-    """What a link stands for.
+    """The claims in a signed link.
 
-    :param ti_id: the attempt that asks; a clear or a retry makes another one.
-    :param expires_at: to the second.
-    :param option: the only option that the link may choose; ``None`` for any.
-    :param made_at: links of 0.1 do not say.
+    :param ti_id: The task attempt. Clearing or retrying the task changes it.
+    :param expires_at: The expiry time, with a precision of one second.
+    :param option: The only option that the link may choose, or ``None`` for any.
+    :param made_at: The creation time. ``None`` for links from 0.1.
     """
 
     ti_id: str
@@ -61,22 +61,22 @@ class LinkClaim:
 
 @dataclass(frozen=True)
 class LinkKeys:
-    """The keys of ``[handoff] secret_key``: the first signs, all verify."""
+    """The keys in ``[handoff] secret_key``. The first is used for signing, and all for verification."""
 
     keys: tuple[str, ...] = field(default=(), repr=False)
 
     @classmethod
     def parse(cls, text: str | None) -> LinkKeys:
-        """Read a comma-separated list of keys, the newest first.
+        """Parse a comma-separated list of keys, newest first.
 
-        :raises WeakKey: if one has fewer than 16 characters.
+        :raises WeakKey: If a key has fewer than 16 characters.
         """
         keys = tuple(part.strip() for part in (text or "").split(",") if part.strip())
         for number, key in enumerate(keys, 1):
             if len(key) < MIN_KEY_CHARS:
                 raise WeakKey(
-                    f"Key number {number} of [handoff] secret_key has {len(key)} characters: use at least "
-                    f"{MIN_KEY_CHARS} random ones, for example from `openssl rand -hex 32`."
+                    f"Key number {number} of [handoff] secret_key has {len(key)} characters. Use at "
+                    f"least {MIN_KEY_CHARS} random characters, for example from `openssl rand -hex 32`."
                 )
         return cls(keys)
 
@@ -84,32 +84,34 @@ class LinkKeys:
         return bool(self.keys)
 
     def sign(self, claim: LinkClaim) -> str:
-        """Return the token of a link: letters, digits, ``-``, ``_`` and dots only.
+        """Return a URL-safe token for *claim*.
 
-        :raises NoKey: if there is no key.
+        :raises NoKey: If no key is configured.
         """
         if not self.keys:
-            raise NoKey("A signed link needs a key: set [handoff] secret_key for workers and api-servers.")
+            raise NoKey(
+                "Signed links require a signing key. Set [handoff] secret_key on workers and API servers."
+            )
         person, expires = claim.person, int(claim.expires_at.timestamp())
         facts = [claim.ti_id, claim.digest, person.id, person.name, expires, claim.option]
         made = [] if claim.made_at is None else [claim.made_at.timestamp()]
         return _signed(self.keys[0], encoded([*facts, *made]))
 
     def read(self, token: str, now: datetime) -> LinkClaim:
-        """Return what *token* stands for; whether its question is still open is for the answer service.
+        """Verify *token* and return its claims. Does not check whether the request is still pending.
 
-        :raises LinkRefused: if no key here has signed exactly this text, or its time is over.
+        :raises LinkRefused: If the signature is invalid or the token has expired.
         """
         if (shape := _SHAPE.fullmatch(token)) is None:
-            raise LinkRefused("This link is not complete: open it again from the message it came with.")
+            raise LinkRefused("This link is incomplete. Open it again from the original message.")
         key, body = self.named(shape[1]), shape[2]
-        # Compared as text: base64 has several spellings of the same bytes.
+        # Compare the encoded strings, because base64 has several encodings of the same bytes.
         if key is None or not hmac.compare_digest(_signed(key, body), token):
-            raise LinkRefused("This link is not one of ours, or its key is no longer in use.")
+            raise LinkRefused("This link is invalid, or its signing key is no longer in use.")
         ti_id, digest, person, name, expires, option, *made = decoded(body)
         expires_at, *made_at = (datetime.fromtimestamp(at, timezone.utc) for at in (expires, *made))
         if now >= expires_at:
-            raise LinkRefused("The time of this link is over.", expired=True)
+            raise LinkRefused("This link has expired.", expired=True)
         return LinkClaim(ti_id, digest, Respondent(id=person, name=name), expires_at, option, *made_at)
 
     def named(self, name: str) -> str | None:
@@ -118,12 +120,12 @@ class LinkKeys:
 
 
 def key_id(key: str) -> str:
-    """Name a key without telling it."""
+    """Return an identifier for a key that does not reveal it."""
     return hashlib.sha256(f"{_SALT}.key-id:{key}".encode()).hexdigest()[:10]
 
 
 def _signed(key: str, body: str) -> str:
-    # Only who signs needs the library; the rest of the package is light.
+    # Imported lazily, because only signing needs this dependency.
     import itsdangerous
 
     signer = itsdangerous.Signer(key, salt=_SALT, key_derivation="hmac", digest_method=hashlib.sha256)
@@ -131,14 +133,14 @@ def _signed(key: str, body: str) -> str:
 
 
 def encoded(value: Any) -> str:
-    """Write JSON as text that needs no quoting in an address."""
+    """Encode a value as URL-safe base64 JSON."""
     text = json.dumps(value, separators=(",", ":"))
     return base64.urlsafe_b64encode(text.encode()).decode().rstrip("=")
 
 
 def decoded(text: str) -> Any:
-    """Read what :func:`encoded` has written.
+    """Decode the output of :func:`encoded`.
 
-    :raises ValueError: if it is none.
+    :raises ValueError: If the input is malformed.
     """
     return json.loads(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)))

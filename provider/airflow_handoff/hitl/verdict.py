@@ -1,6 +1,6 @@
-"""The life of a request, the same for every channel and in the task.
+"""The request state machine, shared by the task and all answer channels.
 
-:func:`decide` says what follows from an answer or from the time, :func:`after` what the request is then.
+:func:`decide` evaluates an answer or the timers, and :func:`after` applies the decision to the state.
 """
 
 from __future__ import annotations
@@ -32,22 +32,23 @@ from airflow_handoff.hitl.values import shortened, value_reasons
 
 Because = Literal["answer", "voted"] | people.Because
 MAX_INPUT_BYTES = 64 * 1024
-#: Reasons are kept with the request and shown to people: what else is wrong can be said next time.
+#: Validation errors are stored with the request and shown to users, so their number is limited.
 MAX_REASONS = 10
 
 
 class Accepted(msgspec.Struct, frozen=True):
-    """The answer keeps every rule; defaults are filled in, and the comment has its own place."""
+    """The answer is valid. Defaults are applied, and the comment is separated from the form values."""
 
     answer: Answer
 
 
 class Refused(msgspec.Struct, frozen=True):
-    """The answer breaks a rule; the request stays open.
+    """The answer is invalid or denied, and the request stays pending.
 
-    :param reasons: one sentence for each broken rule, the first ten.
-    :param because: of the ``answer``; of a vote that its person has ``voted``; else why they may not answer.
-    :param answer: what is refused, where there is more of it than reasons.
+    :param reasons: The first ten error messages.
+    :param because: ``answer`` if it is invalid, ``voted`` for a duplicate vote, or why the user is
+        ineligible.
+    :param answer: The submitted answer, if it should be recorded.
     """
 
     reasons: tuple[str, ...]
@@ -56,33 +57,33 @@ class Refused(msgspec.Struct, frozen=True):
 
 
 class Counted(msgspec.Struct, frozen=True):
-    """The vote counts, and more are needed; *votes* are all that count now."""
+    """The vote is counted and more are needed. *votes* contains all current votes."""
 
     vote: Vote
     votes: tuple[Vote, ...]
 
     @property
     def answer(self) -> Answer:
-        """What was answered."""
+        """The submitted answer."""
         return self.vote.plain
 
 
 class Corrected(Counted, frozen=True):
-    """The vote approves something else than was shown: the others are asked about that, anew."""
+    """The vote approves corrected values, so the other approvers must vote again."""
 
 
 class Approved(Counted, frozen=True):
-    """The vote was the last that was needed."""
+    """The vote completes the quorum."""
 
 
 class Rejected(Counted, frozen=True):
-    """The vote rejects, or everybody has voted without an approval: then it is *exhausted*."""
+    """The request is rejected. *exhausted* is true if everyone voted without reaching the quorum."""
 
     exhausted: bool = False
 
 
 class Revised(Rejected, frozen=True):
-    """The vote rejects, and the Dag author's code is to change the *question*, which is asked again."""
+    """The vote rejects, and a new round starts with the *question* returned by ``revise``."""
 
     question: Question | None = None
 
@@ -92,24 +93,24 @@ class Wait(msgspec.Struct, frozen=True):
 
 
 class Remind(msgspec.Struct, frozen=True):
-    """People are to be reminded; *reminders* have been sent then."""
+    """A reminder is due. *reminders* is the total including this one."""
 
     reminders: int
 
 
 class Escalate(msgspec.Struct, frozen=True):
-    """The next people may answer. A reminder that is due at the same time is sent with it."""
+    """An escalation is due. It includes any reminder that is due at the same time."""
 
     level: int
     reminders: int
 
 
 class TellAgain(msgspec.Struct, frozen=True):
-    """Somebody whose turn it is could not be told; it is time to try again."""
+    """A retry of undelivered notifications is due."""
 
 
 class TimedOut(msgspec.Struct, frozen=True):
-    """Nobody has decided in time."""
+    """The deadline has passed without a decision."""
 
 
 Verdict = Accepted | Refused
@@ -119,10 +120,10 @@ Decision = Accepted | Refused | Counted | Wait | Remind | Escalate | TellAgain |
 def decide(
     state: RequestState, answer: Answer | None, now: datetime, *, admitted: bool | None = None
 ) -> Decision:
-    """Say what follows from *answer* at *now*, by the question, the policy and the votes of *state*.
+    """Evaluate *answer* at *now* against the question, policy and votes in *state*.
 
-    :param answer: as it came in, with the person who gives it; ``None`` looks what timers say.
-    :param admitted: what the auth manager says about that person, where it was asked.
+    :param answer: The submitted answer with its respondent, or ``None`` to evaluate the timers.
+    :param admitted: The auth manager's decision for the respondent, if available.
     """
     if answer is None:
         return _timer(state, now)
@@ -137,13 +138,13 @@ def decide(
     if rules is None or isinstance(verdict, Refused) or (person is None and not counts):
         return verdict
     if person is None:
-        return Refused(("the answer names nobody.",), "person")
+        return Refused(("the answer has no respondent.",), "person")
     answered = verdict.answer
     if not (answered.comment or "").strip():
         if rules.comment == "required":
-            return Refused(("a comment is required: say why.",))
+            return Refused(("a comment is required.",))
         if rules.comment == "required_on_reject" and REJECT in answered.chosen_options:
-            return Refused(("a comment is required with a Reject: say why.",))
+            return Refused(("a comment is required when rejecting.",))
     if not counts:
         return verdict
     given = {**answered.model_dump(), "responded_at": answered.responded_at or now}
@@ -151,9 +152,9 @@ def decide(
 
 
 def after(state: RequestState, decided: Decision, now: datetime) -> RequestState:
-    """Say what the request of *state* is once *decided* holds.
+    """Apply a decision and return the new request state.
 
-    What only its effects can tell, whoever carries them out adds: whom the row names, and when it was asked.
+    The caller sets the fields that depend on side effects: ``row_people`` and ``asked_at``.
     """
     changed: dict[str, Any] = {}
     happened: tuple[EventName, object, datetime | None] | None = None
@@ -161,18 +162,18 @@ def after(state: RequestState, decided: Decision, now: datetime) -> RequestState
         case Refused():
             given = decided.answer or Answer(chosen_options=())
             who, at = given.respondent, given.responded_at
-            # Airflow 3.1 and 3.2 record any text; what cannot be stored again would fail the task.
+            # Airflow 3.1 and 3.2 accept any string. Storing an unserializable one would fail the task.
             options = tuple(text[:200] for text in given.chosen_options[:20] if not json_problems(text))
             refusal = Refusal(reasons=decided.reasons, chosen_options=options, respondent=who, at=at)
             changed = {"refused": (*state.refused, refusal)}
-            if who is not None:  # has to hear that the request is open again
+            if who is not None:  # Notify the respondent that the request is pending again.
                 changed["told"] = {**state.told, who.id: ""} if who.id in state.told else state.told
             happened = ("refused", "in_task", at)
         case Counted():
             changed = {"votes": decided.votes}
             happened = ("voted", decided.vote.channel or "airflow", decided.vote.responded_at)
             if isinstance(decided, Corrected):
-                # What was said about the form as it was before does not count for this one.
+                # Votes on the previous values do not count for the corrected ones.
                 earlier = (vote for vote in state.votes if vote not in decided.votes)
                 changed["earlier"] = (*state.earlier, *earlier)
                 state = state.asking(state.question.filled_in(decided.vote.params_input))
@@ -188,7 +189,7 @@ def after(state: RequestState, decided: Decision, now: datetime) -> RequestState
             happened = ("reminded", decided.reminders, now)
         case TimedOut():
             happened = ("timed_out", "", now)
-    # Whoever asked says whether the request is traced.
+    # A request has events only if tracing was enabled when it was created.
     if happened and state.events:
         name, detail, at = happened
         state = state.with_event(Event(at=at or now, name=name, detail=str(detail)))
@@ -205,7 +206,7 @@ def _count(state: RequestState, rules: Rules, vote: Vote) -> Decision:
         by_another = not (known.respondent or owner).is_same_as(person)
         if by_another and vote.on_behalf_of is not None:
             return Refused((f"{counting.told(state, owner)}",), "voted")
-        # Whoever has approved may still approve something else.
+        # An approver may vote again with different values.
         says_the_same = known.chosen_options == vote.chosen_options and (
             not vote.approved or _agree(vote, known)
         )
@@ -218,7 +219,7 @@ def _count(state: RequestState, rules: Rules, vote: Vote) -> Decision:
         given = vote.params_input
         changed = {name: (value, given[name]) for name, value in shown.items() if given[name] != value}
         vote = vote.model_copy(update={"changed": changed})
-        # People agree on one thing: who approved other values, or rejected what was there, is asked again.
+        # Discard approvals of different values, and rejections of values that were just corrected.
         kept = [other for other in others if (_agree(vote, other) if other.approved else not vote.changed)]
     votes = (*kept, vote)
     if counting.count(votes, "rejected") >= rules.required_rejections:
@@ -237,7 +238,7 @@ def _agree(vote: Vote, other: Vote) -> bool:
 def _replaces(vote: Vote, other: Vote) -> bool:
     if vote.respondent and other.respondent and vote.respondent.is_same_as(other.respondent):
         return True
-    # Names only tell whose vote it is where somebody votes for somebody: two people may have the same.
+    # Names are not unique, so they are compared only for delegated votes.
     delegated = vote.on_behalf_of is not None or other.on_behalf_of is not None
     return delegated and vote.counts_for.is_one_of([other.counts_for])
 
@@ -269,7 +270,7 @@ def _reminders(state: RequestState) -> Iterator[datetime]:
 
 
 def next_timer(state: RequestState) -> datetime | None:
-    """Return when the task has something to do though nobody answers; ``None`` if never."""
+    """Return when the next timer is due, or ``None`` if there is none."""
     due = [state.deadline, state.untold.again_at if state.untold else None]
     if state.policy is not None:
         due += islice(_reminders(state), state.reminders, state.reminders + 1)
@@ -278,13 +279,13 @@ def next_timer(state: RequestState) -> datetime | None:
     return min((at for at in due if at is not None), default=None)
 
 
-# -- the question and its form
+# -- Answer validation
 
 
 def judge(state: RequestState, answer: Answer) -> Verdict:
-    """Judge *answer* by the question and the form of *state*, whoever gives it.
+    """Validate *answer* against the options and form in *state*, without checking eligibility.
 
-    :param answer: as it came in; a comment may travel as ``params_input["comment"]``.
+    :param answer: The submitted answer. The comment may be passed as ``params_input["comment"]``.
     """
     question, fields = state.question, dict(answer.params_input)
     comment = fields.pop(COMMENT, None)
@@ -298,7 +299,7 @@ def judge(state: RequestState, answer: Answer) -> Verdict:
         found = chain(found, state.callback.payload_reasons(fields.get(PAYLOAD)))
     reasons = list(islice(found, MAX_REASONS))
     if next(found, None) is not None:
-        reasons.append("more is wrong than is listed here.")
+        reasons.append("further errors were omitted.")
     if reasons:
         return Refused(tuple(reasons))
     complete = {name: fields.get(name, field.value) for name, field in question.form.items()}
@@ -306,9 +307,9 @@ def judge(state: RequestState, answer: Answer) -> Verdict:
 
 
 def judge_defaults(state: RequestState) -> Verdict:
-    """Judge the answer that a timeout would give: the defaults of the options and of the form."""
+    """Validate the default options and form values that apply on timeout."""
     if not state.defaults:
-        return Refused(("nobody answered and there are no defaults.",))
+        return Refused(("no answer was received and there are no defaults.",))
     return judge(state, Answer(chosen_options=state.defaults))
 
 
@@ -322,7 +323,7 @@ def allowed(question: Question) -> dict[str, Any]:
 
 
 def field_reasons(form: Mapping[str, FormField], fields: Mapping[str, Any]) -> dict[str, list[str]]:
-    """List by name the fields of an answer that are wrong, each with its first ten reasons."""
+    """Return the first ten error messages of each invalid field, by field name."""
     found = {name: list(islice(_value_reasons(field, fields), MAX_REASONS)) for name, field in form.items()}
     return {name: reasons for name, reasons in found.items() if reasons}
 
@@ -331,7 +332,7 @@ def _option_reasons(question: Question, chosen: tuple[str, ...]) -> Iterator[str
     if not chosen:
         yield f"no option was chosen: choose from {_listed(question.options)}."
     if unknown := [option for option in chosen if option not in question.options]:
-        yield f"{_few(unknown)} was not offered: choose from {_listed(question.options)}."
+        yield f"{_few(unknown)} is not a valid option: choose from {_listed(question.options)}."
     if len(set(chosen)) < len(chosen):
         yield "an option was chosen twice: choose each at most once."
     elif len(chosen) > 1 and not question.multiple:
@@ -340,7 +341,7 @@ def _option_reasons(question: Question, chosen: tuple[str, ...]) -> Iterator[str
 
 def _comment_reasons(comment: Any) -> Iterator[str]:
     if not isinstance(comment, str):
-        yield f'"comment" has to be a text, not a {type(comment).__name__}.'
+        yield f'"comment" must be a string, got {type(comment).__name__}.'
     elif len(comment) > MAX_COMMENT_CHARS:
         yield f'"comment" has {len(comment)} characters: at most {MAX_COMMENT_CHARS} are allowed.'
     else:
@@ -370,12 +371,12 @@ def _value_reasons(field: FormField, fields: Mapping[str, Any]) -> Iterator[str]
 
 
 def _stands_in(field: FormField) -> bool:
-    """Say whether the default may stand in for a value; one that breaks its schema only starts the form."""
+    """Return whether the field has a valid default. An invalid default only prefills the form."""
     return field.has_default and next(value_reasons(field, field.value), None) is None
 
 
 def _few(names: Sequence[str], most: int = 10) -> str:
-    """List what a stranger sent: it is kept with the request, so it stays short."""
+    """Format untrusted names, truncated because the message is stored with the request."""
     more = f" and {len(names) - most} more" if len(names) > most else ""
     return ", ".join(shortened(repr(name), 100) for name in names[:most]) + more
 

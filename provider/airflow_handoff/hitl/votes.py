@@ -1,4 +1,4 @@
-"""Counting votes, and saying how far a decision is: the same in every channel and in the task."""
+"""Count votes and describe the progress toward a quorum."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from airflow_handoff.hitl.question import Respondent, Vote
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.values import shortened
 
-#: So many changed fields are told one by one.
+#: The maximum number of corrected fields listed individually.
 _MOST_CHANGES = 5
 _NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine")
 
 
 class VoteProgress(BaseModel):
-    """How far a decision is."""
+    """The progress toward a quorum."""
 
     model_config = ConfigDict(defer_build=True, frozen=True)
 
@@ -31,22 +31,22 @@ class VoteProgress(BaseModel):
     rejections: int
     required_rejections: int
     missing: tuple[str, ...] = Field(
-        description="What is missing for an approval, such as: one more of security."
+        description='The approvals still needed, for example "one more of security".'
     )
     level: int
-    levels: int = Field(description="How many steps the escalation has.")
+    levels: int = Field(description="The number of escalation steps.")
     waiting_for: tuple[Respondent, ...] = Field(
-        description="Who may vote now and has not; empty: not limited."
+        description="Eligible users who have not voted yet. Empty if the request is unrestricted."
     )
     on_timeout: str | None
-    round: int = Field(description="Which question this is: a request for changes asks the next.")
+    round: int = Field(description="The revision round, starting at 1.")
     sentence: str
 
 
 def progress(state: RequestState, now: datetime | None = None) -> VoteProgress | None:
-    """Say how far the decision of *state* is; ``None`` where no policy counts anything.
+    """Return the voting progress, or ``None`` unless the request is an approval with a policy.
 
-    :param now: the level is that of this time; of the last park where left out.
+    :param now: The time for which to compute the escalation level. Defaults to the stored level.
     """
     rules, votes = state.policy, state.votes
     if rules is None or state.kind != "approval":
@@ -72,7 +72,7 @@ def progress(state: RequestState, now: datetime | None = None) -> VoteProgress |
 
 
 def told(state: RequestState, person: Respondent) -> str | None:
-    """Return what somebody who has voted is told: ``you approved at 10:02 UTC; one more is needed.``"""
+    """Describe a user's vote to them: ``you approved at 10:02 UTC; one more is needed.``"""
     vote = state.vote_of(person)
     if vote is None or state.policy is None:
         return None
@@ -93,7 +93,7 @@ def count(votes: Sequence[Vote], verb: str) -> int:
 
 
 def missing(rules: Rules, votes: Sequence[Vote]) -> tuple[str, ...]:
-    """Say what is missing for an approval, in words."""
+    """Describe the approvals that are still needed."""
     approved = [vote.counts_for for vote in votes if vote.verb == "approved"]
     places = unfilled(rules.groups, approved)
     others = needed_approvals(rules) - len(approved) - sum(places.values())
@@ -102,20 +102,20 @@ def missing(rules: Rules, votes: Sequence[Vote]) -> tuple[str, ...]:
 
 
 def is_exhausted(rules: Rules, votes: Sequence[Vote], level: int) -> bool:
-    """Say whether everybody has voted who may at *level* or later."""
+    """Return whether all users who are eligible at *level* or later have voted."""
     now = at_level(rules, level)
     if not now:
         return False
     left = rules.able(chain(now, *(step.people for step in rules.levels[level:])))
     voted = [vote.counts_for for vote in votes if vote.counts_for.is_one_of(left)]
-    # Two people may have the same name: there have to be as many votes, too.
+    # Names are not unique, so the number of votes must match too.
     return len(left) <= len(voted) and all(person.is_one_of(voted) for person in left)
 
 
 def corrections(state: RequestState) -> tuple[str, ...]:
-    """Say what voters have changed since the body was written: ``ada has changed n: 3 instead of 5.``"""
+    """Describe the corrections made in this round: ``ada has changed n: 3 instead of 5.``"""
     found: dict[str, tuple[Any, Any, str]] = {}
-    # A later round has a body of its own; which of the earlier votes were about it is not kept.
+    # Earlier votes do not record their round, so they can be used only in the first one.
     for vote in (*(state.earlier if state.round == 1 else ()), *state.votes):
         for name, (was, now) in vote.changed.items():
             found[name] = (found[name][0] if name in found else was, now, _by(vote))
@@ -133,7 +133,7 @@ def _by(vote: Vote) -> str:
 
 
 def _changes(vote: Vote) -> str:
-    """Say what the voter changed: `` with amount 300 instead of 500``."""
+    """Describe a vote's corrections: `` with amount 300 instead of 500``."""
     said = [f"{name} {_instead(now, was)}" for name, (was, now) in vote.changed.items()]
     return f" with {listed(_first(said, '{} more fields'))}" if said else ""
 

@@ -1,1 +1,1 @@
-"""Operators, under Airflow's own path names, so that migrating is one import prefix."""
+"""Operators. Module names match the standard provider's, so only the import prefix differs."""

@@ -1,6 +1,6 @@
-"""What a Dag author wrote about a request: its question, its form, times and names.
+"""Parse and validate the arguments of HITL operators.
 
-Checked when the Dag is parsed as far as it is literal, and read for good when the templates are rendered.
+Literal arguments are validated when the Dag is parsed, and all arguments after templates are rendered.
 """
 
 from __future__ import annotations
@@ -37,20 +37,20 @@ if TYPE_CHECKING:
 
 _TIMEDELTA: TypeAdapter[timedelta] = TypeAdapter(timedelta)
 _PLAIN = (str, int, float, timedelta, type(None))
-#: Arguments that are checked when the Dag is parsed, beside those of the policy.
+#: Arguments validated at parse time, in addition to the policy.
 CHECKED = ("options", "defaults", "multiple", "assigned_users", "response_timeout", "approval_key")
 _MAX_KEY = 250
-#: A deadline moves on by what notifiers take, and with the time of the run.
+#: Headroom against datetime overflow, because the actual deadline is later than the one checked here.
 _SPARE = timedelta(days=36_500)
 
 
 def is_template(value: Any) -> bool:
-    """Say whether *value* has a template in it."""
+    """Return whether *value* contains a Jinja template."""
     return any(mark in str(value) for mark in ("{{", "{%", "{#"))
 
 
 def is_literal(value: Any) -> bool:
-    """Say whether *value* is final already: no template, nothing that is resolved when the task runs."""
+    """Return whether *value* contains no template or anything else that is resolved at run time."""
     if isinstance(value, str):
         return not any(mark in value for mark in ("{{", "{%", "{#"))
     if isinstance(value, Mapping):
@@ -68,12 +68,13 @@ def check_literals(
     *,
     final: bool = True,
 ) -> None:
-    """Check what is known of a request when the Dag is parsed.
+    """Validate the arguments that are known when the Dag is parsed.
 
-    :param given: by the operator's argument names; those that are missing are not checked.
-    :param policy: ``None`` where there is none.
-    :param final: whether that is all of the policy; of a mapped request only a run may know the rest.
-    :raises InvalidQuestion: with one sentence for each problem.
+    :param given: The operator's arguments by name. Missing arguments are not validated.
+    :param policy: The policy, if there is one.
+    :param final: Whether the policy is complete. Part of a mapped task's policy may be known only at run
+        time.
+    :raises InvalidQuestion: With one sentence per error.
     """
     known = {name: given[name] for name in CHECKED if name in given and is_literal(given[name])}
     problems = form_problems(form)
@@ -84,7 +85,7 @@ def check_literals(
             problems += default_problems(texts(known["defaults"]), options, bool(known.get("multiple")))
     elif "options" in known:
         problems.append(_not_a_list("options", options))
-    # Groups, roles and e-mails are people, too, where there is a resolver.
+    # Groups, roles and email addresses are valid assignees if there is a resolver.
     who = references if not final or (policy and policy.has_resolver) else people
     for name, read in (("assigned_users", who), ("response_timeout", timeout), ("approval_key", key)):
         if known.get(name) is not None:
@@ -96,7 +97,7 @@ def check_literals(
 
 
 def complaint(read: Any, *values: Any) -> list[str]:
-    """Return what *read* has against *values*, if anything."""
+    """Call ``read(*values)`` and return the message of its ``ValueError``, if any, as a list."""
     try:
         read(*values)
     except ValueError as error:
@@ -114,9 +115,9 @@ def question(
     form: Mapping[str, FormField],
     assigned_users: Any,
 ) -> Question:
-    """Put the question together from rendered arguments.
+    """Build the question from rendered arguments.
 
-    :raises InvalidQuestion: if it cannot be asked.
+    :raises InvalidQuestion: If the arguments are invalid.
     """
     if isinstance(options, (str, Mapping)) or not isinstance(options, Iterable):
         raise InvalidQuestion(_not_a_list("options", options))
@@ -125,7 +126,7 @@ def question(
     if defaults is not None:
         problems += default_problems(defaults, offered, multiple)
     if subject is None:
-        problems.append('"subject" is missing: give a text.')
+        problems.append('"subject" is required.')
     if problems:
         raise InvalidQuestion(" ".join(problems))
     asked = Question(
@@ -142,21 +143,21 @@ def question(
 
 
 def question_problems(question: Question) -> list[str]:
-    """List what keeps a question from being stored and shown."""
+    """Return the reasons why a question cannot be stored or displayed."""
     values = question.model_dump(exclude={"form"})
     found = [f'"{name}" {problem}.' for name in values for problem in json_problems(values[name])]
     if (length := len(question.body or "")) > MAX_CHARS:
         found.append(
-            f'"body" has {length:,} characters, and the page shows {MAX_CHARS:,}: people have to see what '
-            "they approve. Shorten it, and link to the rest."
+            f'"body" has {length:,} characters, but the page can display only {MAX_CHARS:,}. Shorten it '
+            "and link to the rest, so that approvers see everything they approve."
         )
     return [*found, *form_problems(question.form)]
 
 
 def texts(value: Any) -> list[str]:
-    """Read a text or a list of texts; a list within a list, as a template may render to, is flattened.
+    """Convert a string or a possibly nested list to a flat list of strings.
 
-    Numbers become text: a native template may have made them out of it.
+    Numbers are converted to strings, because native template rendering turns numeric strings into numbers.
     """
     items = [value] if isinstance(value, str) or not isinstance(value, Iterable) else list(value)
     flat: list[str] = []
@@ -169,10 +170,10 @@ def texts(value: Any) -> list[str]:
 
 
 def timeout(value: Any, name: str = "response_timeout") -> timedelta | None:
-    """Read a timeout: a ``timedelta``, seconds as number or text, or an ISO 8601 duration.
+    """Parse a ``timedelta``, a number of seconds (also as a string) or an ISO 8601 duration.
 
-    :param name: the argument, for messages.
-    :raises InvalidQuestion: if it is none of these or not positive.
+    :param name: The argument name for error messages.
+    :raises InvalidQuestion: If the value is not a positive duration.
     """
     if value is None:
         return None
@@ -182,31 +183,31 @@ def timeout(value: Any, name: str = "response_timeout") -> timedelta | None:
             raise OverflowError
         timezone.utcnow() + read + _SPARE
     except (ValidationError, OverflowError):
-        raise InvalidQuestion(f'"{name}" has to be a timedelta, not {value!r}.') from None
+        raise InvalidQuestion(f'"{name}" must be a timedelta, got {value!r}.') from None
     if read <= timedelta(0):
-        raise InvalidQuestion(f'"{name}" has to be positive, not {value!r}.')
+        raise InvalidQuestion(f'"{name}" must be positive, got {value!r}.')
     return read
 
 
 def deadline(wait: Any, start: datetime | None = None) -> datetime | None:
-    """Return when the time to answer is up.
+    """Return the deadline for an answer.
 
-    :param wait: the rendered ``response_timeout``.
-    :param start: from when it counts; from now where left out.
+    :param wait: The rendered ``response_timeout``.
+    :param start: The start of the wait. Defaults to now.
     """
     length = None if wait is None else timeout(wait)
     return None if length is None else (start or timezone.utcnow()) + length
 
 
 def key(value: Any) -> str:
-    """Read an approval key: a text that can stand in an address.
+    """Validate an approval key.
 
-    :raises InvalidQuestion: if it cannot.
+    :raises InvalidQuestion: If it cannot be used as a URL path segment.
     """
     if isinstance(value, str) and 0 < len(value) <= _MAX_KEY and "/" not in value and value.isprintable():
         return value
     raise InvalidQuestion(
-        f'"approval_key" has to be a text of 1 to {_MAX_KEY} printable characters without "/", not {value!r}.'
+        f'"approval_key" must be a string of 1 to {_MAX_KEY} printable characters without "/", got {value!r}.'
     )
 
 
@@ -216,16 +217,16 @@ def _is_number(value: Any) -> bool:
 
 def _not_a_list(name: str, value: Any) -> str:
     if not value:
-        return f'"{name}" cannot be empty: give at least one text.'
+        return f'"{name}" cannot be empty. Provide at least one value.'
     return (
-        f'"{name}" has to be a list of texts, not {value!r}: for a list out of a template use an XComArg or '
-        "a Dag with render_template_as_native_obj=True."
+        f'"{name}" must be a list of strings, got {value!r}. To compute the list, use an XComArg or set '
+        "render_template_as_native_obj=True on the Dag."
     )
 
 
 _COMMENT_FIELD = {
     "value": None,
-    "description": "An optional comment; it is kept with the answer.",
+    "description": "An optional comment, saved with your answer.",
     "schema": {
         "type": ["null", "string"],
         "title": "Comment",
@@ -239,14 +240,14 @@ _COMMENT_FIELD = {
 def form_fields(
     params: Mapping[str, Any] | None, *, given: Collection[str] | None = None, dag: DAG | None = None
 ) -> dict[str, FormField]:
-    """Read the fields out of the task's own params; a param without a default is a required field.
+    """Build form fields from the task's params. A param without a default is a required field.
 
-    :param given: which of them the author gave to the task; all where left out. The others are the Dag's.
-    :raises InvalidQuestion: if a name is no text.
+    :param given: The params passed to the task, as opposed to inherited from the Dag. Defaults to all.
+    :raises InvalidQuestion: If a name is not a string.
     """
     own = own_params(params, dag, params or () if given is None else given)
     if wrong := [name for name in own if not isinstance(name, str)]:
-        raise InvalidQuestion(f"the names of params have to be texts, not {wrong!r}.")
+        raise InvalidQuestion(f"param names must be strings, got {wrong!r}.")
     return {
         name: FormField(
             name=name,
@@ -262,10 +263,10 @@ def form_fields(
 def put_form(
     task: HITLOperator, params: Mapping[str, Any] | None, given: Collection[str] | None = None
 ) -> None:
-    """Let a request have the form that *params* describe, and its defaults as ``params`` for templates.
+    """Set the task's form, and expose its defaults as ``params`` for templates.
 
-    Without their schemas: Airflow would check them before the task has asked anybody, and would refuse to
-    start a task whose field is still to be filled in.
+    The schemas are omitted from ``params``, because Airflow validates those before the task starts and would
+    fail on a required field.
     """
     task.form = form_fields(params, given=given, dag=task.get_dag())
     fields = task.form.values()
@@ -273,13 +274,13 @@ def put_form(
 
 
 class OwnText(str):
-    """A template that the author of a mapped task gave to ``partial``: what it is mapped over is data."""
+    """Marks a template passed to ``partial``. Values passed to ``expand`` are never rendered."""
 
     __slots__ = ()
 
 
 def marked(params: Mapping[str, Any]) -> dict[str, Any]:
-    """Return params with their templates known as the author's."""
+    """Return *params* with templates marked for rendering."""
     found = dict(params)
     for name, param in found.items():
         value = param.value if isinstance(param, Param) else param
@@ -293,7 +294,7 @@ def marked(params: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def rendered(task: HITLOperator, names: Sequence[str], context: Context) -> Iterator[tuple[str, FormField]]:
-    """Yield the fields of *names* with their defaults rendered: numbers where the schema wants some."""
+    """Yield the named fields with their defaults rendered and converted to the schema's type."""
     for name in names:
         field = task.form[name]
         value = task.render_template(field.value, context)
@@ -303,14 +304,14 @@ def rendered(task: HITLOperator, names: Sequence[str], context: Context) -> Iter
 
 
 def comment_field(mode: str | None) -> dict[str, Any]:
-    """Return the field for a comment as Airflow's page wants it.
+    """Return the comment field in the format of the Airflow UI.
 
-    :param mode: ``required`` makes the page ask for it; ``required_on_reject`` says so.
+    :param mode: ``required`` makes the field mandatory. ``required_on_reject`` changes only its description.
     """
     field = dict(_COMMENT_FIELD)
     if mode == "required":
         schema = {**_COMMENT_FIELD["schema"], "type": "string", "minLength": 1}  # type: ignore[dict-item]
-        return {**field, "description": "Say why; it is kept with the answer.", "schema": schema}
+        return {**field, "description": "The reason for your decision.", "schema": schema}
     if mode == "required_on_reject":
-        field["description"] = "Say why you reject; it is kept with the answer."
+        field["description"] = "Required if you reject."
     return field

@@ -1,8 +1,7 @@
-"""Wait for another system's callback instead of a person, at no cost.
+"""Wait for a callback from an external system without occupying a worker.
 
-The system posts to an address that is known before the task that waits has begun, signed with a secret of
-that one callback. A post that comes early is kept; a fatal one may become a question to a person on the same
-gate.
+The system posts to a URL that is known before the task starts, and signs the request with a per-callback
+secret. Early callbacks are queued. A fatal result can be escalated to a user in the same task.
 """
 
 from __future__ import annotations
@@ -44,16 +43,16 @@ if TYPE_CHECKING:
 __all__ = ["CallbackFailed", "ExternalCallbackOperator"]
 
 _ON_FATAL = ("fail", "skip", "hitl_escalate")
-#: What stands below the question on Airflow's own page.
+#: Appended to the request body. These strings are part of stored digests.
 _MACHINE = "*Another system answers this, not a person.*"
 _MANUAL = "*Another system answers this; a person may end the wait in its place.*"
 
 
 class CallbackFailed(HandoffError, AirflowFailException):
-    """The system reported that it failed for good; not retried.
+    """Raised when the external system reports a fatal error. The task is not retried.
 
-    :param key: the callback key.
-    :param payload: what it said.
+    :param key: The callback key.
+    :param payload: The payload of the callback.
     """
 
     def __init__(self, key: str, payload: Any) -> None:
@@ -63,19 +62,21 @@ class CallbackFailed(HandoffError, AirflowFailException):
 
 
 class ExternalCallbackOperator(HITLOperator):
-    """Waits until another system posts what came of its work, and returns the payload.
+    """Wait for an external system to post a result, and return its payload.
 
-    :param callback_key: a stable name of the callback, unique in the Dag; the task id where left out.
-    :param subject: the headline on Airflow's page and ours. Templated, as are *body* and *callback_key*.
-    :param payload_schema: JSON schema, or a pydantic model, of the payload of a success. A post that breaks
-        it gets 400 and the wait goes on.
-    :param on_fatal: what follows a fatal result: ``"fail"`` the task, without retries; ``"skip"`` it; or
-        ``"hitl_escalate"``: a person approves or rejects on the same gate, with the payload in the question.
-        Approved, the task's value is that payload; rejected, it fails, without retries.
-    :param escalate_to: who decides then, as *assigned_users* of the other operators; everybody by default.
-    :param manual: whether a person may end the wait on Airflow's page or ours in the system's place.
-    :param response_timeout: how long to wait; each progress post starts it anew. ``None`` waits for ever.
-    :raises InvalidQuestion: if a literal argument cannot be used.
+    :param callback_key: A stable name for the callback, unique in the Dag. Defaults to the task ID.
+        (templated)
+    :param subject: The title of the request. Templated, as is *body*.
+    :param payload_schema: A JSON Schema or Pydantic model for a success payload. An invalid callback gets a
+        400 response and the task keeps waiting.
+    :param on_fatal: The action on a fatal result: ``"fail"`` the task without retries, ``"skip"`` it, or
+        ``"hitl_escalate"`` to show the payload to a user. If the user approves, the task returns the payload;
+        otherwise it fails without retries.
+    :param escalate_to: The assignees for ``"hitl_escalate"``, in the format of ``assigned_users``. Defaults
+        to any authorized user.
+    :param manual: Whether a user may answer instead of the system, in the Airflow UI or on Handoff's page.
+    :param response_timeout: How long to wait. Each progress update restarts it. ``None`` waits indefinitely.
+    :raises InvalidQuestion: If a literal argument is invalid.
     """
 
     kind: ClassVar[Kind] = "callback"
@@ -94,13 +95,13 @@ class ExternalCallbackOperator(HITLOperator):
     ) -> None:
         unknown = {"options", "params", "defaults", "multiple", "signed_links"}
         if unusable := sorted(unknown & self._written(kwargs)):
-            raise InvalidQuestion(f"A callback takes no {', '.join(unusable)}: a system answers it.")
+            raise InvalidQuestion(f"ExternalCallbackOperator does not accept {', '.join(unusable)}.")
         if on_fatal not in _ON_FATAL:
-            raise InvalidQuestion(f'"on_fatal" has to be one of {list(_ON_FATAL)!r}, not {on_fatal!r}.')
+            raise InvalidQuestion(f'"on_fatal" must be one of {list(_ON_FATAL)!r}, got {on_fatal!r}.')
         if escalate_to is not None and on_fatal != "hitl_escalate":
             raise InvalidQuestion('"escalate_to" needs on_fatal="hitl_escalate".')
         if kwargs.get("assigned_users") and not manual:
-            raise InvalidQuestion('"assigned_users" names who may end the wait by hand: add manual=True.')
+            raise InvalidQuestion('"assigned_users" requires manual=True on a callback.')
         kwargs.setdefault("approval_key", callback_key)
         super().__init__(subject=subject, options=[callback.RECEIVED], **kwargs)
         self.payload_schema = _schema(payload_schema)
@@ -109,26 +110,26 @@ class ExternalCallbackOperator(HITLOperator):
         self.manual = manual
         self.form = callback.form()
 
-    # -- where the callback goes to
+    # -- Callback URL and secret
 
     def address(self, context: Context, map_index: int = -1) -> Address:
-        """Return where the callback of this task belongs in the run of *context*, a task of the same run."""
+        """Return this task's callback address, given the context of any task in the same Dag run."""
         run = context["ti"]
         key = self.approval_key or self.task_id
         return Address(run.dag_id, run.run_id, key, map_index, comms.common_iteration(run, self))
 
     def callback_url(self, context: Context, map_index: int = -1) -> str:
-        """Return the address to post to; a task before this one hands it on.
+        """Return the callback URL, for an upstream task to pass to the external system.
 
-        :param context: of any task of the same run.
-        :raises ValueError: if there is no ``[api] base_url``.
+        :param context: The context of any task in the same Dag run.
+        :raises ValueError: If ``[api] base_url`` is not set.
         """
         return configured_base_url().rstrip("/") + callback_path(self.address(context, map_index))
 
     def callback_secret(self, context: Context, map_index: int = -1) -> str:
-        """Return what the system signs its posts with: good for this callback only. No log shows it.
+        """Return the signing secret, which is valid for this callback only and is masked in logs.
 
-        :raises NoKey: if there is no ``[handoff] secret_key``.
+        :raises NoKey: If ``[handoff] secret_key`` is not set.
         """
         return _masked(self.address(context, map_index))
 
@@ -138,7 +139,7 @@ class ExternalCallbackOperator(HITLOperator):
         return _CallbackPerformer(self, context, kept)
 
     def execute(self, context: Context) -> Any:
-        """Take a callback that came before this process began, or ask and park."""
+        """Consume an early callback, or create the request and suspend the task."""
         run = self._performer(context)
         state = self._new_state(run, run.rules)
         early = self.early(context, state)
@@ -148,7 +149,7 @@ class ExternalCallbackOperator(HITLOperator):
             return self._received(run, state, came.answer)
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
-        """Take what was posted, or what a person has decided."""
+        """Process the callback, or the user's decision on a fatal result."""
         if not comms.is_running(context):
             return super().execute_complete(context, event)
         run = self._performer(context, **kept)
@@ -166,7 +167,7 @@ class ExternalCallbackOperator(HITLOperator):
         note = _MANUAL if self.manual else _MACHINE
         body = "\n\n".join(filter(None, (state.question.body, note)))
         named = state.question.assigned_users if self.manual else ()
-        # Nobody named means everybody: where a person may, the list stays empty.
+        # An empty list allows any user, so it must stay empty for an unrestricted manual callback.
         people = () if self.manual and not named else (*named, callback.SYSTEM)
         question = state.question.model_copy(
             update={"body": body, "assigned_users": people, "form": callback.form()}
@@ -174,41 +175,41 @@ class ExternalCallbackOperator(HITLOperator):
         return state.asking(question).model_copy(update={"callback": terms})
 
     def early(self, context: Context, state: RequestState) -> Answer | None:
-        """Return a callback that came before there was anybody to take it; its progress posts are logged."""
+        """Consume queued callbacks: log the progress updates and return the result, if any."""
         own, found, attempt = self.own_address(context), None, str(context["ti"].id)
-        # Whoever posts to a loop need not name its iteration.
+        # A callback to a loop may omit the iteration.
         names = dict.fromkeys(map(variable_name, (own, dataclasses.replace(own, iteration=None))))
         kept = {name: text for name in names if (text := variables.of_task(name))}
         for post in itertools.chain(*map(json.loads, kept.values())):
             if post.get("attempt") not in (None, attempt):
-                continue  # An earlier attempt has put it to a person.
+                continue  # An earlier attempt escalated this callback.
             if post["status"] == "progress":
                 self.log.info("Progress at %s: %s", post["at"], post["message"] or "no message")
             elif found is None:
                 found = self._usable(state, post)
         if found is not None:
-            self.log.info("The callback came before this task waited.")
+            self.log.info("The callback arrived before the task started waiting.")
         for name in kept:
             variables.remove(name)
         return found
 
     def _usable(self, state: RequestState, post: Mapping[str, Any]) -> Answer | None:
-        """Return the answer that an early post is; the api-server cannot always know the schema."""
+        """Validate an early callback, because the API server may not have known the schema yet."""
         terms = state.callback or Terms()
         wrong = terms.payload_reasons(post["payload"]) if post["status"] == "success" else ()
         if wrong:
-            self.log.warning("An early callback breaks the schema and is left out: %s", " ".join(wrong))
+            self.log.warning("Ignoring an early callback that does not match the schema: %s", " ".join(wrong))
             return None
         return _answer(post)
 
     def own_address(self, context: Context) -> Address:
-        """Return where the callback of this very task instance belongs."""
+        """Return the callback address of the running task instance."""
         return self.address(context, map_index(context["ti"]))
 
-    # -- what came of it
+    # -- Outcome
 
     def _outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
-        if state.callback is None:  # a person has decided about a fatal result
+        if state.callback is None:  # A user decided on a fatal result.
             approved = APPROVE in answer.chosen_options
             return ("approved", None) if approved else ("rejected", HumanRejected.__name__)
         if callback.post_of(answer.params_input).status == "success":
@@ -226,9 +227,9 @@ class ExternalCallbackOperator(HITLOperator):
         return run.finish(Decided(state, answer))
 
     def _ask_a_person(self, run: Performer, state: RequestState, post: Post) -> Any:
-        """Ask what to do, unless somebody has answered before Airflow put the task off."""
+        """Escalate a fatal result, unless a user answered before the task was rescheduled."""
         if not any(one.stands and one.is_about(state) for one in run.earlier()):
-            # Put off, the task would wait for a system that does not post again.
+            # Queue the callback again, or a rescheduled task would wait for it forever.
             kept = callback.kept(post, utcnow(), "", state.ti_id)
             variables.keep(variable_name(self.own_address(run.context)), json.dumps([kept]))
         return run.ask_unless_answered(state)
@@ -240,7 +241,7 @@ class ExternalCallbackOperator(HITLOperator):
         if state.fatal is not None:
             return json.loads(state.fatal)
         ti = run.context["ti"]
-        return ti.xcom_pull(key="fatal", task_ids=self.task_id, map_indexes=map_index(ti))  # parked by 0.1.0
+        return ti.xcom_pull(key="fatal", task_ids=self.task_id, map_indexes=map_index(ti))  # State from 0.1.0
 
     def _follow(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
         outcome, _ = self._outcome(state, answer)
@@ -252,7 +253,7 @@ class ExternalCallbackOperator(HITLOperator):
             raise CallbackFailed(state.approval_key, value)
 
     def _escalated(self, state: RequestState, post: Post) -> RequestState:
-        """Return the question to a person on the same gate."""
+        """Return the approval request for a fatal result. Its body is part of stored digests."""
         shown = text.of_value(post.payload)
         body = f"The callback reported a fatal result:\n\n{shown}\n\nGo on all the same?"
         question = Question(
@@ -275,13 +276,13 @@ class ExternalCallbackOperator(HITLOperator):
 
 
 class _CallbackPerformer(Performer):
-    """Waits for posts, which are kept in a Variable until the request's row takes them."""
+    """Handles callbacks, which are queued in a Variable until the HITL row exists."""
 
     task: ExternalCallbackOperator
 
     def _write_row(self, state: RequestState) -> tuple[RequestState, bool]:
         written = super()._write_row(state)
-        # One may have been kept between the first look and the row.
+        # A callback may have been queued between the first check and the creation of the row.
         early = self.task.early(self.context, state) if state.callback is not None else None
         if early is not None:
             raise _CameEarly(early)
@@ -289,15 +290,12 @@ class _CallbackPerformer(Performer):
 
     def _end(self, state: RequestState, *args: Any, **kwargs: Any) -> None:
         super()._end(state, *args, **kwargs)
-        if state.callback is None:  # the post that was put to a person is of no use any more
+        if state.callback is None:  # The escalated callback is no longer needed.
             variables.remove(variable_name(self.task.own_address(self.context)))
 
 
 class _CameEarly(Exception):
-    """A callback was kept while the row was written.
-
-    :param answer: it.
-    """
+    """Raised when a callback was queued while the HITL row was being written."""
 
     def __init__(self, answer: Answer) -> None:
         super().__init__()
@@ -305,7 +303,7 @@ class _CameEarly(Exception):
 
 
 def variable_name(address: Address) -> str:
-    """Return the name of the Variable in which early posts to *address* are kept."""
+    """Return the name of the Variable that queues early callbacks to *address*."""
     return f"handoff_callback_{address.name()}"
 
 
@@ -327,20 +325,20 @@ def _answer(post: Mapping[str, Any]) -> Answer:
 
 
 def _schema(given: Any) -> dict[str, Any]:
-    """Return a JSON schema.
+    """Convert ``payload_schema`` to a JSON Schema.
 
-    :raises InvalidQuestion: if it is none.
+    :raises InvalidQuestion: If it is neither a valid schema nor a Pydantic model.
     """
     if given is None:
         return {}
     if isinstance(given, type) and hasattr(given, "model_json_schema"):
         return dict(given.model_json_schema())
     if not isinstance(given, Mapping):
-        raise InvalidQuestion(f'"payload_schema" has to be a JSON schema or a pydantic model, not {given!r}.')
+        raise InvalidQuestion(f'"payload_schema" must be a JSON schema or a pydantic model, got {given!r}.')
     import jsonschema
 
     try:
         jsonschema.validators.validator_for(given).check_schema(dict(given))
     except jsonschema.SchemaError as error:
-        raise InvalidQuestion(f'"payload_schema" is no JSON schema: {error.message}.') from None
+        raise InvalidQuestion(f'"payload_schema" is not a valid JSON Schema: {error.message}.') from None
     return dict(given)

@@ -1,8 +1,7 @@
-"""Asking from inside a function: the operator behind ``@task.asking``.
+"""The operator for ``@task.asking``, which requests input from inside a function.
 
-``ask`` parks the task. After the answer the function runs again from its top, and every ``ask`` that was
-answered returns at once, so what the function does before a question has to be repeatable, or done by
-``once``.
+``ask`` suspends the task. After the answer, the function is replayed from the start and each answered ``ask``
+returns immediately. Code before a question must therefore be idempotent or wrapped in ``once``.
 """
 
 from __future__ import annotations
@@ -41,46 +40,46 @@ if TYPE_CHECKING:
 
 
 class NotAsking(HandoffError, RuntimeError):
-    """``ask`` was called where no task can wait for the answer."""
+    """Raised when ``ask`` is called in a place where it cannot suspend the task."""
 
 
 class QuestionsChanged(HandoffError, AirflowFailException):
-    """The function asks something else than it did before its last answer; not retried.
+    """Raised when a replayed function asks different questions. The task is not retried.
 
-    :param position: of the question, from 1.
+    :param position: The number of the question, starting at 1.
     """
 
     def __init__(self, position: int, what: str) -> None:
         super().__init__(
-            f"Question {position} of this task is not what it was when it was answered: {what} A function "
-            "with ask() has to ask the same questions in the same order each time it runs: clear the task to "
-            "begin anew."
+            f"Question {position} of this task changed after it was answered: {what} A function that "
+            "calls ask() must ask the same questions in the same order on every run. Clear the task to "
+            "start over."
         )
         self.position = position
 
 
 class AskedAnswer(Answer):
-    """An answer to one ``ask``.
+    """The answer returned by ``ask``.
 
-    :param form: the values of the form: a mapping, or the model where the form was one.
+    :param form: The form values, as a mapping or as an instance of the form's Pydantic model.
     """
 
     form: Any = None
 
     @property
     def choice(self) -> str:
-        """The option that was chosen; the first of several."""
+        """The chosen option, or the first one if several were chosen."""
         return self.chosen_options[0]
 
 
 @dataclass
 class Conversation:
-    """One run of the function: what was answered before, and how far it has come.
+    """The state of one replay of the function.
 
-    :param answered: the questions that were answered in earlier runs, in order.
-    :param known: answers to later questions, from before Airflow put the task off; each stands for one.
-    :param tell: finishes the request of the latest answer, once the function has not refused it.
-    :param done: what :func:`once` has returned, by name.
+    :param answered: The questions answered in earlier replays, in order.
+    :param known: Recovered answers from before the task was rescheduled. Each is used at most once.
+    :param tell: Finishes the latest request, after its answer has passed validation.
+    :param done: The results of :func:`once`, by name.
     """
 
     operator: AskingFunctionOperator
@@ -94,7 +93,7 @@ class Conversation:
     model: type[BaseModel] | None = None
 
     def ask(self, name: str | None, question: Question) -> AskedAnswer:
-        """Return the answer of an earlier run, or park."""
+        """Return the recorded answer, or suspend the task."""
         self.position += 1
         params = modelform.params_of(question.form)
         model = type(question.form) if modelform.is_model(type(question.form)) else question.form
@@ -119,7 +118,7 @@ class Conversation:
             try:
                 form = modelform.validated(self.model, form)
             except ValueError as error:
-                if answer.respondent is None:  # The defaults cannot stand in, and nobody can give others.
+                if answer.respondent is None:  # The defaults applied on timeout are invalid.
                     raise HumanTimeout(self.operator.task_id, str(error)) from None
                 if not latest:
                     raise
@@ -129,7 +128,7 @@ class Conversation:
         return AskedAnswer(**{**dict(answer), "form": form})
 
     def _ask_now(self, identity: Mapping[str, Any], question: Question) -> None:
-        """Park with the next question, unless its answer is known."""
+        """Suspend the task with the next question, unless its answer was recovered."""
         run, state = self.run, self.operator.state_of(self.run, question)
         answer = self._known_answer(state)
         if answer is None:
@@ -143,49 +142,50 @@ class Conversation:
             if isinstance(decided, Accepted):
                 self.known.remove(found)
                 if found.stands:
-                    # The others have been told of.
+                    # The earlier answers were already recorded and notified.
                     self.run.finish(Decided(state, decided.answer))
                 return decided.answer
         return None
 
     def _ask_again(self, identity: Mapping[str, Any], answer: Answer, reason: str) -> NoReturn:
-        """Refuse the latest answer: only the function names the model whose rules it breaks."""
+        """Reopen the request because the answer fails a model that only the function knows."""
         parked = self.operator._parked
-        assert parked is not None  # noqa: S101 - what did not come after a park was judged by the model
+        assert parked is not None  # noqa: S101 - recovered answers were already validated by the model
         del self.answered[-1]
         self.tell = None
         self._keep(identity)
         self.run.refuse(parked, Refused((reason,), answer=answer))
 
     def _keep(self, identity: Mapping[str, Any]) -> None:
-        """Leave to the next process what was answered, and what is asked now."""
+        """Save the answers so far and the current question in the resume kwargs."""
         self.parked = True
         self.run.kept = {"answered": self.answered, "asked": identity}
-        if self.known:  # a worker of an older version takes no such argument
+        if self.known:  # Omitted if empty, because older workers do not accept this argument.
             self.run.kept["known"] = [one.kept() for one in self.known]
         if self.done:
             self.run.kept["done"] = self.done
 
     def announce(self) -> None:
-        """Tell of the latest answer, once the function has not refused it."""
+        """Record the latest answer and send its notifications, at most once."""
         told, self.tell = self.tell, None
         if told is not None:
             told()
 
     def check_ended(self) -> None:
-        """Check what only the end of the function shows.
+        """Verify the replay after the function has returned.
 
-        :raises NotAsking: if the function swallowed the park.
-        :raises QuestionsChanged: if it has asked less than before.
+        :raises NotAsking: If the function swallowed the exception that suspends the task.
+        :raises QuestionsChanged: If it asked fewer questions than before.
         """
         if self.parked:
             raise NotAsking(
-                f"Question {self.position} was not asked: the function caught what ask() raises to park the "
-                "task. Catch Exception, not BaseException or everything, around ask()."
+                f"Question {self.position} was not asked because the function caught the exception that "
+                "ask() raises to suspend the task. Catch Exception around ask(), not BaseException, "
+                "and do not use a bare except."
             )
         if self.position < len(self.answered):
             missing = self.answered[self.position]["name"]
-            raise QuestionsChanged(self.position + 1, f"{missing!r} is not asked any more.")
+            raise QuestionsChanged(self.position + 1, f"{missing!r} is no longer asked.")
 
 
 _CURRENT: contextvars.ContextVar[Conversation | None] = contextvars.ContextVar(
@@ -205,23 +205,23 @@ def ask(
     defaults: Any = None,
     response_timeout: Any = None,
 ) -> AskedAnswer:
-    """Ask a person from inside a function that is decorated with ``@task.asking``.
+    """Request user input from inside a ``@task.asking`` function.
 
-    The task waits at no cost, and the function runs again from its top when the answer is there.
+    The task waits without occupying a worker. After the answer, the function runs again from the start.
 
-    :param subject: the headline.
-    :param name: by what the question is known again in the next run; the subject where left out, which then
-        has to be the same each time.
-    :param body: details, as Markdown.
-    :param options: what can be chosen.
-    :param form: the fields to fill in: a mapping of ``Param`` objects or default values, or a pydantic model.
-    :param assigned_users: who may answer.
-    :param multiple: whether several options may be chosen.
-    :param defaults: options that are taken when the time is up.
-    :param response_timeout: how long to wait for the answer.
-    :raises NotAsking: outside of such a function, or in a thread that it started.
-    :raises HumanTimeout: if nobody answered in time and there are no defaults.
-    :raises QuestionsChanged: if an earlier run of the function asked something else here.
+    :param subject: The title of the request.
+    :param name: Identifies the question when the function runs again. Defaults to the subject, which must
+        then be the same on every run.
+    :param body: Details in Markdown.
+    :param options: The options to choose from.
+    :param form: The form: a mapping of ``Param`` objects or default values, or a Pydantic model.
+    :param assigned_users: The users who may answer.
+    :param multiple: Whether more than one option may be chosen.
+    :param defaults: The options chosen on timeout.
+    :param response_timeout: How long to wait for the answer.
+    :raises NotAsking: If called outside a ``@task.asking`` function, or from another thread.
+    :raises HumanTimeout: If the request times out and there are no defaults.
+    :raises QuestionsChanged: If an earlier run of the function asked a different question at this position.
     """
     return _current("ask").ask(
         name,
@@ -239,15 +239,14 @@ def ask(
 
 
 def once(name: str, do: Callable[[], Any]) -> Any:
-    """Call *do* the first time that the function comes here, and return what it returned each time.
+    """Call *do* once, and return its recorded result whenever the function runs again.
 
-    It is kept with the answers: the next attempt of a task that failed does not repeat it, a task that was
-    cleared does.
+    The result survives task retries. Clearing the task discards it.
 
-    :param name: by what it is known again.
-    :param do: something that must not be repeated, such as a payment.
-    :returns: the value as JSON has it.
-    :raises NotAsking: outside of a function that is decorated with ``@task.asking``.
+    :param name: Identifies the call when the function runs again.
+    :param do: A side effect that must not be repeated, such as a payment.
+    :returns: The result, converted to JSON types.
+    :raises NotAsking: If called outside a ``@task.asking`` function.
     """
     conversation = _current("once")
     done, task = conversation.done, conversation.operator
@@ -257,7 +256,9 @@ def once(name: str, do: Callable[[], Any]) -> Any:
             kept = {"name": name, "value": done[name]}
             comms.push_plainly(conversation.run.context["ti"], outcomes.ONCE_KEY, kept)
         except Exception as error:
-            task.log.warning("A retry would do %r again, for it could not be noted: %s", name, error)
+            task.log.warning(
+                "Could not record the result of %r, so a retry would run it again: %s", name, error
+            )
     return done[name]
 
 
@@ -265,18 +266,18 @@ def _current(name: str) -> Conversation:
     conversation = _CURRENT.get()
     if conversation is None:
         raise NotAsking(
-            f"{name}() works inside a function decorated with @task.asking, while its task runs, and in the "
-            "thread that runs it. In other tasks use HITLOperator or @task.hitl."
+            f"{name}() must be called from a running @task.asking function, in the same thread. In "
+            "other tasks, use HITLOperator or @task.hitl."
         )
     return conversation
 
 
 class AskingFunctionOperator(DecoratedOperator, HITLOperator):
-    """``@task.asking``: a function that asks while it runs.
+    """The operator for ``@task.asking``.
 
-    :param notifiers: are called for each question.
-    :param assigned_users: who may answer the questions that name nobody.
-    :param response_timeout: how long to wait for answers to questions that do not say it.
+    :param notifiers: Notifiers called for each question.
+    :param assigned_users: The default assignees for each question.
+    :param response_timeout: The default timeout for each question.
     """
 
     custom_operator_name: str = "@task.asking"
@@ -292,17 +293,17 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
         super().__init__(python_callable=python_callable, options=Computed(), **kwargs)
 
     def execute(self, context: Context) -> Any:
-        """Run the function to its first question that is not answered yet, or to its end."""
+        """Run the function until it returns or reaches an unanswered question."""
         run = self._performer(context)
         before = handed_back(context, outcomes.DONE_KEY, retries=self.retries)
         done = {item["name"]: item["value"] for item in before}
         return self._converse(Conversation(self, run, [], list(run.earlier()), done=done))
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
-        """Judge the answer and run the function again.
+        """Validate the answer and replay the function.
 
-        :param kept: what was ``answered`` before, what is ``asked``, ``known`` answers to later ones, and
-            what is ``done``.
+        :param kept: The replay state: ``answered`` questions, the question ``asked``, recovered ``known``
+            answers, and the ``done`` results of :func:`once`.
         """
         if not comms.is_running(context):
             return super().execute_complete(context, event)
@@ -316,7 +317,7 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
             tell = partial(run.finish, decided)
             entry = {"answer": decided.answer.model_dump(mode="json"), "reason": None}
         answered = [*kept.get("answered", ()), {**kept.get("asked", {}), **entry}]
-        self.log.info("The function runs again from its top, with %d answers.", len(answered))
+        self.log.info("Running the function again from the start with %d answers.", len(answered))
         known, done = list(map(read, kept.get("known", ()))), dict(kept.get("done", {}))
         return self._converse(Conversation(self, run, answered, known, tell, done))
 
@@ -334,7 +335,7 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
         return value
 
     def state_of(self, run: Performer, question: Question) -> RequestState:
-        """Return the request of one question of the function."""
+        """Build the request state for one question."""
         said = question.said()
         arguments.put_form(self, said.pop("form"))
         for name in ("assigned_users", "response_timeout"):

@@ -1,4 +1,4 @@
-"""Checks that need the whole Dag: a key for each gate, a task for each branch."""
+"""Checks that need the complete Dag: unique approval keys and valid branch targets."""
 
 from __future__ import annotations
 
@@ -17,13 +17,11 @@ if TYPE_CHECKING:
 
 
 def check_key(task: Operator, gates: type[BaseOperator], key: Any) -> None:
-    """Refuse the approval key that *task* was given if another gate of its Dag has it.
+    """Check that no other HITL task in the Dag uses *key*. A task's key defaults to its task ID.
 
-    A gate without one goes by its task id, which no other has.
-
-    :param gates: the class of which they are.
-    :param key: a template is none yet.
-    :raises InvalidQuestion: and names the task that has the key.
+    :param gates: The base class of HITL tasks.
+    :param key: The approval key. Templates are not checked.
+    :raises InvalidQuestion: If the key is already in use.
     """
     dag = task.get_dag()
     if dag is None or not is_literal(key):
@@ -31,8 +29,8 @@ def check_key(task: Operator, gates: type[BaseOperator], key: Any) -> None:
     for other in dag.task_dict.values():
         if other.task_id != task.task_id and _key_of(other, gates) == key:
             raise InvalidQuestion(
-                f"approval_key {key!r} of task {task.task_id!r} is taken by task {other.task_id!r} of Dag "
-                f"{dag.dag_id!r}: give each gate a key of its own."
+                f"approval_key {key!r} of task {task.task_id!r} is already used by task "
+                f"{other.task_id!r} of Dag {dag.dag_id!r}. Approval keys must be unique."
             )
 
 
@@ -47,41 +45,41 @@ def _key_of(task: Operator, gates: type[BaseOperator]) -> Any:
 
 
 def branch_targets(task: Operator, names: Iterable[str]) -> dict[str, list[str]]:
-    """Resolve the names of branches to direct downstream tasks.
+    """Resolve branch names to direct downstream tasks.
 
-    A name is a task id or the id of a task group, whose first tasks are meant; in both cases it may be
-    written without the ids of the task groups that *task* itself is in.
+    A name is a task ID, or a task group ID that stands for the group's root tasks. It may be relative to a
+    task group that contains *task*.
 
-    :raises InvalidQuestion: if a name is no direct downstream task.
+    :raises InvalidQuestion: If a name does not match a direct downstream task.
     """
     resolved = {name: downstream_named(task, name) for name in names}
     unknown = [name for name, found in resolved.items() if not found]
     if unknown:
         raise InvalidQuestion(
-            f"task {task.task_id!r} offers {unknown!r}, which is no direct downstream task: these are "
+            f"task {task.task_id!r} offers {unknown!r}, but its direct downstream tasks are "
             f"{sorted(task.downstream_task_ids)!r}. Rename the option or map it with options_mapping."
         )
     return resolved
 
 
 def branch_on_reject(task: Operator, on_reject: Any) -> list[str]:
-    """Return the tasks that only a Reject lets run; none where it names none, or where only a run knows.
+    """Return the tasks that run only on rejection. Empty unless *on_reject* is a literal branch.
 
-    :raises InvalidQuestion: if it names no direct downstream task.
+    :raises InvalidQuestion: If the branch is not a direct downstream task.
     """
     if not isinstance(on_reject, str) or not on_reject.startswith(BRANCH) or not is_literal(on_reject):
         return []
     found = downstream_named(task, on_reject.removeprefix(BRANCH))
     if not found:
         raise InvalidQuestion(
-            f"on_reject={on_reject!r} names no direct downstream task of {task.task_id!r}: these are "
+            f"on_reject={on_reject!r} must name a direct downstream task of {task.task_id!r}: "
             f"{sorted(task.downstream_task_ids)!r}."
         )
     return found
 
 
 def downstream_named(task: Operator, name: str) -> list[str]:
-    """Return the direct downstream tasks that *name* means, as in :func:`branch_targets`; perhaps none."""
+    """Return the direct downstream tasks that match *name*, if any; see :func:`branch_targets`."""
     dag = task.get_dag()
     if dag is None:
         return []
@@ -96,9 +94,9 @@ def downstream_named(task: Operator, name: str) -> list[str]:
 
 
 def upstream_task(task: Operator, name: str) -> str:
-    """Resolve the name of an earlier task; it may be written without the ids of the groups around *task*.
+    """Resolve the name of an upstream task, which may be relative to an enclosing task group.
 
-    :raises InvalidQuestion: if it is no task upstream.
+    :raises InvalidQuestion: If there is no such upstream task.
     """
     dag = task.get_dag()
     upstream = task.get_flat_relative_ids(upstream=True) if dag is not None else set()
@@ -106,12 +104,12 @@ def upstream_task(task: Operator, name: str) -> str:
         if candidate in upstream:
             return candidate
     raise InvalidQuestion(
-        f"distinct_from: {name!r} is no task upstream of {task.task_id!r}: these are {sorted(upstream)!r}."
+        f"distinct_from: {name!r} is not upstream of {task.task_id!r}. Upstream tasks: {sorted(upstream)!r}."
     )
 
 
 def _candidates(task: Operator, name: str) -> list[str]:
-    """List what *name* may mean: the full id, or a name in one of the task groups around *task*."""
+    """Return *name* as a full ID, and qualified by each task group that contains *task*."""
     candidates = [name]
     group = task.task_group
     while group is not None and not group.is_root:
@@ -121,11 +119,11 @@ def _candidates(task: Operator, name: str) -> list[str]:
 
 
 def downstream_of(task: BaseOperator, *, all_levels: bool) -> list[Operator]:
-    """List the tasks downstream of *task* that a decision may skip; a teardown always runs.
+    """Return the downstream tasks that a decision may skip, which excludes teardown tasks.
 
-    :param all_levels: not only the direct ones.
+    :param all_levels: Whether to include indirect downstream tasks.
     """
-    if not task.downstream_task_ids:  # nor need there be a Dag
+    if not task.downstream_task_ids:  # The task may not belong to a Dag.
         return []
     found = (
         task.get_flat_relatives(upstream=False) if all_levels else task.get_direct_relatives(upstream=False)

@@ -1,4 +1,4 @@
-"""``execute_complete`` called by hand, as unit tests do: no task runs, nothing is pushed or parked."""
+"""Support calling ``execute_complete`` outside a running task, as users' unit tests do."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ if TYPE_CHECKING:
 
 
 def complete(task: HITLOperator, context: Context, event: Mapping[str, Any]) -> Any:
-    """Return or raise what the standard operator does for *event*.
+    """Handle *event* like the standard operator, without pushing XComs or suspending.
 
-    :raises ValueError: for an answer that would be refused: there is nobody who could be asked again.
-    :raises HumanTimeout: for a timeout, as when the task runs.
+    :raises ValueError: If the answer is invalid, because there is no request to reopen.
+    :raises HumanTimeout: If the event is a timeout.
     """
     if "error" in event:
         task.hitl_summary_extra["error_type"] = event["error_type"]
@@ -29,7 +29,7 @@ def complete(task: HITLOperator, context: Context, event: Mapping[str, Any]) -> 
     answer = outcomes.answer_from(event)
     task.validate_chosen_options(list(answer.chosen_options))
     task.validate_params_input(answer.params_input)
-    # The question as far as its arguments are rendered.
+    # Templates may not have been rendered.
     question = Question(
         subject=str(task.subject),
         options=tuple(arguments.texts(task.options)),

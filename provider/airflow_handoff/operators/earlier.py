@@ -1,8 +1,7 @@
-"""Answers that were taken, though the process that was to hear them was not told: nobody is asked twice.
+"""Recover answers that were accepted but never processed, so that users are not asked twice.
 
-Airflow clears the resume kwargs of a task that failed, and of one that it puts off because the Dag took too
-long to load or was not found. The api-server's plugin then hands back what is in the audit log; without it
-there is nothing.
+Airflow clears a task's resume kwargs when it fails, or when it is rescheduled because its Dag was missing or
+slow to load. The API server plugin then returns the answers from the audit log. Recovery requires the plugin.
 """
 
 from __future__ import annotations
@@ -23,21 +22,20 @@ if TYPE_CHECKING:
 
     from airflow.sdk import Context
 
-#: Longer than no time: a delegation holds until its end, not at it.
+#: A delegation's end time is exclusive, so it must be later than the answer.
 _MOMENT = timedelta(seconds=1)
-#: What a row has below the question's body: how far the decision is.
+#: The voting progress that is appended to the body in the HITL row.
 _PROGRESS = re.compile(r"(\A|\n\n)\*\*\d+ of \d+: .*\*\*\Z")
 
 
 @dataclass(frozen=True)
 class Earlier:
-    """An answer that got its 200 before this process began.
+    """An answer that was accepted before this process started.
 
-    :param level: the step of the escalation that held then.
-    :param stands: whether the request still has it. One that was refused in the task does not stand: the
-        request was opened again.
-    :param on_behalf_of: for whom its person gave it, whatever has become of the delegation.
-    :param asked: subject, body and options that it was given to, where no digest says what it was about.
+    :param level: The escalation level at the time.
+    :param stands: Whether the HITL row still has this answer. False if the task reopened the request.
+    :param on_behalf_of: The delegator, even if the delegation has since ended.
+    :param asked: The subject, body and options that were answered, if there is no digest.
     """
 
     answer: Answer
@@ -48,7 +46,7 @@ class Earlier:
 
     @property
     def event(self) -> dict[str, Any]:
-        """What Airflow resumes a task with for such an answer."""
+        """The event with which Airflow would have resumed the task."""
         given = self.answer
         comment = {COMMENT: given.comment} if given.comment else {}
         return {
@@ -60,13 +58,13 @@ class Earlier:
         }
 
     def kept(self) -> dict[str, Any]:
-        """Return it as JSON values, for a process that begins later."""
+        """Serialize the answer for the resume kwargs."""
         giver = self.on_behalf_of.model_dump() if self.on_behalf_of else None
         more = {"level": self.level, "stands": self.stands, "on_behalf_of": giver, "asked": self.asked}
         return {**self.answer.model_dump(mode="json"), **more}
 
     def told(self, state: RequestState) -> RequestState:
-        """Return what a task would know that resumed with it; the audit log has admitted people only."""
+        """Return the state as it was on resume. Respondents in the audit log are already authorized."""
         person, giver, at = self.answer.respondent, self.on_behalf_of, self.answer.responded_at
         held: tuple[Delegation, ...] = ()
         if person and giver and at:
@@ -77,7 +75,7 @@ class Earlier:
         return state.model_copy(update=changed)
 
     def is_about(self, state: RequestState) -> bool:
-        """Say whether it was given to what *state* asks, and not to another question before."""
+        """Return whether this answer belongs to the current question."""
         if self.asked is None:
             return self.answer.digest is None or state.is_about(self.answer.digest)
         asked = state.question
@@ -86,11 +84,11 @@ class Earlier:
             tuple(self.asked["options"]),
             _PROGRESS.sub("", self.asked["body"] or ""),
         )
-        # A row says nothing of a result that is held.
+        # The HITL row does not identify a result pending approval.
         return state.held is None and before == (asked.subject, asked.options, asked.body or "")
 
     def judged(self, state: RequestState) -> Accepted | Counted | None:
-        """Say what follows from it for the request of *state*; ``None`` if nothing does."""
+        """Evaluate the answer against *state*. Return ``None`` if it does not count."""
         given = self.answer
         if not self.is_about(state):
             return None
@@ -100,17 +98,17 @@ class Earlier:
 
 
 def earlier_answers(context: Context, *, retries: int | None) -> Sequence[Earlier]:
-    """Return the answers that were taken since the last clear, oldest first.
+    """Return the answers accepted since the task was last cleared, oldest first.
 
-    :param retries: of the task.
+    :param retries: The task's ``retries``.
     """
     return [read(item) for item in handed_back(context, outcomes.RESTORED_KEY, retries=retries)]
 
 
 def handed_back(context: Context, key: str, *, retries: int | None) -> Sequence[Any]:
-    """Return what the api-server's plugin knows of the attempts since the last clear, oldest first."""
+    """Return the plugin's records for the attempts since the last clear, oldest first."""
     ti = context["ti"]
-    # A clear sets max_tries anew, so that the attempts before it do not count.
+    # Clearing resets max_tries, which reveals the last attempt before the clear.
     cleared = max(int(getattr(ti, "max_tries", 0) or 0) - (retries or 0), 0)
     if ti.try_number <= cleared + 1 and not context.get("task_reschedule_count"):
         return ()
@@ -119,7 +117,7 @@ def handed_back(context: Context, key: str, *, retries: int | None) -> Sequence[
 
 
 def read(item: Mapping[str, Any]) -> Earlier:
-    """Return an answer as the plugin hands it back, or as :meth:`Earlier.kept` wrote it."""
+    """Parse an answer returned by the plugin or by :meth:`Earlier.kept`."""
     giver = item.get("on_behalf_of")
     return Earlier(
         Answer.model_validate(item),

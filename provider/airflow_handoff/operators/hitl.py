@@ -1,7 +1,7 @@
-"""Operators that hand a decision to a person and wait for it at no cost.
+"""Human-in-the-loop (HITL) operators, which wait for user input without occupying a worker.
 
-Drop-in for the operators of ``airflow.providers.standard.operators.hitl``: the same arguments with the same
-meaning, the same returned keys. What is new has a safe default.
+These are drop-in replacements for ``airflow.providers.standard.operators.hitl``, with the same arguments and
+result keys. All additional arguments are optional.
 """
 
 from __future__ import annotations
@@ -74,39 +74,46 @@ __all__ = [
 ]
 
 Notifier = Callable[[Any], Any]
-#: What makes mapped requests differ for the checks at parse.
+#: The mapped arguments that affect parse-time validation.
 _MAPPED = (*arguments.CHECKED, "params", "options_mapping", "policy", "fail_on_reject", *FIELDS)
 
 
 def request_input(*args: Any, **kwargs: Any) -> Any:
-    """Call the standard provider's own function: a Dag's import may have changed its prefix only."""
+    """Call the standard provider's ``request_input``, so that only the import prefix needs to change."""
     return standard.request_input()(*args, **kwargs)
 
 
 class HITLOperator(BaseOperator):
-    """Asks a person to choose among options and, if there are ``params``, to fill in a form.
+    """Wait for a user to choose an option and, if there are ``params``, to fill in a form.
 
-    :param subject: the headline. Templated, as are *body*, *options*, *defaults*, *assigned_users*,
-        *response_timeout* and *approval_key*; all of them take an ``XComArg``, too.
-    :param options: what can be chosen.
-    :param body: details, as Markdown.
-    :param defaults: options that are taken when the time is up; without them a timeout fails the task.
-    :param multiple: whether several options may be chosen.
-    :param params: the fields of the form, as ``Param`` objects or default values; a ``Param`` without a
-        default is a field that has to be filled in.
-    :param notifiers: one or several notifiers; they run before the request can be answered. One that raises
-        is logged and never fails the request, and ``execution_timeout`` stands still meanwhile.
-    :param assigned_users: who may answer: one or several of ``{"id": ..., "name": ...}``.
-    :param response_timeout: how long to wait for an answer, from the moment it can be given; ``None`` waits
-        for ever.
-    :param approval_key: a stable name of this gate for the approve route, unique in the Dag; the task id
-        where left out.
-    :param comment: whether Airflow's own page offers a field for a comment.
-    :param signed_links: whether links that notifiers send may answer without a login; needs ``[handoff]
-        secret_key``. Whoever holds such a link can answer as the person it was sent to.
-    :param note_on_run: whether the outcome is added to the note of the run: "approve: approved by ada".
-    :raises InvalidQuestion: if a literal argument cannot be asked; what is templated is checked when the task
-        runs, before anybody is asked.
+    Templated arguments also accept an ``XComArg``.
+
+    :param subject: The title of the request. (templated)
+    :param options: The options to choose from. (templated)
+    :param body: Details in Markdown. (templated)
+    :param defaults: The options chosen on timeout. Without defaults, a timeout fails the task. (templated)
+    :param multiple: Whether more than one option may be chosen.
+    :param params: The form fields, as ``Param`` objects or default values. A ``Param`` without a default is a
+        required field.
+    :param notifiers: One or more notifiers, called before the request opens. Their errors are logged and do
+        not fail the task, and their run time does not count toward ``execution_timeout``.
+    :param assigned_users: One or more users who may answer, each a username, a user ID or ``{"id": ...,
+        "name": ...}``. With a ``resolver``, ``"group:..."``, ``"role:..."`` and ``"email:..."`` are also
+        accepted. (templated)
+    :param response_timeout: How long to wait after the request opens. ``None`` waits indefinitely.
+        (templated)
+    :param approval_key: A stable name for the approve endpoint, unique in the Dag. Defaults to the task ID.
+        (templated)
+    :param comment: ``"optional"`` (or ``True``), ``"required"`` or ``"required_on_reject"``. Also adds a
+        comment field to the form in the Airflow UI.
+    :param policy: An :class:`~airflow_handoff.hitl.policy.ApprovalPolicy`. Its fields can also be passed
+        directly as arguments.
+    :param signed_links: Whether links in notifications work without a login. Anyone who has such a link can
+        answer as its recipient. Requires ``[handoff] secret_key``.
+    :param note_on_run: Whether to append the outcome to the Dag run's note, for example "approve: approved by
+        ada".
+    :raises InvalidQuestion: If a literal argument is invalid. Templated arguments are validated at run time,
+        before the request opens.
     """
 
     template_fields: Collection[str] = (
@@ -121,23 +128,23 @@ class HITLOperator(BaseOperator):
     )
     operator_extra_links: Collection[BaseOperatorLink] = (AnswerPageLink(),)
     kind: ClassVar[Kind] = "hitl"
-    #: What the task was parked with, once it goes on.
+    #: The state restored from the resume kwargs.
     _parked: RequestState | None = None
     form: dict[str, FormField]
     params: ParamsDict
-    #: What is asked now: for notifiers.
+    #: The current request, for use by notifiers.
     current_request: RequestState | None = None
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
-        """Keep the field by which the api-server tells our tasks, where a subclass has fields of its own."""
+        """Keep ``approval_key`` templated, because the API server identifies Handoff tasks by it."""
         super().__init_subclass__(**kwargs)
         if "approval_key" not in cls.template_fields:
             cls.template_fields = (*cls.template_fields, "approval_key")
 
     def __new__(cls, *args: Any, **kwargs: Any) -> HITLOperator:
-        """Remember which params were passed: Airflow 3.1 merges the Dag's in before the constructor runs.
+        """Record the task's own params, because Airflow 3.1 merges in the Dag's before ``__init__``.
 
-        The standard operators may have been imported since ours were: from here on they know this task.
+        Also register as a virtual subclass of the standard operators, which may have been imported by now.
         """
         standard.register_virtual_subclasses(load=False)
         self: HITLOperator = super().__new__(cls)
@@ -183,7 +190,7 @@ class HITLOperator(BaseOperator):
         note_on_run: bool = False,
         **kwargs: Any,
     ) -> None:
-        # Fields of the policy that are written as arguments; `default_args` needs each in the signature.
+        # Policy fields passed as arguments. They are listed in the signature so that `default_args` works.
         beside = {name: value for name, value in locals().items() if name in FIELDS and value is not None}
         super().__init__(**kwargs)
         self.subject = subject
@@ -196,19 +203,19 @@ class HITLOperator(BaseOperator):
         if self.execution_timeout is not None and response_timeout is None:
             self._move_execution_timeout()
         self.approval_key = approval_key
-        #: The policy as it was written; ``None`` where there is none: the first answer decides.
+        #: The unresolved policy. If ``None``, the first answer decides.
         self._policy = policies.written(policy, beside) if policy is not None or beside else None
-        #: What of the policy may be a template.
+        #: The templated fields of the policy.
         self.policy = self._policy.fields if self._policy else {}
         mode = policy.comment if comment is None and policy is not None else comment
-        #: Whether Airflow's page offers a field for a comment, and whether one has to be given.
+        #: Whether the Airflow UI shows a comment field, and when a comment is required.
         self.comment, self.comment_mode = bool(mode), mode if isinstance(mode, str) else None
         self.signed_links, self.note_on_run = signed_links, note_on_run
         if not isinstance(signed_links, bool):
-            raise InvalidQuestion(f'"signed_links" has to be True or False, not {signed_links!r}.')
+            raise InvalidQuestion(f'"signed_links" must be True or False, got {signed_links!r}.')
         self.notifiers: list[Notifier] = [*policies.notifiers(notifiers)] if notifiers else []
         arguments.put_form(self, params, self._given_params)  # type: ignore[attr-defined]
-        #: The fields whose defaults are templates; what a mapped task gets by ``expand`` is data.
+        #: Fields with templated defaults. Values from ``expand`` are never rendered.
         own: frozenset[str] = self._given_params  # type: ignore[attr-defined]
         self._templated = [
             field.name
@@ -217,7 +224,7 @@ class HITLOperator(BaseOperator):
             or (field.name in own and arguments.is_template(field.value))
         ]
         for name in self._templated:
-            # Templates may mean the run's own param of that name.
+            # The template may refer to the Dag run's param of the same name.
             del self.params[name]
         self.hitl_summary_extra: dict[str, Any] = {}
         arguments.check_literals(self.kind, vars(self), self.form, self._policy)
@@ -225,16 +232,16 @@ class HITLOperator(BaseOperator):
         self.validate_params()
         self.validate_defaults()
 
-    # -- what is checked when the Dag is parsed
+    # -- Parse-time validation
 
     def _written(self, given: Collection[str]) -> set[str]:
-        """Return which of the arguments *given* the Dag author wrote: Airflow adds the params of the Dag."""
+        """Return the explicitly passed arguments in *given*, ignoring params inherited from the Dag."""
         own: frozenset[str] = self._given_params  # type: ignore[attr-defined]
         return {name for name in given if name != "params" or own}
 
     @classmethod
     def partial(cls, **kwargs: Any) -> Any:
-        """Begin to map the operator; what is literal is checked at once, as without mapping."""
+        """Start dynamic task mapping. Literal arguments are validated immediately."""
         cls._check_arguments(kwargs)
         if isinstance(kwargs.get("params"), Mapping):
             kwargs["params"] = arguments.marked(kwargs["params"])
@@ -250,7 +257,7 @@ class HITLOperator(BaseOperator):
 
     @classmethod
     def _check_arguments(cls, given: Mapping[str, Any]) -> None:
-        """Check literal arguments of a mapped request; those that are missing are not known yet."""
+        """Validate the literal arguments of a mapped task that are known so far."""
         params = given.get("params")
         form = arguments.form_fields(params if isinstance(params, Mapping) else {})
         policy, beside = given.get("policy"), {name: given[name] for name in FIELDS if name in given}
@@ -260,14 +267,14 @@ class HITLOperator(BaseOperator):
 
     @classmethod
     def _completed(cls, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Add what the operator takes for arguments that neither ``partial`` nor ``expand`` has."""
+        """Add defaults for arguments passed to neither ``partial`` nor ``expand``."""
         return given
 
     @classmethod
     def _check_mapped_in_dag(cls, task: MappedOperator, known: Sequence[Mapping[str, Any]]) -> None:
-        """Check what needs the tasks around a mapped one.
+        """Run the checks on a mapped task that need the complete Dag.
 
-        :param known: the arguments of its instances, as far as they are known.
+        :param known: The known arguments of each instance.
         """
         for given in known:
             if given.get("approval_key") is not None:
@@ -275,15 +282,15 @@ class HITLOperator(BaseOperator):
 
     def _move_execution_timeout(self) -> None:
         warnings.warn(
-            "execution_timeout as the time to answer is deprecated: use response_timeout. It is cleared, "
-            "so that it does not end the task before somebody can answer.",
+            "Using execution_timeout as the response timeout is deprecated: use response_timeout. The "
+            "value was moved there, so that the task is not terminated while it is waiting.",
             AirflowProviderDeprecationWarning,
             stacklevel=4,
         )
         self.response_timeout, self.execution_timeout = self.execution_timeout, None
 
     def resolve_template_files(self) -> None:
-        """Check what needs the tasks around this one: Airflow calls this when the Dag is complete."""
+        """Run the checks that need other tasks. Airflow calls this once the Dag is complete."""
         super().resolve_template_files()
         if self.approval_key is not None:
             dagchecks.check_key(self, HITLOperator, self.approval_key)
@@ -292,38 +299,38 @@ class HITLOperator(BaseOperator):
         if "distinct_from" in self.policy and arguments.is_literal(self.policy["distinct_from"]):
             policies.earlier_gates(self)
 
-    # -- the life of a request is the performer's
+    # -- Execution, delegated to the request runner
 
     def _performer(self, context: Context, **kept: Any) -> Performer:
-        from airflow_handoff.operators.performer import Performer  # the Dag processor needs none of it
+        from airflow_handoff.operators.performer import Performer  # Not needed for Dag parsing.
 
         if self._templated and self._parked is None:
             self.form = {**self.form, **dict(arguments.rendered(self, self._templated, context))}
         return Performer(self, context, kept)
 
     def execute(self, context: Context) -> Any:
-        """Ask and park: nothing slow happens once the request can be answered."""
+        """Send notifications, open the request and suspend the task."""
         return self._performer(context).begin()
 
     def resume_execution(self, next_method: str, next_kwargs: dict[str, Any] | None, context: Context) -> Any:
-        """Go on after the wait; an answer that Airflow could not hand over opens the request again."""
+        """Resume the task. If Airflow could not deliver the answer, reopen the request."""
         from airflow_handoff.hitl.state import HANDOFF_KEY, RequestState
 
         reason = unusable_answer(next_method, next_kwargs)
         if reason is not None:
             self._performer(context).go_on_without_kwargs(reason)
-        # Kept here, so that a subclass may override execute_complete as it is in the standard operators.
+        # Stored on the task so that subclasses can override execute_complete with the standard signature.
         self._parked = RequestState.from_kwargs(next_kwargs)
         kwargs = {name: value for name, value in (next_kwargs or {}).items() if name != HANDOFF_KEY}
         return super().resume_execution(next_method, kwargs, context)
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
-        """Judge the answer and finish, or ask again.
+        """Validate the answer, then finish the task or reopen the request.
 
-        :param event: what the scheduler, the api-server or the trigger says of the wait.
-        :param kept: what the last process has left to this one.
-        :raises HumanTimeout: if nobody answered in time and there are no defaults.
-        :raises ValueError: for an answer that would be refused, where no task runs.
+        :param event: The resume event from the scheduler, API server or trigger.
+        :param kept: Additional resume kwargs from the previous process.
+        :raises HumanTimeout: If the request timed out and there are no defaults.
+        :raises ValueError: If called outside a running task with an invalid answer.
         """
         if not comms.is_running(context):
             from airflow_handoff.operators import direct
@@ -332,18 +339,18 @@ class HITLOperator(BaseOperator):
         run = self._performer(context, **kept)
         return run.finish(run.go_on(event))
 
-    # -- what differs between kinds of requests
+    # -- Hooks for the different request kinds
 
     def _new_state(self, run: Performer, rules: Callable[[], Rules]) -> RequestState:
-        """Say what is asked, out of the rendered arguments.
+        """Build the request state from the rendered arguments.
 
-        :param rules: reads the policy, with its people, once the arguments are final.
-        :raises InvalidQuestion: if they make no question.
+        :param rules: Resolves the policy. Called once the arguments are final.
+        :raises InvalidQuestion: If the arguments are invalid.
         """
         from airflow_handoff.hitl.state import RequestState
 
         found = None if self._policy is None else rules()
-        # No option is no answer: as without defaults, a timeout then fails the task.
+        # Empty defaults are treated as no defaults, so a timeout fails the task.
         defaults = None if self.defaults is None else arguments.texts(self.defaults) or None
         question = arguments.question(
             subject=self.subject,
@@ -370,7 +377,7 @@ class HITLOperator(BaseOperator):
         )
 
     def _objections(self, run: Performer, answer: Answer) -> Sequence[str]:
-        """Return what is against an answer that keeps all rules of its question: here, a subclass's own."""
+        """Run a subclass's validation on an otherwise valid answer and return the errors."""
         mine = type(self)
         try:
             if mine.validate_chosen_options is not HITLOperator.validate_chosen_options:
@@ -382,52 +389,52 @@ class HITLOperator(BaseOperator):
         return ()
 
     def _outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
-        """Name the outcome of *answer* and, if it fails the task, the error."""
+        """Return the outcome of *answer*, and the error name if it fails the task."""
         return "answered", None
 
     def _value(self, run: Performer, state: RequestState, answer: Answer, returned: dict[str, Any]) -> Any:
-        """Return the task's value.
+        """Compute the task's return value.
 
-        :param returned: what the standard operators return, and what a policy adds.
+        :param returned: The standard operators' result, plus the keys added by a policy.
         """
         return returned
 
     def _follow(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
-        """Do what follows from the answer; what raises here pushes *value* first."""
+        """Act on the answer. An override must push *value* before it raises."""
 
-    # -- hooks of the standard operators: what a subclass checks counts, too
+    # -- Validation hooks of the standard operators
 
     def validate_options(self) -> None:
-        """Check the options when the operator is made.
+        """Validate the options when the operator is created.
 
-        :raises ValueError: if they cannot be asked.
+        :raises ValueError: If they are invalid.
         """
 
     def validate_params(self) -> None:
-        """Check the form when the operator is made.
+        """Validate the form when the operator is created.
 
-        :raises ValueError: if it cannot be asked.
+        :raises ValueError: If it is invalid.
         """
 
     def validate_defaults(self) -> None:
-        """Check the defaults when the operator is made.
+        """Validate the defaults when the operator is created.
 
-        :raises ValueError: if they cannot stand in for an answer.
+        :raises ValueError: If they are not a valid answer.
         """
 
     def validate_chosen_options(self, chosen_options: list[str]) -> None:
-        """Check what was chosen; a subclass may add to the rules.
+        """Validate the chosen options. Override this to add rules.
 
-        :raises ValueError: to refuse the answer; the request opens again.
+        :raises ValueError: If the answer is invalid. The request is reopened.
         """
         if unknown := set(chosen_options) - set(self.options):
             raise ValueError(f"Responses {unknown} not in {list(self.options)}")
 
     def validate_params_input(self, params_input: Mapping[str, Any]) -> None:
-        """Check what was filled in; a subclass may add to the rules.
+        """Validate the form values. Override this to add rules.
 
-        :raises ValueError: to refuse the answer; the request opens again.
-        :raises ParamValidationError: if a value breaks the schema of its field.
+        :raises ValueError: If the answer is invalid. The request is reopened.
+        :raises ParamValidationError: If a value does not match its field's schema.
         """
         given = {name: value for name, value in params_input.items() if name != COMMENT}
         if self.form and given and set(given) != set(self.form):
@@ -438,18 +445,18 @@ class HITLOperator(BaseOperator):
                 refuse_value(name, self.form[name].schema, given[name], reason)
 
     def process_trigger_event_error(self, event: dict[str, Any]) -> None:
-        """Raise the error of a wait that ended without an answer; a subclass may raise another.
+        """Raise the exception for an error event. Override this to raise a different one.
 
-        :param event: with ``error`` and ``error_type``.
-        :raises HumanTimeout: if the time was up.
-        :raises RequestLost: for all else.
+        :param event: The event, with ``error`` and ``error_type``.
+        :raises HumanTimeout: If the request timed out.
+        :raises RequestLost: For any other error.
         """
         if event["error_type"] == "timeout":
             raise HumanTimeout(self.approval_key or self.task_id, str(event["error"]))
         raise RequestLost(str(event["error"]))
 
     def _tell_subclass(self, event: Mapping[str, Any]) -> None:
-        """Let a subclass raise an error of its own for a wait that ended without an answer."""
+        """Call :meth:`process_trigger_event_error` if a subclass overrides it."""
         if type(self).process_trigger_event_error is not HITLOperator.process_trigger_event_error:
             self.process_trigger_event_error(dict(event))
 
@@ -457,7 +464,7 @@ class HITLOperator(BaseOperator):
 
     @property
     def serialized_params(self) -> dict[str, dict[str, Any]]:
-        """The form as the request's row holds it."""
+        """The form as stored in the HITL row."""
         row = {
             name: {
                 "value": field.value,
@@ -492,19 +499,19 @@ class HITLOperator(BaseOperator):
         params_input: Mapping[str, Any] | None = None,
         params_inputs: Mapping[str, Any] | None = None,
     ) -> str:
-        """Return the address of Airflow's page for this request.
+        """Return the URL of this request in the Airflow UI.
 
-        :param base_url: where people reach Airflow; ``[api] base_url`` where left out.
-        :param options: one or several options that the page preselects.
-        :param params_input: values that the page fills into the form; *params_inputs* is the same.
-        :raises ValueError: if an option or a field is not of this request, or if there is no base_url.
+        :param base_url: Airflow's public URL. Defaults to ``[api] base_url``.
+        :param options: The option or options to preselect.
+        :param params_input: Form values to prefill. *params_inputs* is an alias.
+        :raises ValueError: If an option or field is unknown, or there is no base URL.
         """
         fields = {**(params_input or {}), **(params_inputs or {})}
         chosen = [options] if isinstance(options, str) else list(options or ())
         if unknown := [option for option in chosen if option not in self.options]:
-            raise ValueError(f"options {unknown!r} are not valid options: these are {list(self.options)!r}.")
+            raise ValueError(f"options {unknown!r} are not valid options. Expected: {list(self.options)!r}.")
         if unknown := [name for name in fields if name not in self.serialized_params]:
-            raise ValueError(f"params {unknown!r} are not valid params: these are {list(self.form)!r}.")
+            raise ValueError(f"params {unknown!r} are not valid params. Expected: {list(self.form)!r}.")
         return required_actions_url(
             base_url or configured_base_url(),
             dag_id=task_instance.dag_id,
@@ -525,14 +532,13 @@ class HITLOperator(BaseOperator):
         params_input: Mapping[str, Any] | None = None,
         params_inputs: Mapping[str, Any] | None = None,
     ) -> str:
-        """Return the address of Airflow's page for the request of a task's context.
+        """Return the Airflow UI URL for the request of the task in *context*.
 
-        :raises ValueError: if the context is not of a human-in-the-loop task, and as
-            :meth:`generate_link_to_ui`.
+        :raises ValueError: If the task is not a HITL task, or as in :meth:`generate_link_to_ui`.
         """
         task = context["task"]
         if not hasattr(task, "generate_link_to_ui"):
-            raise ValueError(f"task {task.task_id!r} asks nobody: a link needs a human-in-the-loop operator.")
+            raise ValueError(f"Cannot link to task {task.task_id!r}: it is not a human-in-the-loop operator.")
         link: str = task.generate_link_to_ui(
             task_instance=context["task_instance"],
             base_url=base_url,
@@ -543,16 +549,16 @@ class HITLOperator(BaseOperator):
 
 
 class ApprovalOperator(HITLOperator, standard.SkipMixin):
-    """Asks a person to approve or reject; a Reject skips what comes next.
+    """Wait for a user to approve or reject. A rejection skips the downstream tasks.
 
-    :param ignore_downstream_trigger_rules: whether a Reject skips all tasks downstream, whatever their
-        trigger rules; otherwise the direct ones.
-    :param fail_on_reject: whether a Reject fails the task, without retries, instead of skipping.
-    :param reject_policy: for a mapped approval, how many map indexes have to reject before a task that they
-        share is skipped: ``"any"`` (one is enough), ``"majority"`` (more than half) or ``"all"``.
+    The fields of :class:`~airflow_handoff.hitl.policy.ApprovalPolicy` are also accepted as arguments, to
+    configure multiple approvers, escalation and timeout behavior.
 
-    The fields of an :class:`~airflow_handoff.hitl.policy.ApprovalPolicy` are arguments, too: how many have to
-    approve, who and who not, by when, and what happens otherwise.
+    :param ignore_downstream_trigger_rules: If true, a rejection skips all downstream tasks regardless of
+        their trigger rules. Otherwise it skips only the direct ones.
+    :param fail_on_reject: If true, a rejection fails the task without retries instead of skipping.
+    :param reject_policy: For a mapped approval, how many map indexes must be rejected to skip a shared
+        downstream task: ``"any"``, ``"majority"`` (more than half) or ``"all"``.
     """
 
     kind: ClassVar[Kind] = "approval"
@@ -589,10 +595,10 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
                 raise ValueError(f"Passing {name} to ApprovalOperator is not allowed.")
         policy = given.get("reject_policy", "any")
         if policy not in ("any", "majority", "all"):
-            raise InvalidQuestion(f'"reject_policy" has to be "any", "majority" or "all", not {policy!r}.')
+            raise InvalidQuestion(f'"reject_policy" must be "any", "majority" or "all", got {policy!r}.')
 
     def _left_to_decide(self, targets: Sequence[Any]) -> list[Any]:
-        """Leave out what a summary of several approvals decides about."""
+        """Exclude approval summaries and their downstream tasks, which the summary decides on."""
         summaries = [task for task in targets if isinstance(task, ApprovalSummaryOperator)]
         decided = {task.task_id for task in summaries}
         for task in summaries:
@@ -632,10 +638,10 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
 
 
 class HITLBranchOperator(HITLOperator, standard.SkipMixin):
-    """Asks a person which of the next tasks are to run; the others are skipped.
+    """Wait for a user to choose which downstream tasks to run, and skip the others.
 
-    :param options_mapping: the task or task group for each option that is not named like it. Both may be
-        written without the ids of the task groups that this task is in.
+    :param options_mapping: Maps options to task or task group IDs, if they differ. IDs may be relative to a
+        task group that contains this task.
     """
 
     kind: ClassVar[Kind] = "branch"
@@ -648,9 +654,9 @@ class HITLBranchOperator(HITLOperator, standard.SkipMixin):
         self.hitl_summary_extra["options_mapping"] = self.options_mapping
 
     def validate_options_mapping(self) -> None:
-        """Check that the mapping has only options as keys and only texts as values.
+        """Validate ``options_mapping``.
 
-        :raises InvalidQuestion: if it has others.
+        :raises InvalidQuestion: If a key is not an option or a value is not a string.
         """
         _check_options_mapping(self.options, self.options_mapping)
 
@@ -668,7 +674,7 @@ class HITLBranchOperator(HITLOperator, standard.SkipMixin):
                 dagchecks.branch_targets(task, [renamed.get(name, name) for name in options])
 
     def resolve_template_files(self) -> None:
-        """Check that each option has its tasks, too."""
+        """Also check that each option matches a downstream task."""
         super().resolve_template_files()
         if arguments.is_literal(self.options):
             self._targets(self.options)
@@ -704,10 +710,9 @@ def _check_options_mapping(options: Any, renamed: Any) -> None:
 
 
 class HITLEntryOperator(HITLOperator):
-    """Asks a person to fill in a form; without *options* there is one, ``OK``.
+    """Wait for a user to fill in a form. *options* defaults to ``["OK"]``.
 
-    When the time is up, ``OK`` is chosen for a form whose fields all have defaults; a field that has to be
-    filled in makes it a timeout.
+    On timeout, ``OK`` is chosen if every field has a default. If a field is required, the task fails.
     """
 
     kind: ClassVar[Kind] = "entry"

@@ -1,4 +1,4 @@
-"""What is known of the instances of a mapped request when the Dag is parsed."""
+"""Enumerate the instances of a mapped HITL task at parse time."""
 
 from __future__ import annotations
 
@@ -7,19 +7,19 @@ from itertools import islice, product
 from typing import Any
 
 UNKNOWN = object()
-#: More instances than that are not looked at.
+#: The maximum number of instances to validate.
 MOST = 10_000
 
 
 def known_instances(
     given: Mapping[str, Any], mapped: Any, names: Collection[str], *, final: bool = True
 ) -> Iterator[dict[str, Any]]:
-    """Yield the arguments of each mapped instance; those that only a run will know are ``UNKNOWN``.
+    """Yield the arguments of each mapped instance, with ``UNKNOWN`` for run-time values.
 
-    :param given: the arguments of ``partial``.
-    :param mapped: those of ``expand``, by name, or what ``expand_kwargs`` takes.
-    :param names: the arguments that matter; instances that differ in others only are yielded once.
-    :param final: whether what is mapped cannot replace what was given.
+    :param given: The arguments of ``partial``.
+    :param mapped: The arguments of ``expand`` by name, or the argument of ``expand_kwargs``.
+    :param names: The relevant arguments. Instances that differ only in other arguments are yielded once.
+    :param final: Whether mapped arguments are unable to override *given*.
     """
     if isinstance(mapped, Mapping):
         rest = {**given, **dict.fromkeys(mapped, UNKNOWN)}

@@ -38,7 +38,7 @@ def params_of(form: Any) -> dict[str, Any]:
         return dict(model_params(type(form), _plain(form, "the form")))
     if isinstance(form, Mapping):
         return dict(form)
-    raise InvalidQuestion(f'"form" has to be a mapping of params or a pydantic model, not {form!r}.')
+    raise InvalidQuestion(f'"form" must be a mapping of params or a pydantic model, got {form!r}.')
 
 
 def model_params(model: type[BaseModel], values: Mapping[str, Any] | None = None) -> dict[str, Param]:

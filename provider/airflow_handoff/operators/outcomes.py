@@ -1,4 +1,4 @@
-"""How a request can end, and what of it outlives the task."""
+"""The outcomes of a request: exceptions, return values and XCom records."""
 
 from __future__ import annotations
 
@@ -15,53 +15,53 @@ from airflow_handoff.hitl.question import SEEN, Answer, Vote
 if TYPE_CHECKING:
     from airflow_handoff.hitl.state import Refusal, RequestState
 
-#: The XCom under which every outcome is kept: metadata, votes and the answer.
+#: The XCom that records every outcome, with its metadata, votes and answer.
 OUTCOME_KEY = "handoff"
-#: The XCom with what the api-server tells of it, where an XCom backend keeps the first one elsewhere.
+#: A summary of the outcome for the API server, pushed if a custom XCom backend stores the full record.
 OUTCOME_FACTS_KEY = "handoff_outcome"
-#: The XCom that the api-server's plugin adds to the note of the run.
+#: The XCom that the API server plugin appends to the Dag run's note.
 NOTE_KEY = "handoff_note"
-#: The XCom that keeps the refused answers of this try, for a resume that has lost its kwargs.
+#: The XCom with this attempt's invalid answers, used if the resume kwargs are lost.
 REFUSED_KEY = "handoff_refused"
-#: The XCom that tells how far a decision is while it is made.
+#: The XCom with the votes so far.
 VOTES_KEY = "votes"
-#: Asked of the api-server's plugin when an attempt starts: the votes that earlier attempts took.
+#: The virtual XCom through which the plugin returns the votes of earlier attempts.
 RESTORED_KEY = "handoff_votes_after_try"
-#: There, too: what a function did once, for each time as it was pushed under the second key.
+#: The virtual XCom that returns the results of ``once()``, and the XCom under which each is pushed.
 DONE_KEY, ONCE_KEY = "handoff_done_after_try", "handoff_once"
 
 
 class HumanRejected(HandoffError, AirflowFailException, HITLRejectException):
-    """A person said no, and the Dag author wants the task to fail then: a decision, so it is not retried.
+    """Raised on rejection if the task is configured to fail. The task is not retried.
 
-    :param approval_key: the gate.
-    :param respondent: the name of who rejected, where known.
+    :param approval_key: The request's approval key.
+    :param respondent: The name of the user who rejected, if known.
     """
 
     def __init__(self, approval_key: str, respondent: str | None = None) -> None:
-        super().__init__(f"{respondent or 'Somebody'} rejected {approval_key!r}.")
+        super().__init__(f"{respondent or 'An approver'} rejected {approval_key!r}.")
         self.approval_key = approval_key
         self.respondent = respondent
 
 
 class HumanTimeout(HandoffError, AirflowFailException, HITLTimeoutError):
-    """Nobody answered in time and nothing stands in for an answer: not retried.
+    """Raised when a request times out without usable defaults. The task is not retried.
 
-    :param approval_key: the gate.
-    :param reason: what kept the defaults from standing in.
+    :param approval_key: The request's approval key.
+    :param reason: Why defaults could not be applied.
     """
 
     def __init__(self, approval_key: str, reason: str) -> None:
-        super().__init__(f"The time to answer {approval_key!r} is up: {reason}")
+        super().__init__(f"Request {approval_key!r} timed out: {reason}")
         self.approval_key = approval_key
         self.reason = reason
 
 
 class RequestWithdrawn(HandoffError, AirflowFailException):
-    """Whoever has started the run does not ask any more: a decision, so it is not retried.
+    """Raised when the requester withdraws the request. The task is not retried.
 
-    :param approval_key: the gate.
-    :param by: their name.
+    :param approval_key: The request's approval key.
+    :param by: The requester's name.
     """
 
     def __init__(self, approval_key: str, by: str) -> None:
@@ -70,52 +70,54 @@ class RequestWithdrawn(HandoffError, AirflowFailException):
 
 
 class TooManyRefused(HandoffError, AirflowFailException):
-    """So many answers were refused that asking again would not help; not retried.
+    """Raised after too many invalid answers. The task is not retried.
 
-    :param approval_key: the gate.
-    :param refused: all of them.
+    :param approval_key: The request's approval key.
+    :param refused: The invalid answers.
     """
 
     def __init__(self, approval_key: str, refused: tuple[Refusal, ...]) -> None:
         lines = "\n".join(f"{number}. {refusal}" for number, refusal in enumerate(refused, 1))
-        super().__init__(f"{len(refused)} answers to {approval_key!r} were refused:\n{lines}")
+        super().__init__(f"{len(refused)} answers to {approval_key!r} were invalid:\n{lines}")
         self.approval_key = approval_key
         self.refused = refused
 
 
 class RequestLost(HandoffError, HITLTriggerEventError):
-    """The wait ended without an answer and without a timeout; a fault, so the task's retries apply."""
+    """Raised when the task resumes with neither an answer nor a timeout. Task retries apply."""
 
 
 class SkipImpossible(HandoffError, AirflowException):
-    """Tasks that a decision rules out could not be skipped; the task fails, so that they do not run.
+    """Raised when downstream tasks cannot be skipped. Failing the task prevents them from running.
 
-    :param names: the tasks.
-    :param found: how many of them exist.
-    :param index: the map index of the decision.
+    :param names: The tasks to skip.
+    :param found: How many of them exist.
+    :param index: The map index of the deciding task.
     """
 
     def __init__(self, names: Sequence[str], found: int, index: int) -> None:
         super().__init__(
-            f"The decision rules out {list(names)!r} at map index {index}, but Airflow has made only "
-            f"{found} of {len(names)}: this task fails, so that none of them runs. Clear it to decide again."
+            f"Cannot skip {list(names)!r} at map index {index} because Airflow has created only {found} "
+            f"of {len(names)} task instances. Failing this task so that none of them runs. Clear it to "
+            "decide again."
         )
         self.names, self.found, self.index = tuple(names), found, index
 
 
 def answer_from(event: Mapping[str, Any]) -> Answer:
-    """Read the answer out of the event that resumes the task.
+    """Extract the answer from a resume event.
 
-    :param event: ``params_input`` may come as JSON text: some values do not survive Airflow's serialization.
+    :param event: Its ``params_input`` may be a JSON string, because Airflow's serialization alters some
+        values.
     """
     params = event.get("params_input") or {}
     fields = json.loads(params) if isinstance(params, str) else params
-    # By way of its text, for Airflow 3.1 hands over times of another class, which would be stored as such.
+    # Convert via a string, because Airflow 3.1 passes a datetime subclass that would be stored as such.
     text = str(event.get("responded_at") or "").replace("Z", "+00:00")
     at = datetime.fromisoformat(text) if text else None
     return Answer(
         chosen_options=tuple(event.get("chosen_options") or ()),
-        # The page may have come from an api-server that guards, and its answer gone to one that does not.
+        # The marker is still present if the answer went to an API server without Handoff's middleware.
         params_input={name: value for name, value in fields.items() if name != SEEN},
         respondent=event.get("responded_by_user"),
         responded_at=at.replace(tzinfo=at.tzinfo or timezone.utc) if at else None,
@@ -123,7 +125,7 @@ def answer_from(event: Mapping[str, Any]) -> Answer:
 
 
 def result(answer: Answer, *, timedout: bool) -> dict[str, Any]:
-    """Return what the task returns: the standard operators' keys, ``timedout`` and a comment if any."""
+    """Build the return value: the standard operators' keys, ``timedout``, and the comment if any."""
     respondent = answer.respondent
     returned: dict[str, Any] = {
         "chosen_options": list(answer.chosen_options),
@@ -136,7 +138,7 @@ def result(answer: Answer, *, timedout: bool) -> dict[str, Any]:
 
 
 def decided(state: RequestState, outcome: str, code: str | None) -> dict[str, Any]:
-    """Return what a policy adds to a result: who voted, what came out, and proof of what was asked."""
+    """Return the keys that a policy adds to the result: votes, outcome, error code and digest."""
     return {
         "votes": votes(state.votes),
         "outcome": outcome,
@@ -146,7 +148,7 @@ def decided(state: RequestState, outcome: str, code: str | None) -> dict[str, An
 
 
 def sentence(state: RequestState, outcome: str, answer: Answer | None, *, timedout: bool) -> str:
-    """Say in a few words how a request ended and who decided: ``approved by ada and bob``."""
+    """Summarize the outcome, for example ``approved by ada and bob``."""
     what = outcome.removeprefix("auto_").removesuffix("_by_rule").replace("_", " ")
     if answer is None:
         return what
@@ -166,13 +168,12 @@ def votes(counted: Sequence[Vote]) -> list[dict[str, Any]]:
 def record(
     state: RequestState, outcome: str, code: str | None, answer: Answer | None, *, timedout: bool
 ) -> dict[str, Any]:
-    """Return what is kept of a request: JSON values only.
+    """Build the JSON record of a finished request.
 
-    :param outcome: ``answered``, ``approved``, ``rejected``, ``branched``, ``timed_out``,
-        ``withdrawn`` or ``refused``; by a policy also ``approved_by_rule``, ``answered_by_rule`` and
-        ``auto_approved``.
-    :param code: the name of the error that fails the task, if one does.
-    :param timedout: whether the time was up; with an answer, that is the default.
+    :param outcome: ``answered``, ``approved``, ``rejected``, ``branched``, ``timed_out``, ``withdrawn`` or
+        ``refused``. With a policy, also ``approved_by_rule``, ``answered_by_rule`` or ``auto_approved``.
+    :param code: The name of the error that fails the task, if any.
+    :param timedout: Whether the request timed out. If so, *answer* contains the defaults.
     """
     return {
         "approval_key": state.approval_key,

@@ -1,4 +1,4 @@
-"""Links from a task to the pages on which its request is answered."""
+"""The operator extra link to a task's request page."""
 
 from __future__ import annotations
 
@@ -14,19 +14,19 @@ if TYPE_CHECKING:
 
 
 class AnswerPageLink(BaseOperatorLink):
-    """Leads to the answer page of one request."""
+    """Links to the page on which a request is answered."""
 
     name = "Answer page"
 
     @property
     def xcom_key(self) -> str:
-        """Under which Airflow keeps the address."""
+        """The XCom key under which Airflow stores the URL."""
         return "_link_handoff_answer_page"
 
     def get_link(self, operator: BaseOperator, *, ti_key: Any) -> str:
-        """Return the address, or an empty text where Airflow has no base_url.
+        """Return the URL, or an empty string if ``[api] base_url`` is not set.
 
-        :param ti_key: the task instance or its key.
+        :param ti_key: The task instance or its key.
         """
         from airflow.configuration import conf
 
@@ -46,7 +46,7 @@ class AnswerPageLink(BaseOperatorLink):
 def configured_base_url() -> str:
     """Return ``[api] base_url``.
 
-    :raises ValueError: if there is none.
+    :raises ValueError: If it is not set.
     """
     from airflow.configuration import conf
 

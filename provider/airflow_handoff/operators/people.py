@@ -1,6 +1,6 @@
-"""Who may answer, as a Dag author writes it: people by id, and groups, roles and e-mails by a resolver.
+"""Parse assignees, and resolve groups, roles and email addresses to users.
 
-Airflow matches ids only, so whom a name stands for is found out before the request's row is written.
+Airflow matches assignees by ID only, so they are resolved before the HITL row is written.
 """
 
 from __future__ import annotations
@@ -25,18 +25,18 @@ Resolver = Callable[[str, str], Any]
 
 
 class ResolverFailed(HandoffError, AirflowException):
-    """Whom a group, a role or an e-mail stands for could not be found out; nobody has been asked.
+    """Raised when a group, role or email address cannot be resolved. No request is created.
 
-    :param reference: what was to be resolved.
+    :param reference: The reference that failed.
     """
 
     def __init__(self, reference: Named, reason: str) -> None:
-        super().__init__(f"Nobody was asked: who is {reference} could not be found out: {reason}")
+        super().__init__(f"The request was not created because {reference} could not be resolved: {reason}")
         self.reference = reference
 
 
 class Named(NamedTuple):
-    """People by another name than an id."""
+    """An unresolved reference to a group, role or email address."""
 
     kind: str
     name: str
@@ -46,10 +46,10 @@ class Named(NamedTuple):
 
 
 def references(value: Any, name: str = "assigned_users") -> tuple[Respondent | Named, ...]:
-    """Read people: one or several of ids, mappings with ``id`` and ``name``, groups, roles and e-mails.
+    """Parse one or more user IDs, ``{"id", "name"}`` mappings, groups, roles or email addresses.
 
-    :param name: the argument, for messages.
-    :raises InvalidQuestion: if one of them is neither.
+    :param name: The argument name for error messages.
+    :raises InvalidQuestion: If an item is invalid.
     """
     if value is None:
         return ()
@@ -70,28 +70,28 @@ def _reference(item: Any, value: Any, name: str) -> Respondent | Named:
         person = Respondent.of(item)
     except ValidationError:
         person = Respondent(id="", name="")
-    # A template renders a list to a text, and a value that is missing to an empty one: nobody has such an id.
+    # Catch template mistakes: Jinja renders a list as its repr, and a missing value as an empty string.
     if not (person.id or person.name) or person.id[:1] in _OPENING:
         raise InvalidQuestion(
-            f'"{name}" has to be one or several of {{"id": ..., "name": ...}}, not {value!r}: '
-            "for people out of a template use an XComArg or a Dag with render_template_as_native_obj=True."
+            f'"{name}" must be one or more usernames or {{"id": ..., "name": ...}}, got {value!r}. '
+            "To compute the list, use an XComArg or set render_template_as_native_obj=True on the Dag."
         )
     return person
 
 
 def people(value: Any, name: str = "assigned_users") -> tuple[Respondent, ...]:
-    """Read people who are written by id.
+    """Parse assignees without a resolver.
 
-    :raises InvalidQuestion: if they are not.
+    :raises InvalidQuestion: If an item is not a user.
     """
     return resolved(references(value, name), None)
 
 
 def resolved(found: Iterable[Respondent | Named], resolver: Resolver | None) -> tuple[Respondent, ...]:
-    """Return the people behind *found*, each once.
+    """Resolve references to distinct users.
 
-    :raises InvalidQuestion: if there is a group, a role or an e-mail and no resolver.
-    :raises ResolverFailed: if the resolver fails or finds nobody.
+    :raises InvalidQuestion: If a reference needs a resolver and there is none.
+    :raises ResolverFailed: If the resolver fails or returns no users.
     """
     result: dict[str, Respondent] = {}
     for one in found:
@@ -103,8 +103,8 @@ def resolved(found: Iterable[Respondent | Named], resolver: Resolver | None) -> 
 def _asked(reference: Named, resolver: Resolver | None) -> tuple[Respondent, ...]:
     if resolver is None:
         raise InvalidQuestion(
-            f"{reference} names no user: Airflow lets people answer by their ids only. Give a resolver= that "
-            "finds the users of a group, a role or an e-mail, or write the users."
+            f"{reference} is not a user, and Airflow assigns requests by user ID only. Pass resolver= "
+            "to look up groups, roles and email addresses, or list the users."
         )
     try:
         answered = resolver(reference.kind, reference.name)
@@ -113,14 +113,14 @@ def _asked(reference: Named, resolver: Resolver | None) -> tuple[Respondent, ...
     except Exception as error:
         raise ResolverFailed(reference, f"the resolver raised {type(error).__name__}: {error}") from error
     if not people_ or any(not person.id for person in people_):
-        raise ResolverFailed(reference, "the resolver finds nobody.")
+        raise ResolverFailed(reference, "the resolver returned no users.")
     return people_
 
 
 def resolver_of(written: Any) -> Resolver | None:
-    """Return what finds people, out of what a Dag author wrote.
+    """Convert the ``resolver`` argument to a callable.
 
-    :raises InvalidQuestion: if it cannot be used.
+    :raises InvalidQuestion: If the argument is invalid.
     """
     if written is None or isinstance(written, Mapping):
         return None if written is None else _lookup(written)
@@ -135,7 +135,7 @@ def resolver_of(written: Any) -> Resolver | None:
         raise InvalidQuestion(f'"resolver" {written!r} cannot be loaded: {error}.') from error
     if not callable(loaded):
         raise InvalidQuestion(
-            f'"resolver" has to be a callable, its path, a mapping or "variable:NAME", not {written!r}.'
+            f'"resolver" must be a callable, its path, a mapping or "variable:NAME", got {written!r}.'
         )
     return loaded  # type: ignore[no-any-return]
 
@@ -149,7 +149,7 @@ def _variable(name: str) -> Mapping[str, Any]:
         raise ResolverFailed(Named("variable", name), f"{type(error).__name__}: {error}") from error
     if not isinstance(value, Mapping):
         raise InvalidQuestion(
-            f"the Variable {name!r} has to be a JSON object of people by group, role or e-mail."
+            f"Variable {name!r} must be a JSON object that maps groups, roles or email addresses to users."
         )
     return value
 

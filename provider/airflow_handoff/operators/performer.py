@@ -1,7 +1,7 @@
-"""One request on Airflow: asked, judged when its task goes on, then finished or asked again.
+"""Run a request inside a task: open it, process the resume event, then finish or reopen it.
 
-What follows from an answer or from the time, ``hitl/verdict.py`` says; here it is carried out,
-alike for every kind of request. What differs between kinds is in their operators.
+``hitl/verdict.py`` makes the decisions and this module performs their side effects. Behavior specific to a
+request kind is in its operator.
 """
 
 from __future__ import annotations
@@ -67,25 +67,25 @@ if TYPE_CHECKING:
     from airflow_handoff.operators.earlier import Earlier
     from airflow_handoff.operators.hitl import HITLOperator
 
-#: The key under which notifiers find what has happened.
+#: The context key under which notifiers receive the event.
 EVENT = "handoff"
-#: Who hears of it, by the policy.
+#: The policy's notifier field for each final event.
 _NOTIFIERS = {
     "answered": "answered_notifiers",
     "timed_out": "timeout_notifiers",
     "cancelled": "cancelled_notifiers",
 }
-#: After so long it is tried again to tell those who could not be told.
+#: Retry delays for undelivered notifications.
 TELL_AGAIN = tuple(timedelta(minutes=minutes) for minutes in (1, 5, 30, 120, 480))
-#: Stands for the policy where its ``approve_if`` is true.
+#: Sentinel that replaces the policy if ``approve_if`` is true.
 BY_RULE = Rules.model_construct()
 
 
 class Decided(msgspec.Struct, frozen=True):
-    """A request that is over.
+    """A decided request.
 
-    :param timedout: whether the time was up, so that the defaults or the policy decided.
-    :param outcome: its name, where it is not that of the answer.
+    :param timedout: Whether the defaults or the policy decided after a timeout.
+    :param outcome: Overrides the outcome derived from the answer.
     """
 
     state: RequestState
@@ -95,22 +95,22 @@ class Decided(msgspec.Struct, frozen=True):
 
 
 class Performer:
-    """Carries out the request of one process of a task.
+    """Runs a request for the lifetime of one task process.
 
-    :param task: the operator, its arguments rendered.
-    :param kept: more arguments of its ``execute_complete``: what the next process gets beside the state.
+    :param task: The operator, with rendered arguments.
+    :param kept: Additional resume kwargs to pass to ``execute_complete`` in the next process.
     """
 
     def __init__(self, task: HITLOperator, context: Context, kept: Mapping[str, Any]) -> None:
         self.task, self.context, self.log, self.kept = task, context, task.log, dict(kept)
         self.policy = task._policy or policy.Written({}, {})
-        #: What the author wrote: what is asked takes its place in the task, see :meth:`show`.
+        #: The original arguments, which :meth:`show` overwrites on the task.
         self.written = {name: getattr(task, name) for name in ("subject", "body", "assigned_users")}
 
-    # -- before anybody is asked
+    # -- Start
 
     def begin(self) -> Any:
-        """Ask, unless a rule approves or what was answered before this process began is enough."""
+        """Open the request, unless ``approve_if`` or recovered answers already decide it."""
         state = self.task._new_state(self, self._rules_unless_approved)
         if (self.task.notifiers or self.policy.called) and self._began_before:
             threads = comms.pull_plainly(self.context["ti"], THREADS)
@@ -128,7 +128,7 @@ class Performer:
             if not isinstance(decided, Counted):
                 continue
             vote = decided.vote
-            self.log.info("%s has %s before this process began.", vote.counts_for.name, vote.verb)
+            self.log.info("Recovered an earlier vote: %s %s.", vote.counts_for.name, vote.verb)
             if isinstance(decided, Revised):
                 state = self._revised(state, decided)
             elif isinstance(decided, (Approved, Rejected)):
@@ -141,16 +141,16 @@ class Performer:
         self.ask(state)
 
     def _rules_unless_approved(self) -> Rules:
-        """Read the policy; nobody is looked for where a rule approves, for nobody is asked."""
+        """Resolve the policy, skipping the user lookup if ``approve_if`` is true."""
         return BY_RULE if policy.approves(self.task, self.policy, self.context) else self.rules()
 
     def rules(self) -> Rules:
-        """Read the rendered policy and look up its people."""
+        """Resolve the rendered policy and its users."""
         excluded = policy.excluded(self.task, self.context)
         return policy.read(self.task, self.policy, self.task.assigned_users, excluded)
 
     def _approved_by_rule(self, state: RequestState) -> Decided:
-        self.log.info("Approved by rule (approve_if): nobody is asked.")
+        self.log.info("Approved by rule (approve_if). No request was created.")
         if state.kind == "approval":
             return Decided(state, _nobodys(state, APPROVE), outcome="approved_by_rule")
         verdict = judge_defaults(state)
@@ -160,9 +160,9 @@ class Performer:
         return Decided(state, answer, outcome="answered_by_rule")
 
     def earlier(self) -> Sequence[Earlier]:
-        """Return the answers that were taken before this process began.
+        """Return the answers accepted before this process started.
 
-        None where it has one already: a subclass may ask again, and the request has that answer until then.
+        Empty after a resume, because a subclass may ask again while the row still has the previous answer.
         """
         if self.task._parked is not None or not self._began_before:
             return ()
@@ -172,11 +172,11 @@ class Performer:
 
     @property
     def _began_before(self) -> bool:
-        """Whether other processes of the task began before, with a request of their own maybe."""
+        """Whether the task was retried or rescheduled, and so may have an earlier request."""
         return self.context["ti"].try_number > 1 or bool(self.context.get("task_reschedule_count"))
 
     def _handed_over(self) -> tuple[Delegation, ...]:
-        """Return who has got whose place in what this task has asked before."""
+        """Return the reassignments made on this task's earlier requests."""
         if self.task._parked is not None:
             return self.task._parked.handed
         before = self._began_before
@@ -185,29 +185,29 @@ class Performer:
         )
 
     def judged_again(self, state: RequestState, found: Earlier) -> Accepted | Counted | None:
-        """Say what follows from an earlier answer; ``None`` where it would be refused."""
+        """Evaluate a recovered answer. Return ``None`` if it is no longer valid."""
         decided = found.judged(state)
         return None if decided is None or self.task._objections(self, decided.answer) else decided
 
     def ask_unless_answered(self, state: RequestState) -> Any:
-        """Ask, or go on as Airflow would have with an answer that it has lost."""
+        """Resume with a recovered answer if there is one, and otherwise open the request."""
         for one in self.earlier():
             if one.stands and one.is_about(state):
                 who = one.answer.respondent
-                self.log.info("%s answered before this process began.", who.name if who else "Somebody")
+                self.log.info("Recovered an earlier answer from %s.", who.name if who else "an unknown user")
                 self.task._parked = one.told(state)
                 return self.task.execute_complete(self.context, one.event, **self.kept)
             if one.stands:
-                self.log.warning("What is asked now is not what was answered before: asking again.")
+                self.log.warning("The question has changed since it was answered. Asking again.")
         self.ask(state)
 
-    # -- asking
+    # -- Opening the request
 
     def ask(self, state: RequestState, *, tell: Iterable[Any] | None = None, write: bool = True) -> NoReturn:
-        """Notify, write the row and park; the deadline moves on by what the notifiers took.
+        """Notify, write the HITL row and suspend. Time spent in notifiers extends the deadline.
 
-        :param tell: whom; the request's own notifiers where left out.
-        :param write: whether to write the row, which clears a response: never after a timer.
+        :param tell: The notifiers to call. Defaults to the request's notifiers.
+        :param write: Whether to write the row. This clears any response, so it must be false after a timer.
         """
         if write and state.question.assigned_users:
             known = delegation.read(variables.of_task(delegation.VARIABLE))
@@ -231,8 +231,8 @@ class Performer:
         if state.policy is not None and state.asked_at is None:
             state = state.model_copy(update={"asked_at": now})
         wakes = next_timer(state)
-        # A timeout that resumes the task before the park has settled would be as fatal as such an answer.
-        # A park that only a timer ended stands long enough for an answer to settle in before the next one.
+        # Like an answer, a timer must not resume the task before the resume delay has passed. After a timer,
+        # wait longer, so that a delayed answer can be delivered before the next one.
         ends = None if wakes is None else max(wakes, now + (settles if write else 3 * settles))
         state = state.model_copy(update={"wakes_at": ends, "channel": None})
         park(
@@ -244,7 +244,7 @@ class Performer:
         )
 
     def show(self, state: RequestState) -> None:
-        """Let notifiers and listeners see what is asked, not how it was written."""
+        """Copy the current question to the task's attributes, for notifiers and listeners."""
         task, asked = self.task, state.question
         task.current_request = state
         task.subject, task.body = asked.subject, asked.body
@@ -255,10 +255,10 @@ class Performer:
         task.hitl_summary_extra["timeout_datetime"] = state.deadline.isoformat() if state.deadline else None
 
     def _write_row(self, state: RequestState) -> tuple[RequestState, bool]:
-        """Make the request answerable.
+        """Write the HITL row, which opens the request.
 
-        :returns: the state, with whom the row names: Airflow may have kept an earlier round's people. And
-            whether the api-server that took the question resumes the task with its answer.
+        :returns: The state with the row's actual assignees (Airflow may keep those of an earlier round), and
+            whether the API server will resume the task when it is answered.
         """
         asked = state.question
         people = open_to(state) if asked.assigned_users else ()
@@ -279,8 +279,8 @@ class Performer:
         )
         if (subject, options) != (asked.subject, list(asked.options)):
             self.log.warning(
-                "The reader will see the question of an earlier round, %r with the options %s, because the "
-                "api-server has not loaded the plugin of airflow-provider-handoff.",
+                "Users will see the question of an earlier round (%r, options %s) because the API "
+                "server has not loaded the airflow-provider-handoff plugin.",
                 subject,
                 options,
             )
@@ -302,15 +302,15 @@ class Performer:
             resumed_by_server=resumes,
         )
 
-    # -- after the wait
+    # -- Resuming
 
     def go_on(self, event: Mapping[str, Any]) -> Decided:
-        """Judge the answer, or ask again; without one, do what the timer was for.
+        """Process an answer or a timer. Suspend the task again unless the request is decided.
 
-        :param event: what the scheduler, the api-server or the trigger says of the wait.
+        :param event: The resume event from the scheduler, API server or trigger.
         """
         state = self.task._parked
-        if state is None:  # the standard provider's operator has parked the task: it asked the same
+        if state is None:  # The standard provider's operator suspended the task with the same question.
             state = self.task._new_state(self, self.rules)
             ends = arguments.deadline(self.task.response_timeout, self.context["ti"].start_date)
             state = state.model_copy(update={"row_people": state.question.assigned_users, "deadline": ends})
@@ -329,7 +329,7 @@ class Performer:
         return self._voted(state, decided) if isinstance(decided, Counted) else Decided(state, decided.answer)
 
     def go_on_without_kwargs(self, reason: str) -> NoReturn:
-        """Open the request again after an answer that Airflow could not hand over."""
+        """Reopen the request after an answer that Airflow could not deliver."""
         state, ti = self.task._new_state(self, self.rules), self.context["ti"]
         # Without the index Airflow returns what all instances of a mapped task have pushed.
         known = ti.xcom_pull(key=outcomes.REFUSED_KEY, task_ids=self.task.task_id, map_indexes=map_index(ti))
@@ -339,12 +339,10 @@ class Performer:
         self.refuse(state, Refused((f"the form input cannot be stored: {reason}.",)))
 
     def refuse(self, state: RequestState, verdict: Refused) -> NoReturn:
-        """Open the request again and say why, or give up after too many refused answers."""
+        """Record an invalid answer and reopen the request, or fail if there have been too many."""
         state = after(state, verdict, utcnow())
         refused = state.refused
-        self.log.warning(
-            "The answer was refused, number %d of %d. %s", len(refused), MAX_REFUSED, refused[-1]
-        )
+        self.log.warning("Invalid answer (%d of %d allowed). %s", len(refused), MAX_REFUSED, refused[-1])
         pushed = [item.model_dump(mode="json") for item in refused]
         self.context["ti"].xcom_push(key=outcomes.REFUSED_KEY, value=pushed)
         if len(refused) >= MAX_REFUSED:
@@ -354,9 +352,9 @@ class Performer:
         self.ask(state)
 
     def finish(self, decided: Decided) -> Any:
-        """Keep the outcome, tell of it, and do what follows.
+        """Record the outcome, send notifications and act on the decision.
 
-        :returns: the task's value.
+        :returns: The task's return value.
         """
         task, state, answer, timedout = self.task, decided.state, decided.answer, decided.timedout
         outcome, code = task._outcome(state, answer)
@@ -381,7 +379,7 @@ class Performer:
         *,
         timedout: bool = False,
     ) -> None:
-        """Keep what outlives the task and tell of it, before anything is raised."""
+        """Record the outcome and send notifications. Must be called before raising."""
         ti, kept_answer = self.context["ti"], answer if self.task.do_xcom_push else None
         kept = outcomes.record(state, outcome, code, kept_answer, timedout=timedout)
         ti.xcom_push(key=outcomes.OUTCOME_KEY, value=kept)
@@ -411,7 +409,7 @@ class Performer:
     # -- votes
 
     def _voted(self, state: RequestState, verdict: Counted) -> Decided:
-        """Count a vote: decide, ask the changed question, or ask the next person."""
+        """Count a vote, then return the decision or reopen the request."""
         asked, state = state, after(state, verdict, utcnow())
         self._push_votes(state)
         if isinstance(verdict, Revised):
@@ -421,9 +419,9 @@ class Performer:
         if isinstance(verdict, Rejected):
             answer = next((vote for vote in reversed(verdict.votes) if REJECT in vote.chosen_options), None)
             if verdict.exhausted:
-                self.log.info("Everybody has voted, and an approval has not come about.")
+                self.log.info("All approvers have voted without reaching the quorum.")
             return Decided(state, answer.plain if answer else _nobodys(state, REJECT))
-        # Who has voted on other values has to hear that they are asked again.
+        # After a correction, notify the earlier voters that they must vote again.
         self.ask(self._with_newcomers(state), tell=None if isinstance(verdict, Corrected) else ())
 
     def _push_votes(self, state: RequestState) -> None:
@@ -433,9 +431,9 @@ class Performer:
         self.context["ti"].xcom_push(key=outcomes.VOTES_KEY, value=outcomes.votes(state.votes))
 
     def _revised(self, state: RequestState, verdict: Revised) -> RequestState:
-        """Return the changed question, to be asked in the same task from the beginning.
+        """Call ``revise`` and return the state for the next round.
 
-        :raises InvalidQuestion: if what the Dag author's callable returns cannot be asked.
+        :raises InvalidQuestion: If it returns an invalid question.
         """
         from airflow_handoff.operators.taskflow import Question as Written
 
@@ -443,21 +441,21 @@ class Performer:
         if isinstance(changed, Written):
             changed = changed.changing(state.question)
         if not isinstance(changed, Question):
-            raise InvalidQuestion(f'"revise" has to return a Question, not a {type(changed).__name__}.')
+            raise InvalidQuestion(f'"revise" must return a Question, got {type(changed).__name__}.')
         options, people = state.question.options, state.question.assigned_users
         if changed.options != options or changed.multiple:
-            raise InvalidQuestion(f'"revise" may not change the options: they are {list(options)!r}.')
+            raise InvalidQuestion(f'"revise" must not change the options {list(options)!r}.')
         question = changed.model_copy(update={"assigned_users": people})
         if problems := arguments.question_problems(question):
             raise InvalidQuestion(" ".join(problems))
         state = after(state, replace(verdict, question=question), utcnow())
-        self.log.info("Changes were requested: asking question %d.", state.round)
+        self.log.info("Changes were requested. Starting round %d.", state.round)
         return state.model_copy(update={"deadline": arguments.deadline(self.task.response_timeout)})
 
     def _with_newcomers(self, state: RequestState) -> RequestState:
-        """Ask the resolver again, and let whom it names since answer, too.
+        """Call the resolver again and add any new users.
 
-        Nobody is taken away: a vote stays a vote, and what could be decided still can be.
+        Users are never removed, so existing votes stay valid and the quorum stays reachable.
         """
         known = state.policy
         if known is None or not self.policy.has_resolver:
@@ -467,13 +465,13 @@ class Performer:
             people = self.written["assigned_users"]
             rules = known.joined_by(policy.read(self.task, self.policy, people, known.excluded))
         except Exception as error:
-            self.log.warning("Who may answer stays as it was, for the resolver could not be asked: %s", error)
+            self.log.warning("Keeping the current assignees because the resolver failed: %s", error)
             return state
         if rules == known:
             return state
         before = {person.id for person in known.named}
         names = [person.name for person in rules.named if person.id not in before]
-        self.log.info("%s may answer, too, from now on.", ", ".join(names))
+        self.log.info("Added assignees: %s.", ", ".join(names))
         question = state.question.model_copy(update={"assigned_users": rules.everyone})
         return state.model_copy(update={"policy": rules, "question": question})
 
@@ -492,23 +490,23 @@ class Performer:
             self._end(state, "withdrawn", RequestWithdrawn.__name__, said)
             raise RequestWithdrawn(state.approval_key, who.name)
         self.task._tell_subclass(event)
-        raise RequestLost(f"The wait for an answer to {state.approval_key!r} was lost: {event['error']}")
+        raise RequestLost(f"Failed while waiting for an answer to {state.approval_key!r}: {event['error']}")
 
     def _woken(self, state: RequestState, event: Mapping[str, Any]) -> Decided:
-        """Remind, escalate, or do what was written for the end of the time; never touch an answer."""
+        """Handle a reminder, escalation or timeout without overwriting an answer."""
         extra = self.task.hitl_summary_extra
         if state.callback is not None and state.deadline is not None and state.deadline > utcnow():
-            # A progress post has moved it.
+            # A progress update extended the deadline.
             self.log_progress(state)
             extra.pop("error_type", None)
             self.ask(state.model_copy(update={"progress": ()}), tell=(), write=False)
-        # The park has ended by its timer, whatever this machine's clock says.
+        # The timer has fired, even if this worker's clock is behind.
         now = max(utcnow(), state.wakes_at or utcnow())
         decided = TellAgain() if event.get(TELL) else decide(state, None, now)
         if state.policy is None and not isinstance(decided, TellAgain):
             return self._take_defaults(state, event)
         if event.get(LOOK_UP):
-            self.log.info("Somebody who was not asked wants to answer: looking up again who may.")
+            self.log.info("An unassigned user tried to answer. Resolving the assignees again.")
             extra.pop("error_type", None)
             found = self._with_newcomers(state)
             self.ask(found, tell=(), write=found.policy != state.policy)
@@ -527,51 +525,51 @@ class Performer:
         self.ask(state, tell=(), write=False)
 
     def log_progress(self, state: RequestState) -> None:
-        """Write the latest progress posts of a callback to the log."""
+        """Log a callback's recent progress updates."""
         for at, message in state.progress:
             self.log.info("Progress at %s: %s", at, message or "no message")
 
     def _escalate(self, state: RequestState, decided: Escalate) -> RequestState:
         now, steps = utcnow(), range(state.level, decided.level)
         reached = state.policy.levels[state.level : decided.level] if state.policy else ()
-        # Those who were asked before and may not answer any more are not reminded.
+        # Do not remind users who were replaced by an exclusive step.
         reminds = decided.reminders > state.reminders and not any(s.exclusive and s.people for s in reached)
         state = after(state, decided, now)
         may_answer = at_level(state.policy, decided.level) if state.policy else ()
-        names = [person.name for person in may_answer] or ["everybody"]
+        names = [person.name for person in may_answer] or ["any user"]
         self.log.info("Escalation, step %d: %s may answer now.", decided.level, ", ".join(names))
         tell = self._tellers(steps)
         state = self._tell(state, "escalated", tell, **_facts(state, now))
-        # Whoever is told of the escalation needs no reminder of the same moment.
+        # Skip a simultaneous reminder for notifiers that just sent the escalation.
         if reminds and (left := [one for one in self._reminded() if one not in tell]):
             state = telemetry.noted(state, "reminded", decided.reminders)
             state = self._tell(state, "reminded", left, **_facts(state, now))
         return state
 
     def _time_up(self, state: RequestState, rules: Rules, event: Mapping[str, Any]) -> Decided:
-        """Do what ``on_timeout`` says."""
+        """Apply ``on_timeout``."""
         what = rules.on_timeout
         if what in (None, "default"):
             return self._take_defaults(state, event)
         state = after(state, TimedOut(), utcnow())
-        self.log.info("Nobody has decided in time: on_timeout=%r.", what)
+        self.log.info("The request timed out. Applying on_timeout=%r.", what)
         if what == "reject":
             return Decided(state, _nobodys(state, REJECT), timedout=True)
         if what == "auto_approve":
             return Decided(state, _nobodys(state, APPROVE), timedout=True, outcome="auto_approved")
         self._end_unanswered(state, None if what == "skip" else HumanTimeout.__name__)
         if what == "skip":
-            raise AirflowSkipException(f"Nobody has decided {state.approval_key!r} in time.")
-        raise HumanTimeout(state.approval_key, "nobody has decided.")
+            raise AirflowSkipException(f"Request {state.approval_key!r} timed out.")
+        raise HumanTimeout(state.approval_key, "no decision was made.")
 
     def _take_defaults(self, state: RequestState, event: Mapping[str, Any]) -> Decided:
-        """Take the defaults, or fail: what a timeout does is always written by the Dag author."""
+        """Apply the defaults after a timeout, or fail if there are no valid defaults."""
         state = after(state, TimedOut(), utcnow())
         verdict = judge_defaults(state)
         if isinstance(verdict, Accepted) and not (reasons := self.task._objections(self, verdict.answer)):
             answered_at = outcomes.answer_from(event).responded_at or utcnow()
             answer = verdict.answer.model_copy(update={"responded_at": answered_at})
-            self.log.info("Nobody answered in time: the defaults %s are taken.", list(answer.chosen_options))
+            self.log.info("The request timed out. Using the defaults %s.", list(answer.chosen_options))
             return Decided(state, answer, timedout=True)
         self._end_unanswered(state, HumanTimeout.__name__)
         if "error" in event:
@@ -583,30 +581,30 @@ class Performer:
         self.task.hitl_summary_extra["error_type"] = "timeout"
         self._end(state, "timed_out", code, timedout=True)
 
-    # -- telling
+    # -- Notifications
 
     def _reminded(self) -> Sequence[Any]:
         return self.policy.called.get("reminder_notifiers") or self.task.notifiers
 
     def _tellers(self, steps: Sequence[int]) -> Sequence[Any]:
-        """Return who tells of these steps of the escalation; of none, of the request itself."""
+        """Return the notifiers for these escalation steps, or the request's if *steps* is empty."""
         if not steps:
             return self.task.notifiers
         own, found = self.policy.step_notifiers, list(self.policy.called.get("escalated_notifiers", ()))
         for step in steps:
             written = own[step] if step < len(own) else None
             found += self.task.notifiers if written is None else written
-        # A bound method is another object each time it is named.
+        # Compare by equality, because each access to a bound method creates a new object.
         return [one for number, one in enumerate(found) if one not in found[:number]]
 
     def _tell(
         self, state: RequestState, event: str, notifiers: Sequence[Any] | None = None, **facts: Any
     ) -> RequestState:
-        """Run notifiers with ``handoff`` in their context: the event and what is known of it.
+        """Call notifiers with the event and *facts* under the ``handoff`` context key.
 
-        :param event: ``asked`` is the one that they are not told.
-        :param notifiers: those that the policy has for the event where left out.
-        :returns: the state with who knows of the request now, and who could not be told.
+        :param event: The event name. For ``asked``, the context key is not set.
+        :param notifiers: Defaults to the policy's notifiers for the event.
+        :returns: The state, updated with delivered and undelivered notifications.
         """
         if notifiers is None:
             notifiers = self.policy.called.get(_NOTIFIERS[event], ())
@@ -622,7 +620,7 @@ class Performer:
             told[EVENT] = {"event": event, **facts}
         for notifier, error in self._notify(told, notifiers):
             if isinstance(notifier, RequestNotifier) and isinstance(error, NotSent | None):
-                pass  # has said itself whom it told
+                pass  # It has recorded its own deliveries.
             elif error is None:
                 heard.update(dict.fromkeys(("", *(one.id for one in able)), None))
             else:
@@ -636,9 +634,9 @@ class Performer:
         return self._heard(state.model_copy(update={"threads": threads}), heard, failed=failed)
 
     def _heard(self, state: RequestState, heard: Mapping[str, str | None], *, failed: bool) -> RequestState:
-        """Note who knows of the request, and when those who could not be told are to be told again.
+        """Record deliveries and schedule a retry for the failed ones.
 
-        :param failed: whether trying again may help: nobody gets an address by that.
+        :param failed: Whether a notifier raised. Other failures, such as a missing address, are not retried.
         """
         told = {who: state.digest for who, why in heard.items() if why is None}
         nobody = not told and state.digest not in state.told.values()
@@ -661,13 +659,13 @@ class Performer:
     def _notify(
         self, context: Context, notifiers: Iterable[Any]
     ) -> Iterator[tuple[Any, BaseException | None]]:
-        """Run notifiers; yield each with what it has raised."""
+        """Call each notifier and yield it with its exception, if any."""
         standard.register_virtual_subclasses(load=True)
         limit = notifier_timeout()
         with execution_timeout_paused():
             for notifier in notifiers:
                 failure: BaseException | None = None
-                # Airflow's notifiers render their templates for good; the next question may be another one.
+                # Airflow's notifiers render templates in place. Restore them for the next question.
                 templates = {
                     name: getattr(notifier, name) for name in getattr(notifier, "template_fields", ())
                 }
@@ -677,8 +675,8 @@ class Performer:
                 except TookTooLong as error:
                     failure = error
                     self.log.error(
-                        "Notifier %s took more than %g s ([handoff] notifier_timeout) and was given up; the "
-                        "request opens all the same.",
+                        "Notifier %s timed out after %g s ([handoff] notifier_timeout). Continuing "
+                        "without it.",
                         _name(notifier),
                         limit,
                     )
@@ -686,7 +684,7 @@ class Performer:
                     failure = error
                     said = f": {error}" if isinstance(error, HandoffError) else ""
                     self.log.error(
-                        "Notifier %s failed; the request opens all the same%s",
+                        "Notifier %s failed; continuing without it%s",
                         _name(notifier),
                         said or ".",
                         exc_info=not said,
@@ -698,7 +696,7 @@ class Performer:
 
 
 def _facts(state: RequestState, now: datetime) -> dict[str, Any]:
-    """Say how far a request is, for notifiers."""
+    """Return the request's progress for notifiers."""
     found = progress(state, now)
     return {
         "level": state.level,
@@ -710,13 +708,13 @@ def _facts(state: RequestState, now: datetime) -> dict[str, Any]:
 
 
 def _nobodys(state: RequestState, option: str) -> Answer:
-    """Return the answer that stands where no person decides."""
+    """Build an automatic answer, which has no respondent."""
     values = {name: field.value for name, field in state.question.form.items()}
     return Answer(chosen_options=(option,), params_input=values, responded_at=utcnow())
 
 
 def _with_progress(state: RequestState) -> str | None:
-    """The body with how far the decision is, for Airflow's own page shows nothing else."""
+    """Append the voting progress to the body, the only place where the Airflow UI can show it."""
     found = progress(state)
     if found is None or (not state.votes and len(found.missing) == 1 and found.required_approvals == 1):
         return state.question.body
@@ -724,15 +722,15 @@ def _with_progress(state: RequestState) -> str | None:
 
 
 def _row_defaults(state: RequestState) -> tuple[str, ...] | None:
-    """The defaults that Airflow itself may take on a timeout."""
-    # Where there are several timers, Airflow cannot tell which one it is.
+    """Return the defaults that Airflow itself may apply on timeout."""
+    # With several timers, Airflow cannot distinguish the deadline from the others.
     alone = state.policy is None and state.untold is None
     stand_in = alone and isinstance(judge_defaults(state), Accepted)
     return state.defaults if stand_in else None
 
 
 def map_index(ti: Any) -> int:
-    """Return the index of a mapped task instance; -1 for another."""
+    """Return the map index of a task instance, or -1 if it is not mapped."""
     return -1 if ti.map_index is None else int(ti.map_index)
 
 

@@ -1,4 +1,4 @@
-"""A policy out of an operator's arguments: checked when the Dag is parsed, read when the task starts."""
+"""Build a policy from operator arguments: validated at parse time and resolved when the task starts."""
 
 from __future__ import annotations
 
@@ -38,17 +38,18 @@ if TYPE_CHECKING:
 
     from airflow_handoff.operators.hitl import HITLOperator
 
-#: What Airflow must not render: it is called, not shown.
+#: Fields that contain callables, which Airflow must not render.
 _CALLED = tuple(name for name in FIELDS if name.endswith("_notifiers") or name == "revise")
 _TRUE, _FALSE = ("true", "1", "yes", "on"), ("false", "0", "no", "off", "", "none")
 
 
 class Written(msgspec.Struct, frozen=True):
-    """A policy as it was written.
+    """An unresolved policy.
 
-    :param fields: what may be a template, as plain mappings and lists.
-    :param called: what is called: notifiers and callables.
-    :param step_notifiers: those of each escalation step; ``None`` where it has none of its own.
+    :param fields: The templated fields, as plain mappings and lists.
+    :param called: The notifiers and other callables.
+    :param step_notifiers: The notifiers of each escalation step, or ``None`` for a step that uses the
+        default.
     """
 
     fields: dict[str, Any]
@@ -57,13 +58,13 @@ class Written(msgspec.Struct, frozen=True):
 
     @property
     def has_resolver(self) -> bool:
-        """Whether groups, roles and e-mails can be resolved."""
+        """Whether groups, roles and email addresses can be resolved."""
         return "resolver" in self.fields or "resolver" in self.called
 
     def problems(self, kind: str, given: Mapping[str, Any]) -> list[str]:
-        """List what is wrong as far as it is known when the Dag is parsed.
+        """Return the errors that can be detected at parse time.
 
-        :param given: the operator's arguments.
+        :param given: The operator's arguments.
         """
         fields, people_ = self.fields, given.get("assigned_users")
         found = [*_combinations(self, kind, given)]
@@ -82,16 +83,16 @@ class Written(msgspec.Struct, frozen=True):
 
 
 def written(policy: ApprovalPolicy | None, beside: Mapping[str, Any]) -> Written | None:
-    """Put a policy and its fields that are written as plain arguments together; ``None`` if they say nothing.
+    """Merge a policy with the policy fields passed as arguments. Return ``None`` if none is set.
 
-    :raises InvalidQuestion: if both say something about the same.
+    :raises InvalidQuestion: If a field is set in both places.
     """
     if policy is not None and not isinstance(policy, ApprovalPolicy):
-        raise InvalidQuestion(f'"policy" has to be an ApprovalPolicy, not {policy!r}.')
+        raise InvalidQuestion(f'"policy" must be an ApprovalPolicy, got {policy!r}.')
     plain = {name: value for name, value in beside.items() if value is not None}
     named = policy.written() if policy else {}
     if both := sorted((set(plain) & set(named)) - {"comment"}):
-        raise InvalidQuestion(f"{both!r} are in the policy and arguments, too: write each once.")
+        raise InvalidQuestion(f"{both!r} must be set either in the policy or as arguments, not both.")
     fields = {**named, **plain}
     comment = comment_mode(fields.pop("comment", None))
     called = {name: fields.pop(name) for name in _CALLED if name in fields}
@@ -101,16 +102,16 @@ def written(policy: ApprovalPolicy | None, beside: Mapping[str, Any]) -> Written
     steps: tuple[EscalationStep, ...] = ()
     if "escalation" in fields:
         steps = _several(
-            fields["escalation"], EscalationStep, '"escalation" has to be a list of EscalationStep'
+            fields["escalation"], EscalationStep, '"escalation" must be a list of EscalationStep'
         )
         fields["escalation"] = [
             {"after": step.after, "users": step.users, "exclusive": step.exclusive} for step in steps
         ]
     if isinstance(groups := fields.get("groups"), Mapping):
-        # {"finance": 2}: the resolver knows the people.
+        # In the short form {"finance": 2}, the resolver provides the members.
         groups = [Group(name=name, users=f"group:{name}", required=n) for name, n in groups.items()]
     if groups is not None:
-        wrong = '"groups" has to be a list of Group or a mapping of names to counts'
+        wrong = '"groups" must be a list of Group or a mapping of names to counts'
         fields["groups"] = [dataclasses.asdict(group) for group in _several(groups, Group, wrong)]
     for name in called.keys() - {"revise", "approve_if", "resolver"}:
         called[name] = notifiers(called[name], name)
@@ -121,23 +122,23 @@ def written(policy: ApprovalPolicy | None, beside: Mapping[str, Any]) -> Written
 
 
 def notifiers(value: Any, name: str = "notifiers") -> tuple[Any, ...]:
-    """Read one or several notifiers.
+    """Normalize one or more notifiers to a tuple.
 
-    :raises InvalidQuestion: if one of them cannot be called.
+    :raises InvalidQuestion: If one is not callable.
     """
-    return _several(value, Callable, f'"{name}" has to be one or several notifiers')
+    return _several(value, Callable, f'"{name}" must be a notifier or a list of notifiers')
 
 
 def _several(value: Any, kind: Any, wrong: str) -> tuple[Any, ...]:
     found = tuple(value) if isinstance(value, (list, tuple)) else (value,)
-    if strangers := [one for one in found if not isinstance(one, kind)]:
-        raise InvalidQuestion(f"{wrong}, not {strangers!r}.")
+    if invalid := [one for one in found if not isinstance(one, kind)]:
+        raise InvalidQuestion(f"{wrong}, got {invalid!r}.")
     return found
 
 
 @functools.cache
 def _numbers() -> Mapping[str, Callable[[Any, str], Any]]:
-    """Return how the numbers and times of a policy are read: by what their field in ``Rules`` takes."""
+    """Return the parser for each numeric or duration field, based on its type in ``Rules``."""
     readers: dict[Any, Callable[[Any, str], Any]] = {int: whole, timedelta | None: arguments.timeout}
     fields = {name: readers.get(field.annotation) for name, field in Rules.model_fields.items()}
     found = {name: read for name, read in fields.items() if name in FIELDS and read is not None}
@@ -145,96 +146,96 @@ def _numbers() -> Mapping[str, Callable[[Any, str], Any]]:
 
 
 def _approvals(value: Any, name: str) -> int:
-    """Read how many have to approve; "all" is none until it is known who may, see :func:`_with_all`."""
+    """Parse ``required_approvals``. "all" is 0 until :func:`_with_all` replaces it."""
     return 0 if value == "all" else whole(value, name)
 
 
 def _with_all(rules: Rules, fields: Mapping[str, Any]) -> Rules:
-    """Let everybody who is asked at first and may answer have to approve, where the author says "all"."""
+    """Replace ``required_approvals="all"`` with the number of eligible initial assignees."""
     if fields.get("required_approvals") != "all":
         return rules
     return rules.model_copy(update={"required_approvals": len(rules.able(rules.first))})
 
 
 def _approves(kind: str, defaults: Any) -> bool:
-    """Say whether the defaults are known to approve."""
+    """Return whether the defaults are known to approve."""
     known = kind == "approval" and defaults and arguments.is_literal(defaults)
     return bool(known) and APPROVE in arguments.texts(defaults)
 
 
 def _contradictions(rules: Rules, kind: str, given: Mapping[str, Any]) -> list[str]:
-    """List, with the numbers, what can never be decided or would be decided by too few."""
+    """Return errors for a quorum that is unreachable or that the defaults would bypass."""
     found, needed = rule_problems(rules), needed_approvals(rules)
     timed = given.get("response_timeout") is not None and rules.on_timeout is None
     if timed and needed > 1 and _approves(kind, given.get("defaults")):
         found.append(
-            f'when the time is up, defaults="{APPROVE}" would approve with 0 of {needed} approvals: write '
-            'on_timeout="auto_approve" in its place if that is meant, else "reject", "skip" or "fail".'
+            f'on timeout, defaults="{APPROVE}" would approve with 0 of {needed} approvals. Replace it '
+            'with on_timeout="auto_approve" if that is intended, or with "reject", "skip" or "fail".'
         )
     return found
 
 
 def _combinations(policy: Written, kind: str, given: Mapping[str, Any]) -> Iterator[str]:
-    """List what does not go together, as far as it is known."""
+    """Yield errors for invalid or conflicting literal arguments."""
     fields, called, defaults = policy.fields, policy.called, given.get("defaults")
     present = {*fields, *called}
     if kind != "approval" and (wrong := sorted(present & APPROVAL_ONLY)):
-        yield f"{wrong!r} are of ApprovalOperator only: other requests count no votes."
+        yield f"{wrong!r} are supported by ApprovalOperator only, because other requests have no votes."
     timeout = fields.get("on_timeout")
     if timeout is not None and arguments.is_literal(timeout):
         if timeout not in ON_TIMEOUT:
-            yield f'"on_timeout" has to be one of {list(ON_TIMEOUT)!r}, not {timeout!r}.'
+            yield f'"on_timeout" must be one of {list(ON_TIMEOUT)!r}, got {timeout!r}.'
         elif given.get("response_timeout") is None:
             yield f'on_timeout={timeout!r} needs a "response_timeout".'
         elif timeout == "default" and not defaults:
             yield 'on_timeout="default" needs "defaults".'
         elif timeout != "default" and defaults:
-            yield f'on_timeout={timeout!r} cannot be combined with "defaults": write one of them.'
+            yield f'on_timeout={timeout!r} cannot be combined with "defaults". Remove one of them.'
         elif timeout == "default" and _approves(kind, defaults):
             yield (
-                f'on_timeout="default" would approve, with defaults="{APPROVE}", when the time is up: write '
-                'on_timeout="auto_approve" and no defaults if that is meant.'
+                f'on_timeout="default" would approve on timeout because defaults="{APPROVE}". If that '
+                'is intended, use on_timeout="auto_approve" without defaults.'
             )
         elif timeout in ("reject", "auto_approve") and kind != "approval":
-            yield f"on_timeout={timeout!r} is of ApprovalOperator only."
+            yield f"on_timeout={timeout!r} is supported by ApprovalOperator only."
     reject = fields.get("on_reject")
     if reject is not None and arguments.is_literal(reject):
         good = isinstance(reject, str) and (
             reject in ("skip", "fail") or (reject.startswith(BRANCH) and len(reject) > len(BRANCH))
         )
         if not good:
-            yield f'"on_reject" has to be "skip", "fail" or "branch:<task_id>", not {reject!r}.'
+            yield f'"on_reject" must be "skip", "fail" or "branch:<task_id>", got {reject!r}.'
         elif given.get("fail_on_reject") and reject != "fail":
-            yield f'fail_on_reject is on_reject="fail" and cannot be combined with on_reject={reject!r}.'
+            yield f'fail_on_reject implies on_reject="fail" and cannot be combined with on_reject={reject!r}.'
     if "max_rounds" in fields and "revise" not in called:
-        yield '"max_rounds" needs "revise": without it a Reject is final.'
+        yield '"max_rounds" needs "revise", because a rejection is otherwise final.'
     if "revise" in called and not callable(called["revise"]):
-        yield f'"revise" has to be a callable (context, comment) -> Question, not {called["revise"]!r}.'
+        yield f'"revise" must be a callable (context, comment) -> Question, got {called["revise"]!r}.'
     if "approve_if" in present and kind != "approval" and not defaults:
-        yield '"approve_if" takes the defaults where it is true: give "defaults".'
+        yield '"approve_if" needs "defaults", which are used as the answer if it is true.'
     rule = fields.get("approve_if")
     if rule is not None and arguments.is_literal(rule):
         yield from arguments.complaint(truth, rule)
     if "allow_self_approval" in fields and not isinstance(fields["allow_self_approval"], bool):
-        yield f'"allow_self_approval" has to be True or False, not {fields["allow_self_approval"]!r}.'
+        yield f'"allow_self_approval" must be True or False, got {fields["allow_self_approval"]!r}.'
     names = fields.get("distinct_from")
     if names is not None and not isinstance(names, (str, list, tuple)):
-        yield f'"distinct_from" has to be a list of task ids, not {names!r}.'
+        yield f'"distinct_from" must be a list of task ids, got {names!r}.'
     for step in fields.get("escalation") or ():
         if arguments.is_literal(step["after"]):
             yield from arguments.complaint(arguments.timeout, step["after"], "after")
     length = _known_time(given.get("response_timeout"))
     timers = [("escalation after", step["after"]) for step in fields.get("escalation") or ()]
-    # The first reminder: the others come later anyway.
+    # Only the first reminder must come before the deadline.
     first = "remind_after" if fields.get("remind_after") is not None else "remind_every"
     for name, value in (*timers, (first, fields.get(first))):
         late = _known_time(value)
         if late is not None and length is not None and late >= length:
-            yield f"{name} {late} comes too late: the response_timeout is {length}."
+            yield f"{name} {late} must be shorter than the response_timeout of {length}."
 
 
 def _known_time(value: Any) -> timedelta | None:
-    """Return a time that is known already; what is wrong with it is said where it is checked."""
+    """Return a literal duration, or ``None``. Invalid values are reported elsewhere."""
     try:
         return arguments.timeout(value) if arguments.is_literal(value) else None
     except InvalidQuestion:
@@ -242,10 +243,10 @@ def _known_time(value: Any) -> timedelta | None:
 
 
 def _rules(policy: Written, assigned_users: Any, resolver: Resolver | None) -> Rules:
-    """Read a policy with its people resolved.
+    """Resolve a policy and its users.
 
-    :raises InvalidQuestion: if it cannot be read.
-    :raises ResolverFailed: if its people cannot be found.
+    :raises InvalidQuestion: If the policy is invalid.
+    :raises ResolverFailed: If its users cannot be resolved.
     """
     fields = policy.fields
 
@@ -266,11 +267,11 @@ def _rules(policy: Written, assigned_users: Any, resolver: Resolver | None) -> R
     for number, step in enumerate(fields.get("escalation") or (), 1):
         after = arguments.timeout(step["after"], "after")
         if after is None:
-            raise InvalidQuestion(f"escalation step {number} needs a time: after=timedelta(...).")
+            raise InvalidQuestion(f"escalation step {number} requires after=timedelta(...).")
         who = found(step["users"], f"users of escalation step {number}")
         steps.append(Level(after=after, people=who, exclusive=bool(step["exclusive"])))
     if [step.after for step in steps] != sorted({step.after for step in steps}):
-        raise InvalidQuestion('the "after" of escalation steps has to grow from step to step.')
+        raise InvalidQuestion('"after" must increase from one escalation step to the next.')
     numbers = {name: read(fields[name], name) for name, read in _numbers().items() if name in fields}
     if "revise" in policy.called:
         numbers.setdefault("max_rounds", MAX_ROUNDS)
@@ -281,11 +282,11 @@ def _rules(policy: Written, assigned_users: Any, resolver: Resolver | None) -> R
 
 
 def read(task: HITLOperator, written: Written, assigned_users: Any, excluded: Iterable[Excluded]) -> Rules:
-    """Read the rendered policy of a task that runs.
+    """Resolve and validate the rendered policy of a running task.
 
-    :param assigned_users: as the author wrote them; what is asked now may have taken their place in the task.
-    :raises InvalidQuestion: if it contradicts itself, with the numbers.
-    :raises ResolverFailed: if its people cannot be found.
+    :param assigned_users: The original argument. The task's attribute may have been overwritten since.
+    :raises InvalidQuestion: If the policy is contradictory.
+    :raises ResolverFailed: If its users cannot be resolved.
     """
     policy = msgspec.structs.replace(written, fields=dict(task.policy))
     if problems := [*_combinations(policy, task.kind, vars(task))]:
@@ -300,42 +301,43 @@ def read(task: HITLOperator, written: Written, assigned_users: Any, excluded: It
 
 
 def approves(task: HITLOperator, written: Written, context: Context) -> bool:
-    """Say whether ``approve_if`` is true, so that nobody is asked."""
+    """Evaluate ``approve_if``."""
     called = written.called.get("approve_if")
     return truth(called(context) if callable(called) else task.policy.get("approve_if"))
 
 
 def excluded(task: HITLOperator, context: Context) -> Iterator[Excluded]:
-    """Yield who may not decide: who triggered the run, and who decided before."""
+    """Yield the users excluded by ``allow_self_approval`` and ``distinct_from``."""
     if task.policy.get("allow_self_approval") is False:
         name = getattr(context.get("dag_run"), "triggering_user_name", None)
         if name:
             person = Respondent(id=name, name=name)
             yield Excluded(
-                person=person, reason=f"{name} has triggered this run: somebody else has to decide."
+                person=person, reason=f"{name} has triggered this run, so another user must decide."
             )
         else:
-            task.log.info("Nobody has triggered this run: nobody is excluded for it.")
+            task.log.info("This Dag run has no triggering user, so allow_self_approval has no effect.")
     for task_id in earlier_gates(task):
         for who in _who_decided(task, context["ti"], task_id):
             yield Excluded(
-                person=who, reason=f"{who.name} has decided {task_id}: somebody else has to decide here."
+                person=who,
+                reason=f"{who.name} has decided {task_id}, so another user must decide this request.",
             )
 
 
 def earlier_gates(task: HITLOperator) -> list[str]:
-    """Return the task ids that ``distinct_from`` means.
+    """Resolve ``distinct_from`` to task IDs.
 
-    :raises InvalidQuestion: if one is no task upstream.
+    :raises InvalidQuestion: If one is not an upstream task.
     """
     names = task.policy.get("distinct_from") or ()
     return [dagchecks.upstream_task(task, name) for name in arguments.texts(names)]
 
 
 def _who_decided(task: HITLOperator, ti: Any, task_id: str) -> Iterable[Respondent]:
-    """Return the people behind the outcome of another gate.
+    """Return the users who answered another HITL task.
 
-    :raises InvalidQuestion: if it was decided and nothing says by whom.
+    :raises InvalidQuestion: If it was answered but its respondents were not recorded.
     """
     found = {}
     kept = comms.pull_of_all_indexes(ti, outcomes.OUTCOME_KEY, task_id)
@@ -348,34 +350,35 @@ def _who_decided(task: HITLOperator, ti: Any, task_id: str) -> Iterable[Responde
         by_people = record.get("outcome") in ("answered", "approved", "rejected", "branched")
         if by_people and not record.get("timedout") and not any(votes):
             raise InvalidQuestion(
-                f"distinct_from: who decided {task_id!r} was not kept: it has do_xcom_push=False."
+                f"distinct_from: the respondents of {task_id!r} are unknown because it has "
+                "do_xcom_push=False."
             )
     if not kept:
         for result in comms.pull_of_all_indexes(ti, "return_value", task_id):
             if who := result.get("responded_by_user"):
                 found[str(who["id"])] = Respondent.of(who)
     if not found:
-        task.log.info("Nobody has decided %s: nobody is excluded for it.", task_id)
+        task.log.info("No user answered %s, so distinct_from has no effect for it.", task_id)
     return found.values()
 
 
 def whole(value: Any, name: str) -> int:
-    """Read a whole number, perhaps out of a template.
+    """Parse an integer, which may be a rendered template.
 
-    :raises InvalidQuestion: if it is none.
+    :raises InvalidQuestion: If the value is not an integer.
     """
     try:
         if isinstance(value, bool) or (isinstance(value, float) and not value.is_integer()):
             raise ValueError
         return int(value)
     except (TypeError, ValueError):
-        raise InvalidQuestion(f'"{name}" has to be a whole number, not {value!r}.') from None
+        raise InvalidQuestion(f'"{name}" must be a whole number, got {value!r}.') from None
 
 
 def truth(value: Any) -> bool:
-    """Read what a rendered ``approve_if`` says.
+    """Parse a rendered ``approve_if`` strictly, so that nothing is approved by accident.
 
-    :raises InvalidQuestion: if it is neither yes nor no: nothing is approved by accident.
+    :raises InvalidQuestion: If the value is not a recognized boolean.
     """
     if isinstance(value, str):
         text = value.strip().lower()
@@ -383,14 +386,14 @@ def truth(value: Any) -> bool:
             return text in _TRUE
     elif value is None or isinstance(value, (bool, int, float)):
         return bool(value)
-    raise InvalidQuestion(f'"approve_if" has to be true or false, not {value!r}.')
+    raise InvalidQuestion(f'"approve_if" must be true or false, got {value!r}.')
 
 
 def comment_mode(value: Any) -> Any:
-    """Read ``comment``: a mode, or ``True`` for the optional one.
+    """Validate ``comment``, which is a mode or ``True`` for ``"optional"``.
 
-    :raises InvalidQuestion: if it is neither.
+    :raises InvalidQuestion: If the value is invalid.
     """
     if isinstance(value, bool) or value is None or value in COMMENT_MODES:
         return value
-    raise InvalidQuestion(f'"comment" has to be True or one of {list(COMMENT_MODES)!r}, not {value!r}.')
+    raise InvalidQuestion(f'"comment" must be True or one of {list(COMMENT_MODES)!r}, got {value!r}.')

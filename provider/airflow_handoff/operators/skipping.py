@@ -1,6 +1,6 @@
-"""Skip what a decision rules out: in the decision's own map index, or for the whole run.
+"""Skip downstream tasks after a decision, for one map index or for the whole Dag run.
 
-Airflow's own mixin skips nothing inside a mapped task group since 3.2, so every task instance is named here.
+Since Airflow 3.2, ``SkipMixin`` skips nothing inside a mapped task group, so instances are listed explicitly.
 """
 
 from __future__ import annotations
@@ -27,9 +27,9 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 RejectPolicy = Literal["any", "majority", "all"]
-#: Where Airflow's scheduler looks for tasks to skip when they are cleared later.
+#: The XCom that the scheduler reads to skip tasks again after they are cleared.
 SKIP_KEY = "skipmixin_key"
-#: What one map index wants to be skipped of the tasks that all indexes share.
+#: The XCom in which a map index lists the shared downstream tasks that it votes to skip.
 VOTES_KEY = "handoff_skip"
 EXPANSION_WAIT = 120.0
 EXPANSION_POLL = 0.25
@@ -38,12 +38,12 @@ _UNTOUCHABLE = ("running", "success", "failed")
 
 @dataclass(frozen=True)
 class Reach:
-    """The tasks to skip, by how they relate to the deciding task instance.
+    """The tasks to skip, grouped by their relation to the deciding task instance.
 
-    :param own_index: tasks of the same mapped group: only this map index is skipped.
-    :param index_wise: mapped tasks downstream of a mapped task: the same map index is skipped.
-    :param whole: tasks that all map indexes share: skipped in all their instances, if the policy says so.
-    :param expanded: those of *whole* that have several instances.
+    :param own_index: Tasks in the same mapped group. Only this map index is skipped.
+    :param index_wise: Mapped tasks downstream of a mapped task. The same map index is skipped.
+    :param whole: Tasks shared by all map indexes. All instances are skipped if the reject policy is met.
+    :param expanded: The tasks in *whole* that are mapped.
     """
 
     own_index: tuple[str, ...] = ()
@@ -53,7 +53,7 @@ class Reach:
 
 
 def reach(task: BaseOperator, targets: Iterable[Operator]) -> Reach:
-    """Sort *targets* by how they relate to *task*."""
+    """Group *targets* by their relation to *task*."""
     group = task.get_closest_mapped_task_group()
     mapped = isinstance(task.get_dag().task_dict.get(task.task_id), MappedOperator)  # type: ignore[union-attr]
     own_index, index_wise, whole = [], [], []
@@ -83,24 +83,24 @@ def skip(
     targets: Sequence[Operator],
     policy: RejectPolicy = "all",
 ) -> None:
-    """Skip *targets* and end the task with *value*; return only if there is nothing to skip.
+    """Skip *targets* and finish the task with *value*. Returns only if there is nothing to skip.
 
-    :param policy: how many map indexes it takes to skip a task that they share.
-    :raises DownstreamTasksSkipped: to make the task runner skip them and end the task successfully.
+    :param policy: How many map indexes must agree to skip a shared task.
+    :raises DownstreamTasksSkipped: Makes the task runner skip the targets and mark this task successful.
     """
     if not targets:
         task.log.info("There is nothing downstream to skip.")
     elif comms.is_running(context):
         comms.push_result(context["ti"], value, task.log)
         skip_instances(context["ti"], reach(task, targets), policy=policy)
-    else:  # called by hand
+    else:  # Called outside a running task.
         index = getattr(context.get("ti"), "map_index", -1)
         index = index if isinstance(index, int) else -1
         raise DownstreamTasksSkipped(tasks=[(one.task_id, index) for one in targets])  # type: ignore[no-untyped-call]
 
 
 def next_tasks(task: BaseOperator, names: Collection[str]) -> list[Operator]:
-    """Return those of the direct downstream tasks that are among *names*."""
+    """Return the direct downstream tasks listed in *names*."""
     return [one for one in downstream_of(task, all_levels=False) if one.task_id in names]
 
 
@@ -108,16 +108,16 @@ def alternatives(task: BaseOperator, chosen: Sequence[str]) -> list[Operator]:
     """Return the direct downstream tasks that are alternatives to the chosen ones."""
     followed, dag = set(chosen), task.get_dag()
     for name in chosen:
-        # A task that comes after a chosen branch is no alternative to it.
+        # A task downstream of a chosen branch is a join, and must not be skipped.
         followed |= dag.get_task(name).get_flat_relative_ids(upstream=False) if dag else set()
     return [one for one in downstream_of(task, all_levels=False) if one.task_id not in followed]
 
 
 def skip_instances(ti: RuntimeTaskInstanceProtocol, where: Reach, *, policy: RejectPolicy) -> None:
-    """Skip the tasks of *where*; return only if there is nothing to skip.
+    """Skip the tasks in *where*. Returns only if there is nothing to skip.
 
-    :param policy: how many map indexes it takes to skip a task that they share.
-    :raises DownstreamTasksSkipped: to make the task runner skip them and end the task successfully.
+    :param policy: How many map indexes must agree to skip a shared task.
+    :raises DownstreamTasksSkipped: Makes the task runner skip the targets and mark this task successful.
     """
     index = -1 if ti.map_index is None else ti.map_index
     whole = list(where.whole) if index < 0 or policy == "any" else _agreed(ti, where.whole, policy)
@@ -137,10 +137,10 @@ def skip_instances(ti: RuntimeTaskInstanceProtocol, where: Reach, *, policy: Rej
 def _instances(
     ti: RuntimeTaskInstanceProtocol, name: str, *, expanded: bool, shared: bool
 ) -> list[tuple[str, int]]:
-    """Name every instance of a task: one that is mapped may have been expanded already."""
-    # Airflow 3.1 skips what runs or has ended, too: another map index may have let it start.
+    """List every instance of a task, which may already have been expanded."""
+    # Airflow 3.1 also skips running and finished tasks, and another map index may have let this one start.
     if shared and count_instances(ti, [name], states=_UNTOUCHABLE):
-        log.warning("%s has started already and is not skipped", name)
+        log.warning("Not skipping %s because it has already started", name)
         return []
     count = count_instances(ti, [name]) if expanded else 0
     return [(name, index) for index in range(-1, count)]
@@ -163,9 +163,9 @@ def _agreed(ti: RuntimeTaskInstanceProtocol, names: Sequence[str], policy: Rejec
 
 
 def _wait_for_expansion(ti: RuntimeTaskInstanceProtocol, names: Sequence[str], index: int) -> None:
-    """Wait until the tasks exist at this map index: before, Airflow ignores a skip silently.
+    """Wait until the tasks exist at this map index, because Airflow silently ignores an earlier skip.
 
-    :raises SkipImpossible: if they do not appear in time: what was rejected must not run.
+    :raises SkipImpossible: If they do not appear in time, so that rejected tasks cannot run.
     """
     end = time.monotonic() + EXPANSION_WAIT
     while (found := count_instances(ti, names, map_index=index)) < len(names):

@@ -1,4 +1,4 @@
-"""One decision out of the outcomes of a mapped approval."""
+"""Combine the outcomes of several approvals into one decision."""
 
 from __future__ import annotations
 
@@ -20,15 +20,16 @@ Require = Literal["any", "all", "majority"]
 
 
 class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
-    """Decides by count what follows several approvals, such as those of a mapped ``ApprovalOperator``.
+    """Combine several approvals, such as the instances of a mapped ``ApprovalOperator``.
 
-    It waits for all of them, whatever becomes of each; a Reject of one skips nothing that comes after it.
+    The task waits for all approvals to finish. An individual rejection does not skip its downstream tasks.
 
-    :param of: the task ids of the approvals; all that are directly upstream where left out.
-    :param require: ``"all"``, ``"majority"`` (more than half), ``"any"``, or how many have to be approved.
-        One that was not decided is not approved, and where there is none nothing is.
-    :param on_reject: ``"skip"`` what comes next, or ``"fail"``, without retries.
-    :returns: ``approved``, ``rejected``, ``undecided`` and ``total`` as numbers, and the ``outcome``.
+    :param of: The task IDs of the approvals. Defaults to all direct upstream tasks.
+    :param require: ``"all"``, ``"majority"`` (more than half), ``"any"``, or the number that must be
+        approved. Undecided requests do not count as approved. If there are no approvals, the outcome is a
+        rejection.
+    :param on_reject: ``"skip"`` the downstream tasks, or ``"fail"`` without retries.
+    :returns: The counts ``approved``, ``rejected``, ``undecided`` and ``total``, and the ``outcome``.
     """
 
     inherits_from_skipmixin = True
@@ -46,18 +47,18 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         whole = isinstance(require, int) and not isinstance(require, bool) and require > 0
         if not whole and require not in ("any", "all", "majority"):
             raise InvalidQuestion(
-                f'"require" has to be "any", "all", "majority" or a number above 0, not {require!r}.'
+                f'"require" must be "any", "all", "majority" or a number above 0, got {require!r}.'
             )
         if on_reject not in ("skip", "fail"):
-            raise InvalidQuestion(f'"on_reject" has to be "skip" or "fail", not {on_reject!r}.')
+            raise InvalidQuestion(f'"on_reject" must be "skip" or "fail", got {on_reject!r}.')
         self.of = [of] if isinstance(of, str) else list(of or ())
         self.require = require
         self.on_reject = on_reject
 
     def execute(self, context: Context) -> dict[str, Any]:
-        """Count, and go on or skip.
+        """Count the approvals, and skip the downstream tasks if there are too few.
 
-        :raises HumanRejected: if too few were approved and that is to fail the task.
+        :raises HumanRejected: If there are too few and ``on_reject`` is ``"fail"``.
         """
         ti = context["ti"]
         names = [dagchecks.upstream_task(self, name) for name in self.of] or sorted(self.upstream_task_ids)
@@ -83,7 +84,6 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
             comms.push_result(ti, result, self.log)
             raise HumanRejected(self.task_id, f"A count of {approved} of {total}")
         skipping.skip(self, context, result, dagchecks.downstream_of(self, all_levels=False), "any")
-        return result
         return result
 
     def _needed(self, total: int) -> int:

@@ -1,6 +1,6 @@
-"""Functions that compute a question: the operators behind ``@task.approval`` and its siblings.
+"""The operators for ``@task.approval``, ``@task.hitl``, ``@task.hitl_entry`` and ``@task.hitl_branch``.
 
-The function runs once, before the question is asked. What it returns is the body, or a :class:`Question`.
+The decorated function runs once, before the request opens, and returns the body or a :class:`Question`.
 """
 
 from __future__ import annotations
@@ -37,19 +37,19 @@ if TYPE_CHECKING:
     from airflow_handoff.hitl.policy import Rules
     from airflow_handoff.operators.performer import Performer
 
-#: The XCom that holds the result of an approved function while it waits, and after a Reject.
+#: The XCom that stores the function's result while it is pending approval, and after a rejection.
 HELD_KEY = "handoff_result"
-#: The XCom of what a reviewer corrected: for each field its value before and after.
+#: The XCom that lists the reviewer's corrections, with each field's value before and after.
 DIFF_KEY = "diff"
 _KEEP: Any = object()
 _EXCHANGED = (
     f"Asked again: the result that waited for approval (XCom {HELD_KEY}) was changed after it had been shown."
 )
-_FORM_TWICE = '"form" and "params" both describe the form: drop "params", and put its fields into "form".'
+_FORM_TWICE = '"form" and "params" both describe the form. Move the fields from "params" into "form".'
 
 
 class Computed:
-    """Stands for an argument that the function computes when the task runs."""
+    """Placeholder for an argument that the function computes at run time."""
 
     def __repr__(self) -> str:
         return "computed when the task runs"
@@ -57,17 +57,21 @@ class Computed:
 
 @dataclass(frozen=True)
 class Question:
-    """What a decorated function wants to be asked; what is left out is as the decorator says.
+    """A request computed by a decorated function. Omitted fields default to the decorator's arguments.
 
-    :param subject: the headline.
-    :param body: details, as Markdown.
-    :param options: what can be chosen.
-    :param form: the fields to fill in: a mapping of ``Param`` objects or default values, or a pydantic model.
-    :param assigned_users: who may answer.
-    :param defaults: options that are taken when the time is up.
-    :param multiple: whether several options may be chosen.
-    :param response_timeout: how long to wait for an answer.
-    :param result: for ``@task.approval``, the value that an approval releases; otherwise the body.
+    Import this class from ``airflow_handoff.decorators``. The ``Question`` in
+    ``airflow_handoff.operators.hitl`` is the complete, stored form of a request. Decorated functions and
+    ``revise`` may return either.
+
+    :param subject: The title of the request.
+    :param body: Details in Markdown.
+    :param options: The options to choose from.
+    :param form: The form: a mapping of ``Param`` objects or default values, or a Pydantic model.
+    :param assigned_users: The users who may answer.
+    :param defaults: The options chosen on timeout.
+    :param multiple: Whether more than one option may be chosen.
+    :param response_timeout: How long to wait for an answer.
+    :param result: For ``@task.approval``, the value to return on approval. Defaults to the body.
     """
 
     subject: str = _KEEP
@@ -81,18 +85,20 @@ class Question:
     result: Any = _KEEP
 
     def said(self) -> dict[str, Any]:
-        """Return what was given, by name."""
+        """Return the fields that are set, by name."""
         given = {field.name: getattr(self, field.name) for field in fields(self)}
         return {name: value for name, value in given.items() if value is not _KEEP}
 
     def changing(self, asked: AskedQuestion) -> AskedQuestion:
-        """Return *asked* with what was given: the answer of ``revise``, which asks the same people.
+        """Apply this result of ``revise`` to *asked*.
 
-        :raises InvalidQuestion: if it says more than what is asked.
+        :raises InvalidQuestion: If it sets a field that ``revise`` cannot change.
         """
         said = self.said()
         if unfit := said.keys() - {"subject", "body", "options", "form", "multiple"}:
-            raise InvalidQuestion(f'"revise" may change what is asked, not {", ".join(sorted(unfit))}.')
+            raise InvalidQuestion(
+                f'"revise" can change only the content of a request, not {", ".join(sorted(unfit))}.'
+            )
         if "form" in said:
             said["form"] = arguments.form_fields(modelform.params_of(said["form"]))
         if "options" in said:
@@ -101,16 +107,16 @@ class Question:
 
 
 class FunctionOperator(DecoratedOperator, HITLOperator):
-    """What all decorated requests share: the decorator's arguments, and the call of the function.
+    """Base class for the operators of HITL decorators.
 
-    :param subject: the headline; the first line of the function's docstring, else its name, where left out.
-    :param form: the fields of the form, see :class:`Question`; ``params`` does the same with a mapping. With
-        a pydantic model, the answer's values come back as the model.
+    :param subject: The title. Defaults to the first line of the function's docstring, or else its name.
+    :param form: The form; see :class:`Question`. A mapping can also be passed as ``params``. With a Pydantic
+        model, the answer's values are returned as an instance of it.
     """
 
     template_fields: Sequence[str] = ("op_args", "op_kwargs", *HITLOperator.template_fields)
     shallow_copy_attrs: Sequence[str] = ("python_callable", "form_model")
-    #: Whether somebody has to name the options.
+    #: Whether the decorator or the function must provide options.
     needs_options: ClassVar[bool] = False
 
     def __init__(self, *, python_callable: Callable[..., Any], form: Any = None, **kwargs: Any) -> None:
@@ -128,7 +134,7 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
         super().__init__(python_callable=python_callable, **kwargs)
 
     def _new_state(self, run: Performer, rules: Callable[[], Rules]) -> RequestState:
-        """Call the function and read its question together with the decorator's arguments."""
+        """Call the function and merge its question with the decorator's arguments."""
         question = self._question_of(run, call(self, run.context))
         self._take(question)
         state = super()._new_state(run, rules)
@@ -138,9 +144,9 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
         return state.asking(state.question, held=_bound(comms.as_pulled(result)))
 
     def _question_of(self, run: Performer, value: Any) -> Question:
-        """Read what the function returned.
+        """Convert the function's return value to a question.
 
-        :raises InvalidQuestion: if it is neither a text nor a question.
+        :raises InvalidQuestion: If it is neither a string nor a question.
         """
         if isinstance(value, Question):
             return value
@@ -158,27 +164,28 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
         if isinstance(value, str):
             return Question(body=value)
         raise InvalidQuestion(
-            f"{self.python_callable.__qualname__} has to return the body as text or a Question, not a "
+            f"{self.python_callable.__qualname__} must return a string (the body) or a Question, got "
             f"{type(value).__name__}."
         )
 
     def _take(self, question: Question) -> None:
-        """Put what the function said in the place of the decorator's arguments."""
+        """Override the decorator's arguments with the fields set in *question*."""
         said = {name: value for name, value in question.said().items() if name != "result"}
         if "form" in said:
             self._take_form(said.pop("form"))
         put_arguments(self, said)
         if isinstance(self.options, Computed):
             raise InvalidQuestion(
-                f"{self.task_id!r} has no options: give them to the decorator or return them in a Question."
+                f"{self.task_id!r} has no options. Pass them to the decorator or return them in a Question."
             )
 
     def _take_form(self, form: Any) -> None:
         model = type(form) if isinstance(form, BaseModel) else form
         if modelform.is_model(model) and model is not self.form_model:
             raise InvalidQuestion(
-                f"{model.__qualname__} is not the form of {self.task_id!r}: name the model in the decorator, "
-                f"as form={model.__qualname__}; a Question may then have a value of it to start from."
+                f"{model.__qualname__} is not the form of {self.task_id!r}. Pass "
+                f"form={model.__qualname__} to the decorator. The Question can then provide an instance "
+                "with initial values."
             )
         arguments.put_form(self, modelform.params_of(form))
 
@@ -209,7 +216,7 @@ class HITLBranchFunctionOperator(FunctionOperator, HITLBranchOperator):
 
 
 class HITLEntryFunctionOperator(FunctionOperator, HITLEntryOperator):
-    """``@task.hitl_entry``; the value is the model where the form is one and there is nothing to choose."""
+    """``@task.hitl_entry``. Returns a model instance if the form is a model and the only option is OK."""
 
     custom_operator_name: str = "@task.hitl_entry"
 
@@ -220,11 +227,11 @@ class HITLEntryFunctionOperator(FunctionOperator, HITLEntryOperator):
 
 
 class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
-    """``@task.approval``: holds what the function returned and makes it the task's value on approval only.
+    """``@task.approval``. The function's result is passed downstream only after it is approved.
 
-    :param edit: ``True`` lets the reviewer correct the result in the form and approve in one step, a list of
-        names only these fields of it. The task's value is then the corrected one, and the XCom ``diff`` says
-        what was changed: for each field its value before and after.
+    :param edit: ``True`` lets the reviewer correct the result before approving. A list of names limits this
+        to those fields. The task returns the corrected result, and the ``diff`` XCom has each changed field's
+        value before and after.
     """
 
     custom_operator_name: str = "@task.approval"
@@ -245,26 +252,27 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         result = said.get("result", said.get("body"))
         if isinstance(result, BaseModel) and type(result) is not self.result_model:
             raise InvalidQuestion(
-                f"{self.python_callable.__qualname__} returns a {type(result).__qualname__}: say so in its "
-                f"annotation, `-> {type(result).__qualname__}`, so that the next tasks can read it."
+                f"{self.python_callable.__qualname__} returns a {type(result).__qualname__}. Annotate "
+                f"it with `-> {type(result).__qualname__}` so that downstream tasks can deserialize the "
+                "result."
             )
         run.context["ti"].xcom_push(key=HELD_KEY, value=result)
         said["result"] = result
         if not self.edit:
             return Question(**said)
-        # Where the function runs again, the form has its corrections already.
+        # If the function is run again, the form already contains the editable fields.
         known = {name: field for name, field in self.form.items() if name not in _edited(run)}
         beside = modelform.params_of(said["form"]) if "form" in said else params_of_fields(known)
         corrections = modelform.correction_params(result, self.edit)
         if twice := sorted(set(beside) & set(corrections)):
             raise InvalidQuestion(
-                f"{twice!r} are fields of the form and of the result: rename those of the form."
+                f"{twice!r} are fields of both the form and the result. Rename the form fields."
             )
         run.kept = {"edited": list(corrections)} if corrections else {}
         return Question(**{**said, "form": {**corrections, **beside}})
 
     def _shown(self, value: Any) -> Question:
-        """Show the result: one that is no text as a table, unless there is a body or a form that shows it."""
+        """Display a non-string result as a table, unless there is a body or the form shows it."""
         if isinstance(value, str) or value is None:
             return Question(body=value if self.body is None else self.body, result=value)
         if self.body is not None or self.edit is True:
@@ -285,7 +293,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         return arguments.complaint(modelform.corrected, held, answer.params_input, _edited(run))
 
     def _ask_anew(self, run: Performer, state: RequestState, answer: Answer) -> NoReturn:
-        """Let the function say again what is to be approved: what lies there now is not what was shown."""
+        """Run the function again and reopen the request, because the stored result was modified."""
         put_arguments(self, run.written)
         again = self._new_state(run, run.rules)
         body = "\n\n".join(filter(None, (f"**{_EXCHANGED}**", again.question.body)))
@@ -297,7 +305,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
 
     def _value(self, run: Performer, state: RequestState, answer: Answer, returned: dict[str, Any]) -> Any:
         if self.APPROVE not in answer.chosen_options:
-            return None  # what is rejected is not released, and neither is the answer in its place
+            return None  # A rejected result is never passed downstream.
         held = self._held(run.context)
         if state.held is not None and _bound(held) != state.held:
             self._ask_anew(run, state, answer)
@@ -311,21 +319,21 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
 
 
 def _edited(run: Performer) -> Sequence[str]:
-    """The fields of the form that correct the result."""
+    """Return the names of the form fields that edit the result."""
     fields: Sequence[str] = run.kept.get("edited", ())
     return fields
 
 
 def _bound(value: Any) -> str:
-    """Return by what a held result is known again."""
+    """Return the digest of a result pending approval."""
     return digest.of_value(value, comms.encoded)
 
 
 def decorator(operator_class: Any, function: Callable[..., Any] | None, arguments: dict[str, Any]) -> Any:
-    """Return a decorator that makes tasks of *operator_class*, or the decorated *function*.
+    """Return a task decorator for *operator_class*, or the decorated *function*.
 
-    :raises InvalidQuestion: if *arguments* describe the form twice: of a mapped function no operator is made
-        when the Dag is parsed, and Airflow adds the params of the Dag to its own.
+    :raises InvalidQuestion: If both ``form`` and ``params`` are set. This is checked here because a mapped
+        task creates no operator at parse time, and Airflow later merges in the Dag's params.
     """
     twice = arguments.get("form") is not None and arguments.get("params")
     if twice and issubclass(operator_class, FunctionOperator):
@@ -336,7 +344,7 @@ def decorator(operator_class: Any, function: Callable[..., Any] | None, argument
 
 
 def call(operator: Any, context: Context) -> Any:
-    """Call a decorated operator's function as ``@task`` does: context values go to parameters named so."""
+    """Call the decorated function, passing context values by parameter name as ``@task`` does."""
     parameters = inspect.signature(operator.python_callable).parameters
     takes_all = any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values())
     taken = {*list(parameters)[: len(operator.op_args)], *operator.op_kwargs}
@@ -347,7 +355,7 @@ def call(operator: Any, context: Context) -> Any:
 
 
 def params_of_fields(form: Mapping[str, FormField]) -> dict[str, Any]:
-    """Return the params that make these fields again."""
+    """Convert form fields back to params."""
     return {
         name: Param(field.value, description=field.description, **field.schema)
         if field.has_default
@@ -357,21 +365,21 @@ def params_of_fields(form: Mapping[str, FormField]) -> dict[str, Any]:
 
 
 def put_arguments(operator: Any, said: Mapping[str, Any]) -> None:
-    """Put what was computed in the place of a request's arguments."""
+    """Override the operator's arguments with computed values."""
     for name, value in said.items():
         setattr(operator, name, [value] if name == "defaults" and isinstance(value, str) else value)
 
 
 def headline(function: Callable[..., Any]) -> str:
-    """Return the first line of a function's docstring, else its name in words."""
+    """Return the first line of a function's docstring, or a title derived from its name."""
     text = (inspect.getdoc(function) or "").strip()
     return text.splitlines()[0] if text else function.__name__.replace("_", " ").capitalize()
 
 
 def returned_model(function: Callable[..., Any]) -> type[BaseModel] | None:
-    """Return the pydantic model that a function's annotation says it returns."""
+    """Return the Pydantic model in a function's return annotation, if any."""
     try:
         hint = get_type_hints(function).get("return")
-    except Exception:  # a name that only a type checker sees
+    except Exception:  # The annotation may use a name imported only under TYPE_CHECKING.
         return None
     return hint if modelform.is_model(hint) else None

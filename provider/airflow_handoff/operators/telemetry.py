@@ -1,7 +1,7 @@
-"""What production sees of requests: one span each, and the metrics of how they end.
+"""Tracing and metrics for requests.
 
-Metadata only: ids, names of channels and outcomes, times and numbers. Never a subject, a body, options, form
-values, comments or payloads.
+Only metadata is emitted: IDs, channels, outcomes, timestamps and counts. Subjects, bodies, options, form
+values, comments and payloads never are.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from airflow_handoff.hitl.state import Event, EventName, RequestState
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
-#: The name of the span: one for each request, from asked to resumed.
+#: The span that covers a request from creation to resume.
 SPAN = "handoff.request"
-#: Counted when a request ends, by kind and outcome.
+#: Incremented when a request finishes, tagged by kind and outcome.
 ENDED = "handoff.requests"
-#: Counted when nobody could be told of a request.
+#: Incremented when no assignee could be notified.
 UNTOLD = "handoff.untold"
-#: What the detail of an event is called as an attribute; the other events have none.
+#: The span attribute for each event's detail. Other events have no detail.
 _DETAILS: dict[str, str] = {
     "notified": "handoff.notifiers",
     "reminded": "handoff.reminder",
@@ -36,9 +36,9 @@ _DETAILS: dict[str, str] = {
 def noted(
     state: RequestState, name: EventName, detail: object = "", *, at: datetime | None = None
 ) -> RequestState:
-    """Return the state with one more event, if this process is traced.
+    """Append an event to the state if tracing is enabled.
 
-    :param detail: a word or a number; never a text that somebody wrote.
+    :param detail: A code or number. Never user-provided text.
     """
     if not traces.recording():
         return state
@@ -47,11 +47,11 @@ def noted(
 
 
 def asked(context: Context, state: RequestState) -> RequestState:
-    """Return the state of a request that was written down, with the span of the task that asks."""
+    """Record the ``asked`` event and the span of the task that opened the request."""
     state = noted(state, "asked")
     if state.asked_in or not traces.recording():
         return state
-    # The processes of 3.1's tasks have no span of their own; the scheduler has one for each.
+    # On Airflow 3.1, the task's span belongs to the scheduler and not to the task process.
     carrier = getattr(context["ti"], "context_carrier", None) or {}
     return state.model_copy(update={"asked_in": carrier.get("traceparent")})
 
@@ -65,7 +65,7 @@ def ended(
     timedout: bool,
     error: str | None = None,
 ) -> None:
-    """Send the span of a request that has ended."""
+    """Emit the span of a finished request."""
     asked = next((event for event in state.events if event.name == "asked"), None)
     if asked is None or not traces.recording():
         return
@@ -73,11 +73,11 @@ def ended(
     now = datetime.now(timezone.utc)
     answered = None if answer is None or timedout else answer.responded_at
     resumed = traces.current()
-    # The processes of 3.1's tasks have no span: there is nothing to link.
+    # On Airflow 3.1, the task process has no span to link to.
     links = [] if resumed is None else [found for found in dict.fromkeys((state.asked_in, resumed)) if found]
     carrier = getattr(ti, "context_carrier", None)
     if not carrier and resumed is None and state.asked_in:
-        # 3.1 tells a task no span where it goes on before the scheduler has heard that it has parked.
+        # Airflow 3.1 passes no span if the task resumes before the scheduler has seen it defer.
         carrier = {"traceparent": state.asked_in}
     span = traces.begin(
         SPAN,
