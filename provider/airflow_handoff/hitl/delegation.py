@@ -21,11 +21,11 @@ VARIABLE = "handoff_delegations"
 #: before it started.
 HANDED_OVER = "handoff_handed_over"
 #: The expiry of a reassignment, which is permanent.
-FOR_GOOD = datetime(9999, 1, 1, tzinfo=timezone.utc)
+NO_EXPIRY = datetime(9999, 1, 1, tzinfo=timezone.utc)
 #: Maximum number of stored delegations.
 MOST = 1_000
 #: Maximum per delegator, so that one user cannot use up the overall limit.
-MOST_OF_ONE = 20
+MAX_PER_USER = 20
 
 
 class Delegated(BaseModel):
@@ -83,7 +83,7 @@ def read(stored: Any) -> tuple[Delegated, ...]:
 def handed(given: Any) -> tuple[Delegation, ...]:
     """Parse the reassignments that the API server returns to a task, oldest first."""
     places = dict(given) if isinstance(given, list) else {}
-    return tuple(Delegation(giver=giver, receiver=who, until=FOR_GOOD) for giver, who in places.items())
+    return tuple(Delegation(giver=giver, receiver=who, until=NO_EXPIRY) for giver, who in places.items())
 
 
 def written(delegations: Iterable[Delegated]) -> str:

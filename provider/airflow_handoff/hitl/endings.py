@@ -28,26 +28,26 @@ _TIMES: TypeAdapter[dict[str, datetime]] = TypeAdapter(
 )
 
 
-class EndingsUnreadable(HandoffError):
+class InvalidRevocationList(HandoffError):
     """Raised when the revocation list is invalid, which disables all signed links."""
 
 
 def read(stored: str | None) -> dict[str, datetime]:
     """Parse the revocation list.
 
-    :raises EndingsUnreadable: If the Variable's value is invalid.
+    :raises InvalidRevocationList: If the Variable's value is invalid.
     """
     try:
         return _TIMES.validate_json(stored or "{}")
     except ValidationError:
-        raise EndingsUnreadable(
+        raise InvalidRevocationList(
             f"All signed links are disabled because the revocation list is invalid. Variable {VARIABLE} "
             "must be a JSON object that maps users to timestamps. Fix it, or delete it (this "
             "re-enables revoked links)."
         ) from None
 
 
-def with_one_more(stored: str | None, name: str, at: datetime) -> str:
+def add_revocation(stored: str | None, name: str, at: datetime) -> str:
     """Add a revocation to the serialized list, and drop entries older than any valid link."""
     kept = {called: then for called, then in read(stored).items() if at - then < LONGEST}
     return _TIMES.dump_json({**kept, name: at}).decode()

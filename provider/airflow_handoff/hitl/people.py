@@ -9,7 +9,7 @@ from typing import Literal
 import msgspec
 
 from airflow_handoff.hitl import CALLBACK_ID
-from airflow_handoff.hitl.policy import Rules, each_once
+from airflow_handoff.hitl.policy import Rules, unique_users
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import Delegation, RequestState
 
@@ -37,7 +37,7 @@ class MayNot(msgspec.Struct, frozen=True):
     because: Because
 
 
-Standing = MayAnswer | MayNot
+Eligibility = MayAnswer | MayNot
 
 
 def open_to(state: RequestState, at: datetime | None = None) -> tuple[Respondent, ...]:
@@ -52,9 +52,9 @@ def open_to(state: RequestState, at: datetime | None = None) -> tuple[Respondent
     return (*people, *(one for one in receivers if not one.is_one_of(people)))
 
 
-def standing(
+def eligibility(
     state: RequestState, person: Respondent, now: datetime, *, admitted: bool | None = None
-) -> Standing:
+) -> Eligibility:
     """Return whether *person* may answer at *now*, and either on whose behalf or why not.
 
     :param admitted: The auth manager's decision for this user and :func:`open_to`, or ``None`` if the auth
@@ -87,7 +87,7 @@ def turns(state: RequestState, now: datetime) -> dict[Respondent, Respondent | N
     These are the users to notify; later escalation levels are notified when they are reached. An empty result
     means that the request is unrestricted.
     """
-    known = {one: standing(state, one, now, admitted=True) for one in open_to(state, now)}
+    known = {one: eligibility(state, one, now, admitted=True) for one in open_to(state, now)}
     return {
         one: found.on_behalf_of
         for one, found in known.items()
@@ -152,7 +152,7 @@ def _reach(rules: Rules, level: int) -> tuple[int, tuple[Respondent, ...]]:
         if step.exclusive and step.people:
             begin, found = number, []
         found += step.people
-    return begin, each_once(found)
+    return begin, unique_users(found)
 
 
 def _objection(state: RequestState, person: Respondent, now: datetime) -> MayNot | None:

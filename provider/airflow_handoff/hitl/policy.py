@@ -197,11 +197,11 @@ class Rules(_Rule):
 
         def joined(known: Sequence[Any], others: Sequence[Any]) -> tuple[Any, ...]:
             return tuple(
-                one.model_copy(update={"people": each_once((*one.people, *other.people))})
+                one.model_copy(update={"people": unique_users((*one.people, *other.people))})
                 for one, other in zip(known, others, strict=False)
             )
 
-        first = each_once((*self.first, *later.first)) if self.first else ()
+        first = unique_users((*self.first, *later.first)) if self.first else ()
         groups, levels = joined(self.groups, later.groups), joined(self.levels, later.levels)
         return self.model_copy(update={"groups": groups, "levels": levels, "first": first})
 
@@ -211,10 +211,10 @@ class Rules(_Rule):
 
     def able(self, people: Iterable[Respondent]) -> tuple[Respondent, ...]:
         """Return *people* without excluded users and duplicates."""
-        return each_once(person for person in people if self.excludes(person) is None)
+        return unique_users(person for person in people if self.excludes(person) is None)
 
 
-def each_once(people: Iterable[Respondent]) -> tuple[Respondent, ...]:
+def unique_users(people: Iterable[Respondent]) -> tuple[Respondent, ...]:
     """Deduplicate users by ID."""
     return tuple({person.id: person for person in people}.values())
 

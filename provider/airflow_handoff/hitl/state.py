@@ -27,7 +27,7 @@ MAX_PROGRESS = 20
 #: Marks a resume event that makes the task resolve its assignees again.
 LOOK_UP = "look_up"
 #: Marks a resume event that makes the task notify a new assignee.
-TELL = "tell"
+NOTIFY = "tell"
 #: The ``error_type`` of the resume event for a withdrawn request. The event also has ``by`` and ``note``.
 WITHDRAWN = "withdrawn"
 #: The XCom key that a task reads to get the previous attempt's ``threads``.
@@ -100,7 +100,7 @@ class Event(_Texts):
     detail: str = ""
 
 
-class Untold(_Part):
+class Undelivered(_Part):
     """Notifications that could not be delivered.
 
     :param reasons: The recipient and error for each failure.
@@ -120,7 +120,7 @@ class Untold(_Part):
         return f"{who}: {'; '.join(self.reasons)}.{again}"
 
 
-class Terms(_Part):
+class CallbackSettings(_Part):
     """The settings of a callback request.
 
     :param schema_: The JSON Schema for a success payload. An empty schema allows any payload.
@@ -195,11 +195,11 @@ class RequestState(_Part):
     channel: str | None = None
     events: tuple[Event, ...] = ()
     asked_in: str | None = None
-    callback: Terms | None = None
+    callback: CallbackSettings | None = None
     progress: tuple[tuple[str, str], ...] = ()
     fatal: str | None = None
     told: dict[str, str] = Field(default_factory=dict)
-    untold: Untold | None = None
+    untold: Undelivered | None = None
     threads: dict[str, str] = Field(default_factory=dict)
 
     def to_kwargs(self) -> dict[str, Any]:

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 #: Tables with more columns are shown as JSON.
-_MOST_COLUMNS = 12
+_MAX_COLUMNS = 12
 #: Nested values are shown as tables up to this depth, and as JSON below it.
 _DEEPEST = 1
 _NOTHING = "\N{EN DASH}"
@@ -78,7 +78,7 @@ def _columns(value: Sequence[Any]) -> list[str]:
     if not all(isinstance(row, Mapping) and all(map(_fits, row.values())) for row in value):
         return []
     names = list(dict.fromkeys(name for row in value for name in row))
-    return names if len(names) <= _MOST_COLUMNS else []
+    return names if len(names) <= _MAX_COLUMNS else []
 
 
 def _is_plain(value: Any) -> bool:

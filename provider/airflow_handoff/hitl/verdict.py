@@ -105,7 +105,7 @@ class Escalate(msgspec.Struct, frozen=True):
     reminders: int
 
 
-class TellAgain(msgspec.Struct, frozen=True):
+class RetryNotifications(msgspec.Struct, frozen=True):
     """A retry of undelivered notifications is due."""
 
 
@@ -114,7 +114,7 @@ class TimedOut(msgspec.Struct, frozen=True):
 
 
 Verdict = Accepted | Refused
-Decision = Accepted | Refused | Counted | Wait | Remind | Escalate | TellAgain | TimedOut
+Decision = Accepted | Refused | Counted | Wait | Remind | Escalate | RetryNotifications | TimedOut
 
 
 def decide(
@@ -129,11 +129,11 @@ def decide(
         return _timer(state, now)
     person, giver = answer.respondent, None
     if person is not None:
-        found = people.standing(state, person, now, admitted=admitted)
+        found = people.eligibility(state, person, now, admitted=admitted)
         if isinstance(found, people.MayNot):
             return Refused((found.reason,), found.because)
         giver = found.on_behalf_of
-    verdict = judge(state, answer)
+    verdict = validate_answer(state, answer)
     rules, counts = state.policy, state.kind == "approval"
     if rules is None or isinstance(verdict, Refused) or (person is None and not counts):
         return verdict
@@ -205,13 +205,13 @@ def _count(state: RequestState, rules: Rules, vote: Vote) -> Decision:
     if known is not None:
         by_another = not (known.respondent or owner).is_same_as(person)
         if by_another and vote.on_behalf_of is not None:
-            return Refused((f"{counting.told(state, owner)}",), "voted")
+            return Refused((f"{counting.describe_vote(state, owner)}",), "voted")
         # An approver may vote again with different values.
         says_the_same = known.chosen_options == vote.chosen_options and (
             not vote.approved or _agree(vote, known)
         )
         if says_the_same and known.counts_for.is_same_as(owner):
-            return Refused((f"{counting.told(state, person)}",), "voted")
+            return Refused((f"{counting.describe_vote(state, person)}",), "voted")
     others = [other for other in state.votes if not _replaces(vote, other)]
     kept = others
     if vote.approved:
@@ -255,7 +255,7 @@ def _timer(state: RequestState, now: datetime) -> Decision:
     if reminders > state.reminders:
         return Remind(reminders)
     again = state.untold.again_at if state.untold else None
-    return TellAgain() if again and again <= now else Wait()
+    return RetryNotifications() if again and again <= now else Wait()
 
 
 def _reminders(state: RequestState) -> Iterator[datetime]:
@@ -282,7 +282,7 @@ def next_timer(state: RequestState) -> datetime | None:
 # -- Answer validation
 
 
-def judge(state: RequestState, answer: Answer) -> Verdict:
+def validate_answer(state: RequestState, answer: Answer) -> Verdict:
     """Validate *answer* against the options and form in *state*, without checking eligibility.
 
     :param answer: The submitted answer. The comment may be passed as ``params_input["comment"]``.
@@ -306,17 +306,17 @@ def judge(state: RequestState, answer: Answer) -> Verdict:
     return Accepted(answer.model_copy(update={"params_input": complete, "comment": comment or None}))
 
 
-def judge_defaults(state: RequestState) -> Verdict:
+def validate_defaults(state: RequestState) -> Verdict:
     """Validate the default options and form values that apply on timeout."""
     if not state.defaults:
         return Refused(("no answer was received and there are no defaults.",))
-    return judge(state, Answer(chosen_options=state.defaults))
+    return validate_answer(state, Answer(chosen_options=state.defaults))
 
 
 def allowed(question: Question) -> dict[str, Any]:
     """Describe as JSON what *question* accepts."""
     fields = {
-        name: {"required": not _stands_in(field), "schema": field.schema}
+        name: {"required": not _has_valid_default(field), "schema": field.schema}
         for name, field in question.form.items()
     }
     return {"options": list(question.options), "multiple": question.multiple, "fields": fields}
@@ -366,11 +366,11 @@ def _form_reasons(form: Mapping[str, FormField], fields: Mapping[str, Any]) -> I
 def _value_reasons(field: FormField, fields: Mapping[str, Any]) -> Iterator[str]:
     if field.name in fields:
         yield from value_reasons(field, fields[field.name])
-    elif not _stands_in(field):
+    elif not _has_valid_default(field):
         yield f"field {field.name!r} is required."
 
 
-def _stands_in(field: FormField) -> bool:
+def _has_valid_default(field: FormField) -> bool:
     """Return whether the field has a valid default. An invalid default only prefills the form."""
     return field.has_default and next(value_reasons(field, field.value), None) is None
 

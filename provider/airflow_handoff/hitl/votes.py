@@ -17,7 +17,7 @@ from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.values import shortened
 
 #: The maximum number of corrected fields listed individually.
-_MOST_CHANGES = 5
+_MAX_CHANGES = 5
 _NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine")
 
 
@@ -71,7 +71,7 @@ def progress(state: RequestState, now: datetime | None = None) -> VoteProgress |
     )
 
 
-def told(state: RequestState, person: Respondent) -> str | None:
+def describe_vote(state: RequestState, person: Respondent) -> str | None:
     """Describe a user's vote to them: ``you approved at 10:02 UTC; one more is needed.``"""
     vote = state.vote_of(person)
     if vote is None or state.policy is None:
@@ -139,8 +139,8 @@ def _changes(vote: Vote) -> str:
 
 
 def _first(said: Sequence[str], more: str) -> tuple[str, ...]:
-    rest = len(said) - _MOST_CHANGES
-    return (*said[:_MOST_CHANGES], more.format(rest)) if rest > 0 else tuple(said)
+    rest = len(said) - _MAX_CHANGES
+    return (*said[:_MAX_CHANGES], more.format(rest)) if rest > 0 else tuple(said)
 
 
 def _instead(now: Any, was: Any) -> str:

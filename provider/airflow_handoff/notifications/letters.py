@@ -14,7 +14,7 @@ from pydantic_core import to_jsonable_python
 from airflow_handoff.compat import accounts, comms, secrets, settings
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import endings, links, markdown, text
-from airflow_handoff.hitl.people import MayAnswer, MayNot, at_level, listed, open_to, standing, turns
+from airflow_handoff.hitl.people import MayAnswer, MayNot, at_level, eligibility, listed, open_to, turns
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys
@@ -241,7 +241,7 @@ class _Where:
             place["iteration"] = iteration
         page = links.answer_page_url(self._base, **place)
         started_at = getattr(self._run, "start_date", None)
-        may = standing(state, person, self._now, admitted=True) if person and self.is_open else MayAnswer()
+        may = eligibility(state, person, self._now, admitted=True) if person and self.is_open else MayAnswer()
         giver = may.on_behalf_of if isinstance(may, MayAnswer) else None
         is_open = self.is_open and isinstance(may, MayAnswer)
         link, by_option, signed = page, {}, False

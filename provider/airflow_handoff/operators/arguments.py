@@ -89,14 +89,14 @@ def check_literals(
     who = references if not final or (policy and policy.has_resolver) else people
     for name, read in (("assigned_users", who), ("response_timeout", timeout), ("approval_key", key)):
         if known.get(name) is not None:
-            problems += complaint(read, known[name])
+            problems += errors_from(read, known[name])
     if policy and not problems:
         problems += policy.problems(kind, given)
     if problems:
         raise InvalidQuestion(" ".join(problems))
 
 
-def complaint(read: Any, *values: Any) -> list[str]:
+def errors_from(read: Any, *values: Any) -> list[str]:
     """Call ``read(*values)`` and return the message of its ``ValueError``, if any, as a list."""
     try:
         read(*values)
@@ -273,7 +273,7 @@ def put_form(
     task.params = ParamsDict({field.name: Param(field.value) for field in fields if field.has_default})
 
 
-class OwnText(str):
+class PartialTemplate(str):
     """Marks a template passed to ``partial``. Values passed to ``expand`` are never rendered."""
 
     __slots__ = ()
@@ -286,9 +286,9 @@ def marked(params: Mapping[str, Any]) -> dict[str, Any]:
         value = param.value if isinstance(param, Param) else param
         if isinstance(value, str) and is_template(value):
             found[name] = (
-                Param(OwnText(value), param.description, **param.schema)
+                Param(PartialTemplate(value), param.description, **param.schema)
                 if param is not value
-                else OwnText(value)
+                else PartialTemplate(value)
             )
     return found
 

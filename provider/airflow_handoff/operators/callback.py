@@ -27,13 +27,13 @@ from airflow_handoff.hitl import callback, text  # noqa: E402
 from airflow_handoff.hitl.callback import Address, OnFatal, Post  # noqa: E402
 from airflow_handoff.hitl.links import callback_path  # noqa: E402
 from airflow_handoff.hitl.question import APPROVE, REJECT, Answer, Question  # noqa: E402
-from airflow_handoff.hitl.state import Kind, RequestState, Terms  # noqa: E402
+from airflow_handoff.hitl.state import CallbackSettings, Kind, RequestState  # noqa: E402
 from airflow_handoff.hitl.token import LinkKeys  # noqa: E402
 from airflow_handoff.operators import arguments  # noqa: E402
 from airflow_handoff.operators.hitl import HITLOperator, HumanRejected  # noqa: E402
 from airflow_handoff.operators.pagelink import configured_base_url  # noqa: E402
 from airflow_handoff.operators.people import people  # noqa: E402
-from airflow_handoff.operators.performer import Decided, Performer, map_index  # noqa: E402
+from airflow_handoff.operators.performer import Decided, RequestRunner, map_index  # noqa: E402
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -135,12 +135,12 @@ class ExternalCallbackOperator(HITLOperator):
 
     # -- waiting
 
-    def _performer(self, context: Context, **kept: Any) -> _CallbackPerformer:
-        return _CallbackPerformer(self, context, kept)
+    def _runner(self, context: Context, **kept: Any) -> _CallbackRunner:
+        return _CallbackRunner(self, context, kept)
 
     def execute(self, context: Context) -> Any:
         """Consume an early callback, or create the request and suspend the task."""
-        run = self._performer(context)
+        run = self._runner(context)
         state = self._new_state(run, run.rules)
         early = self.early(context, state)
         try:
@@ -152,16 +152,16 @@ class ExternalCallbackOperator(HITLOperator):
         """Process the callback, or the user's decision on a fatal result."""
         if not comms.is_running(context):
             return super().execute_complete(context, event)
-        run = self._performer(context, **kept)
-        decided = run.go_on(event)
+        run = self._runner(context, **kept)
+        decided = run.resume(event)
         if decided.state.callback is None:
             return run.finish(decided)
         return self._received(run, decided.state, decided.answer)
 
-    def _new_state(self, run: Performer, rules: Callable[[], Rules]) -> RequestState:
+    def _new_state(self, run: RequestRunner, rules: Callable[[], Rules]) -> RequestState:
         state = super()._new_state(run, rules)
         wait = arguments.timeout(self.response_timeout)
-        terms = Terms(
+        terms = CallbackSettings(
             schema_=self.payload_schema, manual=self.manual, extends=wait.total_seconds() if wait else None
         )
         note = _MANUAL if self.manual else _MACHINE
@@ -195,7 +195,7 @@ class ExternalCallbackOperator(HITLOperator):
 
     def _usable(self, state: RequestState, post: Mapping[str, Any]) -> Answer | None:
         """Validate an early callback, because the API server may not have known the schema yet."""
-        terms = state.callback or Terms()
+        terms = state.callback or CallbackSettings()
         wrong = terms.payload_reasons(post["payload"]) if post["status"] == "success" else ()
         if wrong:
             self.log.warning("Ignoring an early callback that does not match the schema: %s", " ".join(wrong))
@@ -216,17 +216,17 @@ class ExternalCallbackOperator(HITLOperator):
             return "received", None
         return "fatal", CallbackFailed.__name__ if self.on_fatal == "fail" else None
 
-    def _received(self, run: Performer, state: RequestState, answer: Answer) -> Any:
+    def _received(self, run: RequestRunner, state: RequestState, answer: Answer) -> Any:
         post = callback.post_of(answer.params_input)
         run.log_progress(state)
         if post.status != "success":
             self.log.warning("The callback reported a fatal result.")
             run.context["ti"].xcom_push(key="fatal", value=post.payload)
             if self.on_fatal == "hitl_escalate":
-                return self._ask_a_person(run, self._escalated(state, post), post)
+                return self._escalate_to_user(run, self._escalated(state, post), post)
         return run.finish(Decided(state, answer))
 
-    def _ask_a_person(self, run: Performer, state: RequestState, post: Post) -> Any:
+    def _escalate_to_user(self, run: RequestRunner, state: RequestState, post: Post) -> Any:
         """Escalate a fatal result, unless a user answered before the task was rescheduled."""
         if not any(one.stands and one.is_about(state) for one in run.earlier()):
             # Queue the callback again, or a rescheduled task would wait for it forever.
@@ -234,7 +234,9 @@ class ExternalCallbackOperator(HITLOperator):
             variables.keep(variable_name(self.own_address(run.context)), json.dumps([kept]))
         return run.ask_unless_answered(state)
 
-    def _value(self, run: Performer, state: RequestState, answer: Answer, returned: dict[str, Any]) -> Any:
+    def _value(
+        self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
+    ) -> Any:
         """Return the payload."""
         if state.callback is not None:
             return callback.post_of(answer.params_input).payload
@@ -275,7 +277,7 @@ class ExternalCallbackOperator(HITLOperator):
         )
 
 
-class _CallbackPerformer(Performer):
+class _CallbackRunner(RequestRunner):
     """Handles callbacks, which are queued in a Variable until the HITL row exists."""
 
     task: ExternalCallbackOperator

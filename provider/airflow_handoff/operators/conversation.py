@@ -25,7 +25,7 @@ from airflow_handoff.hitl.verdict import Accepted, Refused
 from airflow_handoff.operators import arguments, modelform, outcomes
 from airflow_handoff.operators.earlier import Earlier, handed_back, read
 from airflow_handoff.operators.hitl import HITLOperator, HumanTimeout
-from airflow_handoff.operators.performer import Decided, Performer
+from airflow_handoff.operators.performer import Decided, RequestRunner
 from airflow_handoff.operators.taskflow import (
     Computed,
     FunctionOperator,
@@ -78,15 +78,15 @@ class Conversation:
 
     :param answered: The questions answered in earlier replays, in order.
     :param known: Recovered answers from before the task was rescheduled. Each is used at most once.
-    :param tell: Finishes the latest request, after its answer has passed validation.
+    :param finish_latest: Finishes the latest request, after its answer has passed validation.
     :param done: The results of :func:`once`, by name.
     """
 
     operator: AskingFunctionOperator
-    run: Performer
+    run: RequestRunner
     answered: list[Mapping[str, Any]]
     known: list[Earlier]
-    tell: Callable[[], Any] | None = None
+    finish_latest: Callable[[], Any] | None = None
     done: dict[str, Any] = field(default_factory=dict)
     position: int = 0
     parked: bool = False
@@ -138,7 +138,7 @@ class Conversation:
 
     def _known_answer(self, state: RequestState) -> Answer | None:
         for found in self.known:
-            decided = self.run.judged_again(state, found)
+            decided = self.run.evaluate_recovered(state, found)
             if isinstance(decided, Accepted):
                 self.known.remove(found)
                 if found.stands:
@@ -152,7 +152,7 @@ class Conversation:
         parked = self.operator._parked
         assert parked is not None  # noqa: S101 - recovered answers were already validated by the model
         del self.answered[-1]
-        self.tell = None
+        self.finish_latest = None
         self._keep(identity)
         self.run.refuse(parked, Refused((reason,), answer=answer))
 
@@ -167,9 +167,9 @@ class Conversation:
 
     def announce(self) -> None:
         """Record the latest answer and send its notifications, at most once."""
-        told, self.tell = self.tell, None
-        if told is not None:
-            told()
+        finish, self.finish_latest = self.finish_latest, None
+        if finish is not None:
+            finish()
 
     def check_ended(self) -> None:
         """Verify the replay after the function has returned.
@@ -294,7 +294,7 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
 
     def execute(self, context: Context) -> Any:
         """Run the function until it returns or reaches an unanswered question."""
-        run = self._performer(context)
+        run = self._runner(context)
         before = handed_back(context, outcomes.DONE_KEY, retries=self.retries)
         done = {item["name"]: item["value"] for item in before}
         return self._converse(Conversation(self, run, [], list(run.earlier()), done=done))
@@ -307,19 +307,19 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
         """
         if not comms.is_running(context):
             return super().execute_complete(context, event)
-        run = self._performer(context, **kept)
-        tell = None
+        run = self._runner(context, **kept)
+        finish_latest = None
         try:
-            decided = run.go_on(event)
+            decided = run.resume(event)
         except HumanTimeout as error:
             entry: dict[str, Any] = {"answer": None, "reason": error.reason}
         else:
-            tell = partial(run.finish, decided)
+            finish_latest = partial(run.finish, decided)
             entry = {"answer": decided.answer.model_dump(mode="json"), "reason": None}
         answered = [*kept.get("answered", ()), {**kept.get("asked", {}), **entry}]
         self.log.info("Running the function again from the start with %d answers.", len(answered))
         known, done = list(map(read, kept.get("known", ()))), dict(kept.get("done", {}))
-        return self._converse(Conversation(self, run, answered, known, tell, done))
+        return self._converse(Conversation(self, run, answered, known, finish_latest, done))
 
     def _converse(self, conversation: Conversation) -> Any:
         token = _CURRENT.set(conversation)
@@ -334,7 +334,7 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
         conversation.check_ended()
         return value
 
-    def state_of(self, run: Performer, question: Question) -> RequestState:
+    def state_of(self, run: RequestRunner, question: Question) -> RequestState:
         """Build the request state for one question."""
         said = question.said()
         arguments.put_form(self, said.pop("form"))
@@ -344,8 +344,8 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
         put_arguments(self, said)
         return self._new_state(run, run.rules)
 
-    def _objections(self, run: Performer, answer: Answer) -> Sequence[str]:
-        reasons, current = super()._objections(run, answer), _CURRENT.get()
+    def _answer_errors(self, run: RequestRunner, answer: Answer) -> Sequence[str]:
+        reasons, current = super()._answer_errors(run, answer), _CURRENT.get()
         if reasons or current is None or current.model is None:
             return reasons
-        return arguments.complaint(modelform.validated, current.model, answer.params_input)
+        return arguments.errors_from(modelform.validated, current.model, answer.params_input)

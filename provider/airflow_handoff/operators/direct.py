@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.hitl.question import Question
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import Refused, judge
+from airflow_handoff.hitl.verdict import Refused, validate_answer
 from airflow_handoff.operators import arguments, outcomes
 from airflow_handoff.operators.people import people
 
@@ -40,7 +40,7 @@ def complete(task: HITLOperator, context: Context, event: Mapping[str, Any]) -> 
     key = arguments.key(task.approval_key or task.task_id)
     state = RequestState(approval_key=key, kind=task.kind, question=question)
     if answer.params_input:
-        verdict = judge(state, answer)
+        verdict = validate_answer(state, answer)
         if isinstance(verdict, Refused):
             raise ValueError(" ".join(verdict.reasons))
     given = {

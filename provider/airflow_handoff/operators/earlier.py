@@ -63,7 +63,7 @@ class Earlier:
         more = {"level": self.level, "stands": self.stands, "on_behalf_of": giver, "asked": self.asked}
         return {**self.answer.model_dump(mode="json"), **more}
 
-    def told(self, state: RequestState) -> RequestState:
+    def restore_state(self, state: RequestState) -> RequestState:
         """Return the state as it was on resume. Respondents in the audit log are already authorized."""
         person, giver, at = self.answer.respondent, self.on_behalf_of, self.answer.responded_at
         held: tuple[Delegation, ...] = ()
@@ -87,13 +87,13 @@ class Earlier:
         # The HITL row does not identify a result pending approval.
         return state.held is None and before == (asked.subject, asked.options, asked.body or "")
 
-    def judged(self, state: RequestState) -> Accepted | Counted | None:
+    def evaluate(self, state: RequestState) -> Accepted | Counted | None:
         """Evaluate the answer against *state*. Return ``None`` if it does not count."""
         given = self.answer
         if not self.is_about(state):
             return None
         at = given.responded_at or datetime.now(timezone.utc)
-        decided = decide(self.told(state), given, at)
+        decided = decide(self.restore_state(state), given, at)
         return decided if isinstance(decided, (Accepted, Counted)) else None
 
 

@@ -53,7 +53,7 @@ if TYPE_CHECKING:
     from airflow_handoff.compat.structure import MappedOperator, ParamsDict, RuntimeTaskInstanceProtocol
     from airflow_handoff.hitl.question import FormField
     from airflow_handoff.hitl.state import Kind, RequestState
-    from airflow_handoff.operators.performer import Performer
+    from airflow_handoff.operators.performer import RequestRunner
 
 __all__ = [
     "Answer",
@@ -220,7 +220,7 @@ class HITLOperator(BaseOperator):
         self._templated = [
             field.name
             for field in self.form.values()
-            if isinstance(field.value, arguments.OwnText)
+            if isinstance(field.value, arguments.PartialTemplate)
             or (field.name in own and arguments.is_template(field.value))
         ]
         for name in self._templated:
@@ -301,16 +301,16 @@ class HITLOperator(BaseOperator):
 
     # -- Execution, delegated to the request runner
 
-    def _performer(self, context: Context, **kept: Any) -> Performer:
-        from airflow_handoff.operators.performer import Performer  # Not needed for Dag parsing.
+    def _runner(self, context: Context, **kept: Any) -> RequestRunner:
+        from airflow_handoff.operators.performer import RequestRunner  # Not needed for Dag parsing.
 
         if self._templated and self._parked is None:
             self.form = {**self.form, **dict(arguments.rendered(self, self._templated, context))}
-        return Performer(self, context, kept)
+        return RequestRunner(self, context, kept)
 
     def execute(self, context: Context) -> Any:
         """Send notifications, open the request and suspend the task."""
-        return self._performer(context).begin()
+        return self._runner(context).begin()
 
     def resume_execution(self, next_method: str, next_kwargs: dict[str, Any] | None, context: Context) -> Any:
         """Resume the task. If Airflow could not deliver the answer, reopen the request."""
@@ -318,7 +318,7 @@ class HITLOperator(BaseOperator):
 
         reason = unusable_answer(next_method, next_kwargs)
         if reason is not None:
-            self._performer(context).go_on_without_kwargs(reason)
+            self._runner(context).resume_without_kwargs(reason)
         # Stored on the task so that subclasses can override execute_complete with the standard signature.
         self._parked = RequestState.from_kwargs(next_kwargs)
         kwargs = {name: value for name, value in (next_kwargs or {}).items() if name != HANDOFF_KEY}
@@ -336,12 +336,12 @@ class HITLOperator(BaseOperator):
             from airflow_handoff.operators import direct
 
             return direct.complete(self, context, event)
-        run = self._performer(context, **kept)
-        return run.finish(run.go_on(event))
+        run = self._runner(context, **kept)
+        return run.finish(run.resume(event))
 
     # -- Hooks for the different request kinds
 
-    def _new_state(self, run: Performer, rules: Callable[[], Rules]) -> RequestState:
+    def _new_state(self, run: RequestRunner, rules: Callable[[], Rules]) -> RequestState:
         """Build the request state from the rendered arguments.
 
         :param rules: Resolves the policy. Called once the arguments are final.
@@ -376,7 +376,7 @@ class HITLOperator(BaseOperator):
             signed_links=self.signed_links,
         )
 
-    def _objections(self, run: Performer, answer: Answer) -> Sequence[str]:
+    def _answer_errors(self, run: RequestRunner, answer: Answer) -> Sequence[str]:
         """Run a subclass's validation on an otherwise valid answer and return the errors."""
         mine = type(self)
         try:
@@ -392,7 +392,9 @@ class HITLOperator(BaseOperator):
         """Return the outcome of *answer*, and the error name if it fails the task."""
         return "answered", None
 
-    def _value(self, run: Performer, state: RequestState, answer: Answer, returned: dict[str, Any]) -> Any:
+    def _value(
+        self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
+    ) -> Any:
         """Compute the task's return value.
 
         :param returned: The standard operators' result, plus the keys added by a policy.
@@ -455,7 +457,7 @@ class HITLOperator(BaseOperator):
             raise HumanTimeout(self.approval_key or self.task_id, str(event["error"]))
         raise RequestLost(str(event["error"]))
 
-    def _tell_subclass(self, event: Mapping[str, Any]) -> None:
+    def _call_error_hook(self, event: Mapping[str, Any]) -> None:
         """Call :meth:`process_trigger_event_error` if a subclass overrides it."""
         if type(self).process_trigger_event_error is not HITLOperator.process_trigger_event_error:
             self.process_trigger_event_error(dict(event))
@@ -679,7 +681,7 @@ class HITLBranchOperator(HITLOperator, standard.SkipMixin):
         if arguments.is_literal(self.options):
             self._targets(self.options)
 
-    def _new_state(self, run: Performer, rules: Callable[[], Rules]) -> RequestState:
+    def _new_state(self, run: RequestRunner, rules: Callable[[], Rules]) -> RequestState:
         state = super()._new_state(run, rules)
         self._targets(state.question.options)
         return state

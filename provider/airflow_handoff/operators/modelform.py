@@ -173,7 +173,7 @@ def validated(model: type[BaseModel], form: Mapping[str, Any]) -> BaseModel:
         raise ValueError(" ".join(reasons)) from None
 
 
-def let_travel(model: type[BaseModel]) -> None:
+def register_model(model: type[BaseModel]) -> None:
     """Let values of *model* be the value of a task.
 
     :raises InvalidQuestion: if the class is not at module level, where the next task could find it.

@@ -32,13 +32,13 @@ from airflow_handoff.hitl.question import APPROVE, REJECT, RESUMES, Answer, Ques
 from airflow_handoff.hitl.state import (
     LOOK_UP,
     MAX_REFUSED,
-    TELL,
+    NOTIFY,
     THREADS,
     WITHDRAWN,
     Delegation,
     Refusal,
     RequestState,
-    Untold,
+    Undelivered,
 )
 from airflow_handoff.hitl.verdict import (
     Accepted,
@@ -49,13 +49,13 @@ from airflow_handoff.hitl.verdict import (
     Refused,
     Rejected,
     Remind,
+    RetryNotifications,
     Revised,
-    TellAgain,
     TimedOut,
     after,
     decide,
-    judge_defaults,
     next_timer,
+    validate_defaults,
 )
 from airflow_handoff.hitl.votes import progress
 from airflow_handoff.operators import arguments, outcomes, policy, telemetry
@@ -76,7 +76,7 @@ _NOTIFIERS = {
     "cancelled": "cancelled_notifiers",
 }
 #: Retry delays for undelivered notifications.
-TELL_AGAIN = tuple(timedelta(minutes=minutes) for minutes in (1, 5, 30, 120, 480))
+NOTIFY_RETRY_DELAYS = tuple(timedelta(minutes=minutes) for minutes in (1, 5, 30, 120, 480))
 #: Sentinel that replaces the policy if ``approve_if`` is true.
 BY_RULE = Rules.model_construct()
 
@@ -94,7 +94,7 @@ class Decided(msgspec.Struct, frozen=True):
     outcome: str | None = None
 
 
-class Performer:
+class RequestRunner:
     """Runs a request for the lifetime of one task process.
 
     :param task: The operator, with rendered arguments.
@@ -118,13 +118,13 @@ class Performer:
         if state.policy is None:
             return self.ask_unless_answered(state)
         if self.context["ti"].try_number > 1:
-            self._tell(state, "cancelled")
+            self._notify(state, "cancelled")
         if state.policy is BY_RULE:
             return self.finish(self._approved_by_rule(state))
         if state.kind != "approval":
             return self.ask_unless_answered(state)
         for found in self.earlier():
-            decided = self.judged_again(state, found)
+            decided = self.evaluate_recovered(state, found)
             if not isinstance(decided, Counted):
                 continue
             vote = decided.vote
@@ -152,8 +152,8 @@ class Performer:
     def _approved_by_rule(self, state: RequestState) -> Decided:
         self.log.info("Approved by rule (approve_if). No request was created.")
         if state.kind == "approval":
-            return Decided(state, _nobodys(state, APPROVE), outcome="approved_by_rule")
-        verdict = judge_defaults(state)
+            return Decided(state, _automatic_answer(state, APPROVE), outcome="approved_by_rule")
+        verdict = validate_defaults(state)
         if isinstance(verdict, Refused):
             raise InvalidQuestion(f'"approve_if" is true, but {" ".join(verdict.reasons)}')
         answer = verdict.answer.model_copy(update={"responded_at": utcnow()})
@@ -184,10 +184,10 @@ class Performer:
             comms.pull_plainly(self.context["ti"], delegation.HANDED_OVER) if before else ()
         )
 
-    def judged_again(self, state: RequestState, found: Earlier) -> Accepted | Counted | None:
+    def evaluate_recovered(self, state: RequestState, found: Earlier) -> Accepted | Counted | None:
         """Evaluate a recovered answer. Return ``None`` if it is no longer valid."""
-        decided = found.judged(state)
-        return None if decided is None or self.task._objections(self, decided.answer) else decided
+        decided = found.evaluate(state)
+        return None if decided is None or self.task._answer_errors(self, decided.answer) else decided
 
     def ask_unless_answered(self, state: RequestState) -> Any:
         """Resume with a recovered answer if there is one, and otherwise open the request."""
@@ -195,7 +195,7 @@ class Performer:
             if one.stands and one.is_about(state):
                 who = one.answer.respondent
                 self.log.info("Recovered an earlier answer from %s.", who.name if who else "an unknown user")
-                self.task._parked = one.told(state)
+                self.task._parked = one.restore_state(state)
                 return self.task.execute_complete(self.context, one.event, **self.kept)
             if one.stands:
                 self.log.warning("The question has changed since it was answered. Asking again.")
@@ -203,10 +203,12 @@ class Performer:
 
     # -- Opening the request
 
-    def ask(self, state: RequestState, *, tell: Iterable[Any] | None = None, write: bool = True) -> NoReturn:
+    def ask(
+        self, state: RequestState, *, notifiers: Iterable[Any] | None = None, write: bool = True
+    ) -> NoReturn:
         """Notify, write the HITL row and suspend. Time spent in notifiers extends the deadline.
 
-        :param tell: The notifiers to call. Defaults to the request's notifiers.
+        :param notifiers: The notifiers to call. Defaults to the request's notifiers.
         :param write: Whether to write the row. This clears any response, so it must be false after a timer.
         """
         if write and state.question.assigned_users:
@@ -216,9 +218,9 @@ class Performer:
             state = state.model_copy(update={"delegations": held, "handed": handed})
         self.show(state)
         before = utcnow()
-        told = self.task.notifiers if tell is None else list(tell)
+        told = self.task.notifiers if notifiers is None else list(notifiers)
         if told:
-            state = telemetry.noted(self._tell(state, "asked", told), "notified", len(told))
+            state = telemetry.noted(self._notify(state, "asked", told), "notified", len(told))
         if state.deadline is not None:
             state = state.model_copy(update={"deadline": state.deadline + (utcnow() - before)})
             self.show(state)
@@ -304,7 +306,7 @@ class Performer:
 
     # -- Resuming
 
-    def go_on(self, event: Mapping[str, Any]) -> Decided:
+    def resume(self, event: Mapping[str, Any]) -> Decided:
         """Process an answer or a timer. Suspend the task again unless the request is decided.
 
         :param event: The resume event from the scheduler, API server or trigger.
@@ -324,11 +326,11 @@ class Performer:
         if isinstance(decided, Refused):
             self.refuse(state, replace(decided, answer=answer))
         assert isinstance(decided, (Accepted, Counted))  # noqa: S101 - there was an answer
-        if reasons := self.task._objections(self, decided.answer):
+        if reasons := self.task._answer_errors(self, decided.answer):
             self.refuse(state, Refused(tuple(reasons), answer=answer))
         return self._voted(state, decided) if isinstance(decided, Counted) else Decided(state, decided.answer)
 
-    def go_on_without_kwargs(self, reason: str) -> NoReturn:
+    def resume_without_kwargs(self, reason: str) -> NoReturn:
         """Reopen the request after an answer that Airflow could not deliver."""
         state, ti = self.task._new_state(self, self.rules), self.context["ti"]
         # Without the index Airflow returns what all instances of a mapped task have pushed.
@@ -404,7 +406,7 @@ class Performer:
             said["said"] = outcomes.sentence(state, outcome, answer, timedout=timedout)
             said["chosen"] = list(answer.chosen_options) if answer else []
             event = "cancelled" if outcome == "withdrawn" else "timed_out" if timedout else "answered"
-            self._tell(state, event, **said)
+            self._notify(state, event, **said)
 
     # -- votes
 
@@ -413,16 +415,16 @@ class Performer:
         asked, state = state, after(state, verdict, utcnow())
         self._push_votes(state)
         if isinstance(verdict, Revised):
-            self.ask(self._with_newcomers(self._revised(asked, verdict)))
+            self.ask(self._refresh_assignees(self._revised(asked, verdict)))
         if isinstance(verdict, Approved):
             return Decided(state, verdict.answer)
         if isinstance(verdict, Rejected):
             answer = next((vote for vote in reversed(verdict.votes) if REJECT in vote.chosen_options), None)
             if verdict.exhausted:
                 self.log.info("All approvers have voted without reaching the quorum.")
-            return Decided(state, answer.plain if answer else _nobodys(state, REJECT))
+            return Decided(state, answer.plain if answer else _automatic_answer(state, REJECT))
         # After a correction, notify the earlier voters that they must vote again.
-        self.ask(self._with_newcomers(state), tell=None if isinstance(verdict, Corrected) else ())
+        self.ask(self._refresh_assignees(state), notifiers=None if isinstance(verdict, Corrected) else ())
 
     def _push_votes(self, state: RequestState) -> None:
         found = progress(state)
@@ -452,7 +454,7 @@ class Performer:
         self.log.info("Changes were requested. Starting round %d.", state.round)
         return state.model_copy(update={"deadline": arguments.deadline(self.task.response_timeout)})
 
-    def _with_newcomers(self, state: RequestState) -> RequestState:
+    def _refresh_assignees(self, state: RequestState) -> RequestState:
         """Call the resolver again and add any new users.
 
         Users are never removed, so existing votes stay valid and the quorum stays reachable.
@@ -481,7 +483,7 @@ class Performer:
         extra = self.task.hitl_summary_extra
         extra["error_type"] = event.get("error_type")
         if event.get("error_type") == "timeout":
-            return self._woken(state, event)
+            return self._on_timer(state, event)
         if event.get("error_type") == "validation":
             self.refuse(state, Refused((str(event["error"]),)))
         if event.get("error_type") == WITHDRAWN:
@@ -489,40 +491,40 @@ class Performer:
             said = Answer(chosen_options=(), respondent=who, comment=event["note"])
             self._end(state, "withdrawn", RequestWithdrawn.__name__, said)
             raise RequestWithdrawn(state.approval_key, who.name)
-        self.task._tell_subclass(event)
+        self.task._call_error_hook(event)
         raise RequestLost(f"Failed while waiting for an answer to {state.approval_key!r}: {event['error']}")
 
-    def _woken(self, state: RequestState, event: Mapping[str, Any]) -> Decided:
+    def _on_timer(self, state: RequestState, event: Mapping[str, Any]) -> Decided:
         """Handle a reminder, escalation or timeout without overwriting an answer."""
         extra = self.task.hitl_summary_extra
         if state.callback is not None and state.deadline is not None and state.deadline > utcnow():
             # A progress update extended the deadline.
             self.log_progress(state)
             extra.pop("error_type", None)
-            self.ask(state.model_copy(update={"progress": ()}), tell=(), write=False)
+            self.ask(state.model_copy(update={"progress": ()}), notifiers=(), write=False)
         # The timer has fired, even if this worker's clock is behind.
         now = max(utcnow(), state.wakes_at or utcnow())
-        decided = TellAgain() if event.get(TELL) else decide(state, None, now)
-        if state.policy is None and not isinstance(decided, TellAgain):
+        decided = RetryNotifications() if event.get(NOTIFY) else decide(state, None, now)
+        if state.policy is None and not isinstance(decided, RetryNotifications):
             return self._take_defaults(state, event)
         if event.get(LOOK_UP):
             self.log.info("An unassigned user tried to answer. Resolving the assignees again.")
             extra.pop("error_type", None)
-            found = self._with_newcomers(state)
-            self.ask(found, tell=(), write=found.policy != state.policy)
+            found = self._refresh_assignees(state)
+            self.ask(found, notifiers=(), write=found.policy != state.policy)
         if isinstance(decided, TimedOut) and state.policy is not None:
-            return self._time_up(state, state.policy, event)
+            return self._on_timeout(state, state.policy, event)
         extra.pop("error_type", None)
-        state = self._with_newcomers(state)
+        state = self._refresh_assignees(state)
         if isinstance(decided, Escalate):
             state = self._escalate(state, decided)
         elif isinstance(decided, Remind):
             state = after(state, decided, now)
             self.log.info("Reminder %d.", decided.reminders)
-            state = self._tell(state, "reminded", self._reminded(), **_facts(state, now))
-        elif isinstance(decided, TellAgain):
-            self.ask(state, tell=self._tellers(range(state.level)), write=False)
-        self.ask(state, tell=(), write=False)
+            state = self._notify(state, "reminded", self._reminded(), **_facts(state, now))
+        elif isinstance(decided, RetryNotifications):
+            self.ask(state, notifiers=self._step_notifiers(range(state.level)), write=False)
+        self.ask(state, notifiers=(), write=False)
 
     def log_progress(self, state: RequestState) -> None:
         """Log a callback's recent progress updates."""
@@ -538,15 +540,15 @@ class Performer:
         may_answer = at_level(state.policy, decided.level) if state.policy else ()
         names = [person.name for person in may_answer] or ["any user"]
         self.log.info("Escalation, step %d: %s may answer now.", decided.level, ", ".join(names))
-        tell = self._tellers(steps)
-        state = self._tell(state, "escalated", tell, **_facts(state, now))
+        notifiers = self._step_notifiers(steps)
+        state = self._notify(state, "escalated", notifiers, **_facts(state, now))
         # Skip a simultaneous reminder for notifiers that just sent the escalation.
-        if reminds and (left := [one for one in self._reminded() if one not in tell]):
+        if reminds and (left := [one for one in self._reminded() if one not in notifiers]):
             state = telemetry.noted(state, "reminded", decided.reminders)
-            state = self._tell(state, "reminded", left, **_facts(state, now))
+            state = self._notify(state, "reminded", left, **_facts(state, now))
         return state
 
-    def _time_up(self, state: RequestState, rules: Rules, event: Mapping[str, Any]) -> Decided:
+    def _on_timeout(self, state: RequestState, rules: Rules, event: Mapping[str, Any]) -> Decided:
         """Apply ``on_timeout``."""
         what = rules.on_timeout
         if what in (None, "default"):
@@ -554,9 +556,9 @@ class Performer:
         state = after(state, TimedOut(), utcnow())
         self.log.info("The request timed out. Applying on_timeout=%r.", what)
         if what == "reject":
-            return Decided(state, _nobodys(state, REJECT), timedout=True)
+            return Decided(state, _automatic_answer(state, REJECT), timedout=True)
         if what == "auto_approve":
-            return Decided(state, _nobodys(state, APPROVE), timedout=True, outcome="auto_approved")
+            return Decided(state, _automatic_answer(state, APPROVE), timedout=True, outcome="auto_approved")
         self._end_unanswered(state, None if what == "skip" else HumanTimeout.__name__)
         if what == "skip":
             raise AirflowSkipException(f"Request {state.approval_key!r} timed out.")
@@ -565,15 +567,15 @@ class Performer:
     def _take_defaults(self, state: RequestState, event: Mapping[str, Any]) -> Decided:
         """Apply the defaults after a timeout, or fail if there are no valid defaults."""
         state = after(state, TimedOut(), utcnow())
-        verdict = judge_defaults(state)
-        if isinstance(verdict, Accepted) and not (reasons := self.task._objections(self, verdict.answer)):
+        verdict = validate_defaults(state)
+        if isinstance(verdict, Accepted) and not (reasons := self.task._answer_errors(self, verdict.answer)):
             answered_at = outcomes.answer_from(event).responded_at or utcnow()
             answer = verdict.answer.model_copy(update={"responded_at": answered_at})
             self.log.info("The request timed out. Using the defaults %s.", list(answer.chosen_options))
             return Decided(state, answer, timedout=True)
         self._end_unanswered(state, HumanTimeout.__name__)
         if "error" in event:
-            self.task._tell_subclass(event)
+            self.task._call_error_hook(event)
         reasons = verdict.reasons if isinstance(verdict, Refused) else reasons
         raise HumanTimeout(state.approval_key, " ".join(reasons))
 
@@ -586,7 +588,7 @@ class Performer:
     def _reminded(self) -> Sequence[Any]:
         return self.policy.called.get("reminder_notifiers") or self.task.notifiers
 
-    def _tellers(self, steps: Sequence[int]) -> Sequence[Any]:
+    def _step_notifiers(self, steps: Sequence[int]) -> Sequence[Any]:
         """Return the notifiers for these escalation steps, or the request's if *steps* is empty."""
         if not steps:
             return self.task.notifiers
@@ -597,7 +599,7 @@ class Performer:
         # Compare by equality, because each access to a bound method creates a new object.
         return [one for number, one in enumerate(found) if one not in found[:number]]
 
-    def _tell(
+    def _notify(
         self, state: RequestState, event: str, notifiers: Sequence[Any] | None = None, **facts: Any
     ) -> RequestState:
         """Call notifiers with the event and *facts* under the ``handoff`` context key.
@@ -618,7 +620,7 @@ class Performer:
         told: Any = {**self.context, HEARD: heard, THREADS: threads}
         if event != "asked":
             told[EVENT] = {"event": event, **facts}
-        for notifier, error in self._notify(told, notifiers):
+        for notifier, error in self._call_notifiers(told, notifiers):
             if isinstance(notifier, RequestNotifier) and isinstance(error, NotSent | None):
                 pass  # It has recorded its own deliveries.
             elif error is None:
@@ -631,9 +633,11 @@ class Performer:
             failed = failed or error is not None
         if event in _NOTIFIERS:
             return state
-        return self._heard(state.model_copy(update={"threads": threads}), heard, failed=failed)
+        return self._record_deliveries(state.model_copy(update={"threads": threads}), heard, failed=failed)
 
-    def _heard(self, state: RequestState, heard: Mapping[str, str | None], *, failed: bool) -> RequestState:
+    def _record_deliveries(
+        self, state: RequestState, heard: Mapping[str, str | None], *, failed: bool
+    ) -> RequestState:
         """Record deliveries and schedule a retry for the failed ones.
 
         :param failed: Whether a notifier raised. Other failures, such as a missing address, are not retried.
@@ -644,8 +648,8 @@ class Performer:
         untold = None
         if reasons:
             tries = state.untold.tries if state.untold else 0
-            pause = TELL_AGAIN[tries] if failed and tries < len(TELL_AGAIN) else None
-            untold = Untold(
+            pause = NOTIFY_RETRY_DELAYS[tries] if failed and tries < len(NOTIFY_RETRY_DELAYS) else None
+            untold = Undelivered(
                 reasons=tuple(dict.fromkeys(reasons)),
                 nobody=nobody,
                 tries=tries + 1,
@@ -653,10 +657,10 @@ class Performer:
             )
             self.log.error("%s", untold)
         if nobody:
-            metrics.incr(telemetry.UNTOLD, {"kind": state.kind})
+            metrics.incr(telemetry.UNDELIVERED, {"kind": state.kind})
         return state.model_copy(update={"told": {**state.told, **told}, "untold": untold})
 
-    def _notify(
+    def _call_notifiers(
         self, context: Context, notifiers: Iterable[Any]
     ) -> Iterator[tuple[Any, BaseException | None]]:
         """Call each notifier and yield it with its exception, if any."""
@@ -707,7 +711,7 @@ def _facts(state: RequestState, now: datetime) -> dict[str, Any]:
     }
 
 
-def _nobodys(state: RequestState, option: str) -> Answer:
+def _automatic_answer(state: RequestState, option: str) -> Answer:
     """Build an automatic answer, which has no respondent."""
     values = {name: field.value for name, field in state.question.form.items()}
     return Answer(chosen_options=(option,), params_input=values, responded_at=utcnow())
@@ -725,7 +729,7 @@ def _row_defaults(state: RequestState) -> tuple[str, ...] | None:
     """Return the defaults that Airflow itself may apply on timeout."""
     # With several timers, Airflow cannot distinguish the deadline from the others.
     alone = state.policy is None and state.untold is None
-    stand_in = alone and isinstance(judge_defaults(state), Accepted)
+    stand_in = alone and isinstance(validate_defaults(state), Accepted)
     return state.defaults if stand_in else None
 
 

@@ -70,12 +70,12 @@ class Written(msgspec.Struct, frozen=True):
         found = [*_combinations(self, kind, given)]
         for name, read in _numbers().items():
             if name in fields and arguments.is_literal(fields[name]):
-                found += arguments.complaint(read, fields[name], name)
+                found += arguments.errors_from(read, fields[name], name)
         literal = [people_, *(fields.get(name) for name in ("groups", "escalation", *_numbers()))]
         if found or not arguments.is_literal(literal):
             return found
         if self.has_resolver:
-            return arguments.complaint(_rules, self, people_, lambda kind, name: {"id": f"{kind}:{name}"})
+            return arguments.errors_from(_rules, self, people_, lambda kind, name: {"id": f"{kind}:{name}"})
         try:
             return _contradictions(_with_all(_rules(self, people_, None), fields), kind, given)
         except InvalidQuestion as error:
@@ -215,7 +215,7 @@ def _combinations(policy: Written, kind: str, given: Mapping[str, Any]) -> Itera
         yield '"approve_if" needs "defaults", which are used as the answer if it is true.'
     rule = fields.get("approve_if")
     if rule is not None and arguments.is_literal(rule):
-        yield from arguments.complaint(truth, rule)
+        yield from arguments.errors_from(truth, rule)
     if "allow_self_approval" in fields and not isinstance(fields["allow_self_approval"], bool):
         yield f'"allow_self_approval" must be True or False, got {fields["allow_self_approval"]!r}.'
     names = fields.get("distinct_from")
@@ -223,7 +223,7 @@ def _combinations(policy: Written, kind: str, given: Mapping[str, Any]) -> Itera
         yield f'"distinct_from" must be a list of task ids, got {names!r}.'
     for step in fields.get("escalation") or ():
         if arguments.is_literal(step["after"]):
-            yield from arguments.complaint(arguments.timeout, step["after"], "after")
+            yield from arguments.errors_from(arguments.timeout, step["after"], "after")
     length = _known_time(given.get("response_timeout"))
     timers = [("escalation after", step["after"]) for step in fields.get("escalation") or ()]
     # Only the first reminder must come before the deadline.

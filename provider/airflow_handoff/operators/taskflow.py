@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from airflow.sdk import Context
 
     from airflow_handoff.hitl.policy import Rules
-    from airflow_handoff.operators.performer import Performer
+    from airflow_handoff.operators.performer import RequestRunner
 
 #: The XCom that stores the function's result while it is pending approval, and after a rejection.
 HELD_KEY = "handoff_result"
@@ -127,13 +127,13 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
             object.__setattr__(self, "_given_params", frozenset(kwargs["params"]))
         self.form_model = form if modelform.is_model(form) else None
         if self.form_model is not None:
-            modelform.let_travel(self.form_model)
+            modelform.register_model(self.form_model)
         kwargs.setdefault("subject", headline(python_callable))
         if self.needs_options:
             kwargs.setdefault("options", Computed())
         super().__init__(python_callable=python_callable, **kwargs)
 
-    def _new_state(self, run: Performer, rules: Callable[[], Rules]) -> RequestState:
+    def _new_state(self, run: RequestRunner, rules: Callable[[], Rules]) -> RequestState:
         """Call the function and merge its question with the decorator's arguments."""
         question = self._question_of(run, call(self, run.context))
         self._take(question)
@@ -143,7 +143,7 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
             return state
         return state.asking(state.question, held=_bound(comms.as_pulled(result)))
 
-    def _question_of(self, run: Performer, value: Any) -> Question:
+    def _question_of(self, run: RequestRunner, value: Any) -> Question:
         """Convert the function's return value to a question.
 
         :raises InvalidQuestion: If it is neither a string nor a question.
@@ -189,13 +189,15 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
             )
         arguments.put_form(self, modelform.params_of(form))
 
-    def _objections(self, run: Performer, answer: Answer) -> Sequence[str]:
-        reasons = super()._objections(run, answer)
+    def _answer_errors(self, run: RequestRunner, answer: Answer) -> Sequence[str]:
+        reasons = super()._answer_errors(run, answer)
         if reasons or self.form_model is None:
             return reasons
-        return arguments.complaint(modelform.validated, self.form_model, answer.params_input)
+        return arguments.errors_from(modelform.validated, self.form_model, answer.params_input)
 
-    def _value(self, run: Performer, state: RequestState, answer: Answer, returned: dict[str, Any]) -> Any:
+    def _value(
+        self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
+    ) -> Any:
         if self.form_model is None:
             return returned
         return {**returned, "params_input": modelform.validated(self.form_model, answer.params_input)}
@@ -220,7 +222,9 @@ class HITLEntryFunctionOperator(FunctionOperator, HITLEntryOperator):
 
     custom_operator_name: str = "@task.hitl_entry"
 
-    def _value(self, run: Performer, state: RequestState, answer: Answer, returned: dict[str, Any]) -> Any:
+    def _value(
+        self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
+    ) -> Any:
         value = super()._value(run, state, answer, returned)
         only_ok = list(state.question.options) == [self.OK]
         return value["params_input"] if self.form_model is not None and only_ok else value
@@ -243,9 +247,9 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         super().__init__(python_callable=python_callable, **kwargs)
         self.result_model = returned_model(python_callable)
         if self.result_model is not None:
-            modelform.let_travel(self.result_model)
+            modelform.register_model(self.result_model)
 
-    def _question_of(self, run: Performer, value: Any) -> Question:
+    def _question_of(self, run: RequestRunner, value: Any) -> Question:
         said_so = isinstance(value, (Question, AskedQuestion))
         question = super()._question_of(run, value) if said_so else self._shown(value)
         said = question.said()
@@ -285,14 +289,14 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         index = -1 if ti.map_index is None else ti.map_index
         return ti.xcom_pull(key=HELD_KEY, task_ids=self.task_id, map_indexes=index)
 
-    def _objections(self, run: Performer, answer: Answer) -> Sequence[str]:
-        reasons = super()._objections(run, answer)
+    def _answer_errors(self, run: RequestRunner, answer: Answer) -> Sequence[str]:
+        reasons = super()._answer_errors(run, answer)
         if reasons or not _edited(run):
             return reasons
         held = self._held(run.context)
-        return arguments.complaint(modelform.corrected, held, answer.params_input, _edited(run))
+        return arguments.errors_from(modelform.corrected, held, answer.params_input, _edited(run))
 
-    def _ask_anew(self, run: Performer, state: RequestState, answer: Answer) -> NoReturn:
+    def _ask_anew(self, run: RequestRunner, state: RequestState, answer: Answer) -> NoReturn:
         """Run the function again and reopen the request, because the stored result was modified."""
         put_arguments(self, run.written)
         again = self._new_state(run, run.rules)
@@ -303,7 +307,9 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         again = again.asking(question).model_copy(update={**kept, "earlier": earlier})
         run.refuse(again, Refused((_EXCHANGED,), answer=answer))
 
-    def _value(self, run: Performer, state: RequestState, answer: Answer, returned: dict[str, Any]) -> Any:
+    def _value(
+        self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
+    ) -> Any:
         if self.APPROVE not in answer.chosen_options:
             return None  # A rejected result is never passed downstream.
         held = self._held(run.context)
@@ -318,7 +324,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         return final
 
 
-def _edited(run: Performer) -> Sequence[str]:
+def _edited(run: RequestRunner) -> Sequence[str]:
     """Return the names of the form fields that edit the result."""
     fields: Sequence[str] = run.kept.get("edited", ())
     return fields

@@ -21,7 +21,7 @@ SPAN = "handoff.request"
 #: Incremented when a request finishes, tagged by kind and outcome.
 ENDED = "handoff.requests"
 #: Incremented when no assignee could be notified.
-UNTOLD = "handoff.untold"
+UNDELIVERED = "handoff.untold"
 #: The span attribute for each event's detail. Other events have no detail.
 _DETAILS: dict[str, str] = {
     "notified": "handoff.notifiers",

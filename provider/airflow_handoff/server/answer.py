@@ -1,7 +1,7 @@
-"""The way of every answer: read the request, judge the answer, have Airflow write it, tell the task.
+"""The answer service: load the request, validate the answer, store it and resume the task.
 
-An answer that is wrong gets a 4xx and the request stays open; one that comes so early that Airflow would lose
-it, refuse it or fail its task is held until it does not. No database connection is held meanwhile.
+An invalid answer gets a 4xx response and the request stays pending. An answer that arrives too early for
+Airflow to handle safely is delayed, without holding a database connection.
 """
 
 from __future__ import annotations
@@ -28,55 +28,55 @@ from airflow_handoff.hitl.verdict import Counted, Decision, Rejected, Revised
 from airflow_handoff.hitl.votes import progress
 from airflow_handoff.server import audit, telemetry
 from airflow_handoff.server.airflow.client import AirflowClient
-from airflow_handoff.server.airflow.exchanges import Reply
-from airflow_handoff.server.errors import AnswerRefused
-from airflow_handoff.server.judgement import Given, asked_again, judge
-from airflow_handoff.server.limits import Turn
+from airflow_handoff.server.airflow.exchanges import BufferedResponse
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.judgement import Submission, asked_again, evaluate_answer
+from airflow_handoff.server.limits import WriteLimiter
 from airflow_handoff.server.request import OpenRequest, Place, RequestStatus
-from airflow_handoff.server.respondents import BoundPerson, asked_about
+from airflow_handoff.server.respondents import SignedUser, asked_about
 
 log = logging.getLogger(__name__)
 
-#: How long an answer waits for a task that has written its request and still runs, in seconds.
+#: Seconds that an answer waits for a task that has created its request but is still running.
 RUNNING_WAIT = 15.0
-#: Seconds between two looks at such a task.
-LOOK_EVERY = 0.4
-#: Attempts to write an answer: after a lost race the request may be open again, parked by a timer.
+#: Seconds between polls of such a task.
+POLL_INTERVAL = 0.4
+#: Attempts to store an answer. After losing a race with a timer, the request may be pending again.
 ATTEMPTS = 4
 #: Attempts under a policy, where each lost race may be another vote.
-MOST_VOTERS = 20
-#: Seconds before an answer that Airflow rolled back is tried again.
+MAX_VOTE_ATTEMPTS = 20
+#: Seconds before retrying an answer that was rolled back.
 AFTER_ROLLBACK = 0.5
-#: How many in one process may wait at once for the lock of a request's row. Each holds a connection to the
-#: database, and Airflow takes one on its event loop to write an audit line: with none left the loop waits for
-#: the pool (30 s by default), and the pool for the loop, where the answer that has the lock is committed.
+#: Maximum concurrent waiters for a row lock per process. Each holds a database connection, and Airflow
+#: acquires one on its event loop for the audit log. If the pool is exhausted, the loop blocks (30 s by
+#: default) and cannot commit the answer that holds the lock.
 AT_ONCE = 4
 #: Triggers that can be cancelled while they poll. Others can kill Airflow 3.1's triggerer.
 RESUMABLE_TRIGGERS = ("airflow_handoff.triggers.hitl.HITLTrigger",)
-_COUNTING = "Another vote is being counted: try again in a moment."
-_RUNNING = "The task that asks this is still running: try again when it waits."
-#: What Airflow's route would respond to an answer that came too late.
-_CHANGED = Reply(409, (), b'{"detail": "This request was asked again while it was answered."}')
+_COUNTING = "Another vote is being counted. Try again in a few seconds."
+_RUNNING = "The task is still running. Try again in a few seconds."
+#: The response if the request changed between validation and the write.
+_CHANGED = BufferedResponse(409, (), b'{"detail": "This request was asked again while it was answered."}')
 
 
 @dataclass(frozen=True)
 class Taken:
-    """An answer that Airflow has written, with its response and what a vote has led to."""
+    """A stored answer, with the HTTP response and the voting progress."""
 
-    reply: Reply
+    reply: BufferedResponse
     request: OpenRequest
     progress: str | None = None
 
 
 @dataclass(frozen=True)
 class AnswerService:
-    """Takes answers for one api-server process.
+    """Accepts answers in one API server process.
 
-    :param settle: how old a park has to be before it is answered.
-    :param running_wait: how long to wait for a task that is about to park, in seconds.
-    :param turn: held by whoever waits for the lock of a request's row: so many at once.
-    :param one_writer: whether the database takes one writer at a time (SQLite): Airflow's route then runs
-        where it stops no other request, if it may, and an answer that was rolled back is tried again.
+    :param settle: The resume delay: how long a task must be suspended before it is answered.
+    :param running_wait: Seconds to wait for a task that is about to suspend.
+    :param turn: Limits the number of concurrent waiters for row locks.
+    :param one_writer: Whether the database allows only one writer (SQLite). If so, Airflow's endpoint runs in
+        a separate event loop when necessary, and rolled back answers are retried.
     """
 
     settle: timedelta
@@ -89,44 +89,45 @@ class AnswerService:
     def configured(cls) -> AnswerService:
         """Return the service of this process, configured by ``[handoff] settle_seconds``."""
         one_writer = answers.is_sqlite()
-        return cls(settle_time(), turn=Turn(1 if one_writer else AT_ONCE), one_writer=one_writer)
+        return cls(settle_time(), turn=WriteLimiter(1 if one_writer else AT_ONCE), one_writer=one_writer)
 
-    async def answer(self, place: Place, given: Given, airflow: AirflowClient | None = None) -> Taken:
-        """Take an answer, or say why not.
+    async def answer(self, place: Place, given: Submission, airflow: AirflowClient | None = None) -> Taken:
+        """Validate and store an answer.
 
-        :param given: from somebody who may answer requests of this Dag.
-        :param airflow: has their login; the answer of a :class:`BoundPerson` is written past Airflow's route.
+        :param given: The answer. The caller must have checked the user's permission on the Dag.
+        :param airflow: A client with the user's credentials. Not needed for a :class:`SignedUser`.
+        :raises ApiError: If the answer is not accepted.
         """
         try:
             return await self._take(place, given, airflow)
-        except AnswerRefused as refused:
+        except ApiError as refused:
             telemetry.refused(refused.code)
             raise
 
-    async def answer_together(self, asked: Sequence[tuple[OpenRequest, Given]]) -> list[Taken | None]:
-        """Take at once, without Airflow's route, what can be taken now.
+    async def answer_together(self, asked: Sequence[tuple[OpenRequest, Submission]]) -> list[Taken | None]:
+        """Store all answers that are ready in one transaction, bypassing Airflow's endpoint.
 
-        :param asked: requests that were just read, with answers as for :meth:`answer`.
-        :returns: ``None`` for each answer that has to wait, or that :meth:`answer` would refuse.
+        :param asked: Freshly loaded requests, with answers as for :meth:`answer`.
+        :returns: One result per answer; ``None`` if it is invalid or must be delayed.
         """
         async with self.turn:
             return await run_in_threadpool(self._write_together, asked)
 
-    def _write_together(self, asked: Sequence[tuple[OpenRequest, Given]]) -> list[Taken | None]:
+    def _write_together(self, asked: Sequence[tuple[OpenRequest, Submission]]) -> list[Taken | None]:
         now = datetime.now(timezone.utc)
         taken: list[Taken | None] = [None] * len(asked)
         found: dict[int, tuple[Decision | None, answers.Judged]] = {}
         for number, (request, given) in enumerate(asked):
-            # Of another operator's request only Airflow's route knows the rules.
+            # Only Airflow's endpoint can validate an answer to another provider's request.
             is_open = request.state is not None and request.status is RequestStatus.OPEN
             if is_open and not request.settled_in(now, self.settle):
-                with contextlib.suppress(AnswerRefused):
-                    decided = judge(request, given)
+                with contextlib.suppress(ApiError):
+                    decided = evaluate_answer(request, given)
                     found[number] = decided, _judged(request, given, decided)
         try:
             written = answers.write([one for _, one in found.values()], RESUMABLE_TRIGGERS) if found else []
         except Exception:
-            log.exception("%d answers could not be written together: each is tried alone", len(found))
+            log.exception("Could not store %d answers as a batch; retrying them individually", len(found))
             return taken
         for (number, (decided, judged)), answered_at in zip(found.items(), written, strict=True):
             if isinstance(answered_at, datetime):
@@ -135,17 +136,17 @@ class AnswerService:
                 taken[number] = Taken(_reply(judged, answered_at), request, _progress(request, decided))
         return taken
 
-    async def _take(self, place: Place, given: Given, airflow: AirflowClient | None) -> Taken:
+    async def _take(self, place: Place, given: Submission, airflow: AirflowClient | None) -> Taken:
         request = await _read(place)
         attempts = ATTEMPTS
-        for attempt in range(1, MOST_VOTERS + 1):
+        for attempt in range(1, MAX_VOTE_ATTEMPTS + 1):
             request, decided = await self._ready(place, given, request)
             if request.state is not None and request.state.policy is not None:
-                attempts = MOST_VOTERS
+                attempts = MAX_VOTE_ATTEMPTS
             async with self.turn:
                 reply = await self._write(request, given, decided, airflow)
                 if reply.status == 200:
-                    await self._tell(request, given, decided, reply)
+                    await self._after_write(request, given, decided, reply)
                     return Taken(reply, request, _progress(request, decided))
             rolled_back = self.one_writer and reply.status >= 500
             if attempt >= attempts or not (rolled_back or reply.status == 409):
@@ -156,9 +157,9 @@ class AnswerService:
         raise _refused_by_airflow(reply)
 
     async def _ready(
-        self, place: Place, given: Given, request: OpenRequest
+        self, place: Place, given: Submission, request: OpenRequest
     ) -> tuple[OpenRequest, Decision | None]:
-        """Wait until Airflow can take the answer to a *request*, judging it on the way."""
+        """Validate the answer and wait until Airflow can safely accept it."""
         read, give_up, counted, held = request, 0.0, None, False
         while True:
             if (votes := len(request.state.votes) if request.state else 0) != counted:
@@ -167,16 +168,16 @@ class AnswerService:
             counting = request.vote_being_counted is not None
             if counting or request.status is RequestStatus.BUSY:
                 if time.monotonic() >= give_up:
-                    raise AnswerRefused(425, _COUNTING if counting else _RUNNING, retry_after=5)
-                why, wait = "counting" if counting else "running", LOOK_EVERY
+                    raise ApiError(425, _COUNTING if counting else _RUNNING, retry_after=5)
+                why, wait = "counting" if counting else "running", POLL_INTERVAL
             else:
                 try:
-                    # In a thread: a Dag author's form may have a regular expression that takes long.
-                    decided = await run_in_threadpool(judge, request, given)
-                except AnswerRefused as refused:
+                    # Run in a thread, because a regular expression in the form's schema may be slow.
+                    decided = await run_in_threadpool(evaluate_answer, request, given)
+                except ApiError as refused:
                     if refused.code != "not_assigned" or not await self._asks_resolver(request, given.user):
                         if request.state is not None and request.state.events:
-                            # The task is traced: its span shows refusals, too.
+                            # The task is traced, so add the error to its span.
                             async with self.turn:
                                 await run_in_threadpool(telemetry.note_refusal, request, refused.code)
                         raise
@@ -185,7 +186,7 @@ class AnswerService:
                     wait = request.settled_in(datetime.now(timezone.utc), self.settle)
                     if wait <= 0:
                         return request, decided
-                    # A little longer: the park has to be older than the settle time, not as old.
+                    # Add a margin, because the resume delay must be strictly exceeded.
                     why, wait = "settling", wait + 0.02
             if not held:
                 telemetry.held(why)
@@ -194,26 +195,26 @@ class AnswerService:
             request = await _read(place, read)
 
     async def _asks_resolver(self, request: OpenRequest, user: Any) -> bool:
-        """Have the task ask its resolver again who may answer, and return whether it does.
+        """Resume the task to run its resolver again, and return whether it was resumed.
 
-        A resolver is a Dag author's code: it runs where tasks do, never in the api-server.
+        A resolver is Dag code, so it must never run in the API server.
         """
         now = datetime.now(timezone.utc)
-        if isinstance(user, BoundPerson) or request.settled_in(now, self.settle) > 0:
+        if isinstance(user, SignedUser) or request.settled_in(now, self.settle) > 0:
             return False
         if not request.may_name_others(now):
             return False
-        event = {"error": "Looking up again who may answer.", "error_type": "timeout", LOOK_UP: True}
+        event = {"error": "Resolving the assignees again.", "error_type": "timeout", LOOK_UP: True}
         async with self.turn:
             return await run_in_threadpool(answers.wake, request.record, event, RESUMABLE_TRIGGERS)
 
     async def _write(
-        self, request: OpenRequest, given: Given, decided: Decision | None, airflow: AirflowClient | None
-    ) -> Reply:
-        """Have the answer written, unless the request has changed since it was judged."""
-        if isinstance(given.user, BoundPerson):
+        self, request: OpenRequest, given: Submission, decided: Decision | None, airflow: AirflowClient | None
+    ) -> BufferedResponse:
+        """Store the answer, unless the request has changed since it was validated."""
+        if isinstance(given.user, SignedUser):
             return await run_in_threadpool(_write_past_airflow, _judged(request, given, decided))
-        assert airflow is not None  # noqa: S101 - everybody else answers with their login
+        assert airflow is not None  # noqa: S101 - all other users are logged in
         record = request.record
         kwargs = _kwargs_for_task(request, given)
         if kwargs is not record.next_kwargs and not await run_in_threadpool(
@@ -233,25 +234,27 @@ class AnswerService:
                 apart=self.one_writer and not HAS_ASYNC_AUDIT,
             )
 
-    async def _tell(self, request: OpenRequest, given: Given, decided: Decision | None, reply: Reply) -> None:
-        """Resume the task, write the audit line and count; a failure here does not undo the answer."""
+    async def _after_write(
+        self, request: OpenRequest, given: Submission, decided: Decision | None, reply: BufferedResponse
+    ) -> None:
+        """Resume the task, and record the audit entry and metrics. Errors do not undo the answer."""
         record = request.record
         telemetry.taken(request, given, decided)
-        if isinstance(given.user, BoundPerson):
-            return  # The task and the audit log were told in the one transaction.
+        if isinstance(given.user, SignedUser):
+            return  # Both happened in the transaction that stored the answer.
         try:
             await run_in_threadpool(answers.resume, record, RESUMABLE_TRIGGERS, self.settle)
         except Exception:
-            log.exception("The task of %s resumes with its trigger's next poll", record.task_id)
+            log.exception("Could not resume %s; its trigger will resume it on the next poll", record.task_id)
         try:
             line = audit.line(request, given, decided, reply.json())
             await run_in_threadpool(records.write_audit, audit.ANSWER, record, given.person.name, line)
         except Exception:
-            log.exception("The channel of the answer to %s is not in the audit log", record.task_id)
+            log.exception("Could not write the audit log entry for the answer to %s", record.task_id)
 
 
 async def _read(place: Place, earlier: OpenRequest | None = None) -> OpenRequest:
-    """Read the request at *place*, and refuse the answer if it is not the *earlier* one any more."""
+    """Load the request at *place*, and raise if its question differs from *earlier*."""
     request = await run_in_threadpool(OpenRequest.at, place)
     if earlier is not None and not request.same_question_as(earlier):
         raise asked_again(request)
@@ -259,10 +262,10 @@ async def _read(place: Place, earlier: OpenRequest | None = None) -> OpenRequest
 
 
 def wake(ti_id: str, event: Mapping[str, Any]) -> bool:
-    """Let the task of an open request go on without an answer, as soon as its park bears it; blocks.
+    """Resume a pending request's task without an answer. Blocks until the resume delay has passed.
 
-    :param event: what it resumes with.
-    :returns: whether it goes on.
+    :param event: The resume event.
+    :returns: Whether the task was resumed.
     """
     settle = AnswerService.configured().settle
     while (record := records.read_attempt(ti_id)) is not None:
@@ -275,9 +278,9 @@ def wake(ti_id: str, event: Mapping[str, Any]) -> bool:
     return False
 
 
-def _judged(request: OpenRequest, given: Given, decided: Decision | None) -> answers.Judged:
+def _judged(request: OpenRequest, given: Submission, decided: Decision | None) -> answers.Judged:
     lines = {audit.ANSWER: audit.line(request, given, decided)}
-    if not isinstance(given.user, BoundPerson):
+    if not isinstance(given.user, SignedUser):
         lines[answers.ROUTE] = json.dumps({**given.values, "map_index": request.record.map_index})
     kwargs = _kwargs_for_task(request, given)
     return answers.Judged(
@@ -285,44 +288,46 @@ def _judged(request: OpenRequest, given: Given, decided: Decision | None) -> ans
     )
 
 
-def _write_past_airflow(judged: answers.Judged) -> Reply:
-    """Write the answer of somebody without a login; the reply looks like that of Airflow's route."""
+def _write_past_airflow(judged: answers.Judged) -> BufferedResponse:
+    """Store an answer given without a login, and return a response in Airflow's format."""
     try:
         [answered_at] = answers.write([judged], RESUMABLE_TRIGGERS)
     except Exception:
-        # Rolled back, audit line and all: the service tries again where that helps.
-        log.exception("The answer of a link to %s could not be written", judged.record.task_id)
-        return Reply(500, (), b"")
+        # The whole transaction was rolled back, so the service can retry.
+        log.exception(
+            "Could not store the answer to %s from a signed link or callback", judged.record.task_id
+        )
+        return BufferedResponse(500, (), b"")
     return _reply(judged, answered_at)
 
 
-def _reply(judged: answers.Judged, answered_at: datetime | str) -> Reply:
+def _reply(judged: answers.Judged, answered_at: datetime | str) -> BufferedResponse:
     if isinstance(answered_at, str):
-        return Reply(409, (), json.dumps({"detail": answered_at}).encode())
+        return BufferedResponse(409, (), json.dumps({"detail": answered_at}).encode())
     answer = {"chosen_options": judged.chosen_options, "params_input": judged.params_input}
     body = {**answer, "responded_by": judged.person, "responded_at": answered_at.isoformat()}
-    return Reply(200, (), json.dumps(body).encode())
+    return BufferedResponse(200, (), json.dumps(body).encode())
 
 
-def _kwargs_for_task(request: OpenRequest, given: Given) -> Any:
-    """Return the resume kwargs with what the task cannot find out itself about the answer."""
+def _kwargs_for_task(request: OpenRequest, given: Submission) -> Any:
+    """Return the resume kwargs, extended with the answer's authorization and channel."""
     state, kwargs = request.state, request.record.next_kwargs
     if state is None:
         return kwargs
     # The task cannot ask the auth manager, so it gets the result.
-    strangers = () if was_admitted(state, given.person) else (given.person.id,)
+    unknown = () if was_admitted(state, given.person) else (given.person.id,)
     # The channel is kept with a vote, and shown in the span of a traced task.
     keeps = state.policy is not None or bool(state.events)
     channel = given.channel if keeps and state.channel != given.channel else None
-    if not strangers and channel is None:
+    if not unknown and channel is None:
         return kwargs
-    return RequestState.amended(kwargs, admitted=strangers, channel=channel)
+    return RequestState.amended(kwargs, admitted=unknown, channel=channel)
 
 
 def _progress(request: OpenRequest, decided: Decision | None) -> str | None:
-    """Describe where a vote leaves the decision: ``1 of 2: Ada approved. Needs one more.``
+    """Describe the progress after a vote: ``1 of 2: Ada approved. Needs one more.``
 
-    A vote that ends it says so: ``0 of 2: Ada rejected. It is rejected.``
+    A final rejection reads ``0 of 2: Ada rejected. It is rejected.``
     """
     if request.state is None or not isinstance(decided, Counted) or isinstance(decided, Revised):
         return None
@@ -333,15 +338,15 @@ def _progress(request: OpenRequest, decided: Decision | None) -> str | None:
     return f"{found.sentence.removesuffix(still)} It is rejected."
 
 
-def _refused_by_airflow(reply: Reply) -> AnswerRefused:
+def _refused_by_airflow(reply: BufferedResponse) -> ApiError:
     if reply.status >= 500:
-        return AnswerRefused(502, "Airflow could not write the answer: see the api-server's log.")
+        return ApiError(502, "Airflow could not store the answer. Check the API server log.")
     if reply.status == 401:
-        return AnswerRefused(
+        return ApiError(
             401,
-            "Your login has expired while the answer was held: nothing was written. Log in and answer again.",
+            "Your login has expired, and the answer was not saved. Log in and answer again.",
             code="expired",
         )
     body = reply.json()
     detail = body.get("detail") if isinstance(body, dict) else None
-    return AnswerRefused(reply.status, detail if isinstance(detail, str) else json.dumps(detail))
+    return ApiError(reply.status, detail if isinstance(detail, str) else json.dumps(detail))

@@ -1,4 +1,4 @@
-"""The HTTP routes below ``/handoff``, and the answer service in front of Airflow's own answer route."""
+"""The REST API below ``/handoff``, and the replacement for Airflow's answer endpoint."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ from airflow_handoff.server import audit, callbacks, delegations, models, reques
 from airflow_handoff.server.airflow import page, shown_question
 from airflow_handoff.server.answer import AnswerService
 from airflow_handoff.server.caller import JSON_ONLY, Client, Index, InLoop, Name, User
-from airflow_handoff.server.errors import AnswerRefused, ProblemResponse, handle_errors
-from airflow_handoff.server.judgement import Given
+from airflow_handoff.server.errors import ApiError, ProblemResponse, handle_errors
+from airflow_handoff.server.judgement import Submission
 from airflow_handoff.server.limits import Limits
 from airflow_handoff.server.pages import app as pages
 from airflow_handoff.server.request import OpenRequest, Place
@@ -31,14 +31,14 @@ from airflow_handoff.server.runs import Gate, Run
 _PROBLEMS: dict[int | str, dict[str, Any]] = {
     status: {"model": models.Problem, "description": text}
     for status, text in {
-        400: "The answer breaks a rule of the question; the request stays open.",
-        401: "Nobody is logged in.",
-        403: "The caller may not do this, or is not assigned.",
-        404: "There is no such run or gate, or it has not asked anything yet.",
-        409: "Answered, no longer waiting, not asked again yet, or asked again; or the run id is ambiguous.",
+        400: "The input is invalid. The request stays pending.",
+        401: "Not authenticated.",
+        403: "The caller lacks permission or is not an assignee.",
+        404: "The Dag run or request does not exist, or the request has not been created yet.",
+        409: "The request is not pending or has changed, or the run ID is ambiguous.",
         413: "The body is too large.",
         415: "The body is not application/json.",
-        425: "The task still runs: try again after Retry-After seconds.",
+        425: "The task is still running. Retry after the number of seconds in Retry-After.",
     }.items()
 }
 _READ: dict[int | str, dict[str, Any]] = {status: _PROBLEMS[status] for status in (400, 401, 403, 404, 409)}
@@ -49,13 +49,13 @@ Route = TypeVar("Route", bound=Callable[..., Any])
 
 
 async def _named_dag(dag_id: Name) -> None:
-    """Document the path's Dag, for routes that read it from there."""
+    """Declare the ``dag_id`` path parameter in the OpenAPI document."""
 
 
 def _of_a_run(method: str, path: str, in_dag: str, **options: Any) -> Callable[[Route], Route]:
-    """Serve a route below ``/runs/{run_id}``, and below a Dag: run ids are unique within one only.
+    """Register an endpoint with and without a Dag prefix, because run IDs are unique only per Dag.
 
-    :param in_dag: what the second one does, for the OpenAPI document.
+    :param in_dag: The OpenAPI description of the variant with the Dag prefix.
     """
 
     def add(route: Route) -> Route:
@@ -88,7 +88,7 @@ async def _gate(
     request: Request,
     run_id: Name,
     approval_key: Name,
-    map_index: Annotated[Index | None, Query(description="Which instance of a mapped task.")] = None,
+    map_index: Annotated[Index | None, Query(description="The map index of a mapped task.")] = None,
     iteration: InLoop = None,
 ) -> Gate:
     return Gate(Run(request.path_params.get("dag_id"), run_id), approval_key, map_index, iteration)
@@ -100,36 +100,38 @@ TheGate = Annotated[Gate, Depends(_gate)]
 _for_answers = functools.partial(_of_a_run, "POST", responses=_PROBLEMS, dependencies=[JSON_ONLY])
 
 
-@_for_answers("/approve/{approval_key:path}", "Approve or reject a gate of one Dag's run.")
+@_for_answers("/approve/{approval_key:path}", "Approve or reject a request in a run of the given Dag.")
 async def approve(gate: TheGate, body: models.Approval, user: User, airflow: Client) -> models.AnswerTaken:
-    """Approve or reject a gate of the run with this id."""
+    """Approve or reject a request by run ID and approval key."""
     request = await run_in_threadpool(runs.find_gate, user, gate)
     options = request.question.options
     if set(options) != {APPROVE, REJECT}:
-        text = f"This gate has other options than {APPROVE} and {REJECT}: choose from {', '.join(options)} "
+        text = f"This request is not an approval. Choose from {', '.join(options)} "
         allowed = {"options": list(options), "multiple": request.question.multiple}
-        raise AnswerRefused(400, f"{text}with .../answer/{gate.key}.", allowed=allowed)
+        raise ApiError(400, f"{text}with .../answer/{gate.key}.", allowed=allowed)
     given = _given(user, (APPROVE if body.approved else REJECT,), body, "approve")
     return await _answer(request, gate, given, airflow)
 
 
-@_for_answers("/answer/{approval_key:path}", "Choose options at a gate of one Dag's run.")
+@_for_answers("/answer/{approval_key:path}", "Answer a request in a run of the given Dag.")
 async def answer(gate: TheGate, body: models.Choice, user: User, airflow: Client) -> models.AnswerTaken:
-    """Choose options at a gate of the run with this id."""
+    """Answer a request by run ID and approval key."""
     request = await run_in_threadpool(runs.find_gate, user, gate)
     return await _answer(request, gate, _given(user, tuple(body.options), body, "answer"), airflow)
 
 
-def _given(user: Any, chosen: tuple[str, ...], body: models.Approval | models.Choice, channel: str) -> Given:
+def _given(
+    user: Any, chosen: tuple[str, ...], body: models.Approval | models.Choice, channel: str
+) -> Submission:
     inputs = dict(body.data)
     if body.comment is not None:
         if COMMENT in inputs:
-            raise AnswerRefused(400, "The comment came twice: beside data and in it.")
+            raise ApiError(400, "The comment was sent twice. Set either comment or data.comment.")
         inputs[COMMENT] = body.comment
-    return Given(user, chosen, inputs, channel, {"digest": body.digest, "try_number": body.try_number})
+    return Submission(user, chosen, inputs, channel, {"digest": body.digest, "try_number": body.try_number})
 
 
-async def _answer(request: OpenRequest, gate: Gate, given: Given, airflow: Any) -> models.AnswerTaken:
+async def _answer(request: OpenRequest, gate: Gate, given: Submission, airflow: Any) -> models.AnswerTaken:
     taken = await AnswerService.configured().answer(request.place, given, airflow)
     reply = taken.reply.json() or {}
     return models.AnswerTaken(
@@ -146,11 +148,14 @@ async def _answer(request: OpenRequest, gate: Gate, given: Given, airflow: Any) 
 
 _CALLBACK: dict[int | str, dict[str, Any]] = {
     **{status: _PROBLEMS[status] for status in (400, 403, 404, 413, 425)},
-    429: {"model": models.Problem, "description": "More posts than one callback takes."},
-    401: {"model": models.Problem, "description": "The signature does not fit, or nobody is logged in."},
+    429: {"model": models.Problem, "description": "Too many posts for this callback."},
+    401: {
+        "model": models.Problem,
+        "description": "The signature is invalid, or the caller is not authenticated.",
+    },
     409: {
         "model": models.Problem,
-        "description": "Not waited for any more, or the Idempotency-Key had another body.",
+        "description": "The task is no longer waiting, or the Idempotency-Key was used with another body.",
     },
 }
 _POST = {
@@ -165,24 +170,24 @@ _POST = {
 @_of_a_run(
     "POST",
     "/callbacks/{callback_key:path}",
-    "Take the post of another system to a task of one Dag.",
+    "Post a callback to a task in a run of the given Dag.",
     responses=_CALLBACK,
     openapi_extra=_POST,
 )
 async def call_back(request: Request, address: Annotated[Address, Depends(_address)]) -> models.CallbackTaken:
-    """Take the post of another system: signed, or with a login that may answer requests."""
+    """Post a callback. Requires a signature, or a user with permission to answer requests."""
     return await callbacks.take(request, address)
 
 
-@_of_a_run("GET", "", "Say where one Dag's run stands: metadata only, never what was asked.", responses=_READ)
+@_of_a_run("GET", "", "Get the status of a run of the given Dag, without request content.", responses=_READ)
 def run_status(run: Annotated[Run, Depends(_run)], user: User) -> models.RunStatus:
-    """Say where the run with this id stands: metadata only, never what was asked."""
+    """Get the status of a Dag run by run ID, without request content."""
     return runs.status(user, run)
 
 
 @router.get("/health", responses=_READ, dependencies=[Depends(apiserver.configuration_dependency())])
 def health() -> models.Health:
-    """Say what is wrong with the configuration as this process sees it; for admins."""
+    """Check this API server's configuration. Requires permission to read the configuration."""
     from airflow_handoff.doctor.examination import configuration
 
     findings, _ = configuration()
@@ -195,7 +200,7 @@ def health() -> models.Health:
 
 @router.get("/requests", responses=_READ, openapi_extra={"parameters": requests.FILTERS})
 async def list_requests(request: Request, user: User, airflow: Client) -> models.Requests:
-    """List requests as Airflow does, with all of its filters, and what this package knows of each."""
+    """List requests with Handoff's additional fields. Supports all of Airflow's filters."""
     return await requests.listed(request.query_params.multi_items(), user, airflow)
 
 
@@ -210,7 +215,7 @@ async def show_request(
     iteration: InLoop = None,
     try_number: Annotated[int | None, Query(alias="try", ge=1, le=2**31 - 1)] = None,
 ) -> dict[str, Any]:
-    """Show one request as Airflow does, with a member ``handoff``; an earlier try from Airflow 3.2 on."""
+    """Get a request with an additional ``handoff`` field. Earlier tries require Airflow 3.2+."""
     place = Place(dag_id, run_id, task_id, map_index, iteration)
     return await requests.shown(place, try_number, user, airflow)
 
@@ -229,42 +234,42 @@ def hand_over(
     map_index: Index = -1,
     iteration: InLoop = None,
 ) -> models.HandedOver:
-    """Let somebody else answer one request in the place of who is asked."""
+    """Reassign a request to another user."""
     request = OpenRequest.at(Place(dag_id, run_id, task_id, map_index, iteration))
     given = delegations.hand_over(request, user, body.giver, body.receiver, body.note)
-    checked = delegations.can_tell(given.receiver)
+    checked = delegations.can_verify_user(given.receiver)
     return models.HandedOver(**{"from": given.giver, "to": given.receiver, "checked": checked})
 
 
 @router.get("/audit", responses=_READ)
 def read_audit(user: User, query: Annotated[audit.AuditQuery, Query()]) -> models.Audit:
-    """List who answered what, oldest first: every try and every vote."""
+    """List the answers and votes of all tries, oldest first."""
     return audit.read(user, query)
 
 
 @router.get("/delegations", responses=_SERVICE)
 def list_delegations(_user: User) -> models.Delegations:
-    """List who may answer for whom now."""
+    """List the active delegations."""
     return models.Delegations(delegations=[_delegated(one) for one in delegations.listed()])
 
 
 @router.post("/delegations", responses=_PROBLEMS, dependencies=[JSON_ONLY])
 def delegate(user: User, body: models.NewDelegation) -> models.DelegationMade:
-    """Let somebody answer for somebody else for a while, in open requests, too."""
+    """Create a temporary delegation. It also applies to pending requests."""
     made, written = delegations.delegate(user, body.giver, body.receiver, body.until)
-    checked = delegations.can_tell(made.receiver)
+    checked = delegations.can_verify_user(made.receiver)
     return models.DelegationMade(delegation=_delegated(made), open_requests=written, checked=checked)
 
 
 @router.post("/delegations/end", responses=_PROBLEMS, dependencies=[JSON_ONLY])
 def end_delegation(user: User, body: models.EndedDelegation) -> models.DelegationEnded:
-    """End a delegation before its time."""
+    """End a delegation before it expires."""
     return models.DelegationEnded(open_requests=delegations.end(user, body.giver, body.receiver))
 
 
 @router.post("/links/end", responses=_PROBLEMS, dependencies=[JSON_ONLY])
 def end_links(user: User, body: models.WhoseLinks) -> models.LinksEnded:
-    """End all signed links of one person; links that are made afterwards answer again."""
+    """Revoke all existing signed links of a user. Links created later are valid."""
     ended_at, asked = delegations.end_links(user, body.person)
     return models.LinksEnded(person=body.person, ended_at=ended_at, open_requests=asked)
 
@@ -275,7 +280,7 @@ def _delegated(one: Delegated) -> models.DelegationShown:
 
 @router.get("/service", responses=_SERVICE)
 def describe_service(_user: User) -> models.Service:
-    """Say what this api-server runs."""
+    """Get the Handoff version and settings of this API server."""
     return models.Service(
         version=__version__,
         settle_seconds=AnswerService.configured().settle.total_seconds(),
@@ -292,8 +297,8 @@ def _app(**options: Any) -> FastAPI:
 
 @functools.cache
 def build() -> ASGIApp:
-    """Build the routes that Airflow mounts at ``/handoff``."""
-    app = _app(title="Handoff", description="Answer the requests of waiting Airflow runs.")
+    """Build the application that Airflow mounts at ``/handoff``."""
+    app = _app(title="Handoff", description="Answer human-in-the-loop requests in Apache Airflow.")
     app.include_router(router)
     app.mount("", pages.build())
     return Limits(app)
@@ -314,15 +319,15 @@ async def _airflow_answer(
 ) -> Response:
     inputs = dict(payload.params_input)  # type: ignore[attr-defined]
     expected = {**_what_was_read(request, inputs), "asked_at": getattr(payload, "request_created_at", None)}
-    given = Given(user, tuple(payload.chosen_options), inputs, "airflow", expected)  # type: ignore[attr-defined]
+    given = Submission(user, tuple(payload.chosen_options), inputs, "airflow", expected)  # type: ignore[attr-defined]
     place = Place(dag_id, dag_run_id, task_id, map_index, records.Region.of(request.query_params))
     path = shown_question.answer_path(request.scope)
     try:
         taken = await AnswerService.configured().answer(place, given, airflow)
-    except AnswerRefused as refused:
+    except ApiError as refused:
         if not shown_question.from_a_page(request.headers):
             raise
-        # Airflow's page shows only the status: keep the reason until it reads the question again.
+        # The Airflow UI shows only the status code, so store the message until it reloads the request.
         await run_in_threadpool(page.note_refusal, place, str(user.get_name()), refused)
         response: Response = ProblemResponse.of(refused)
         response.headers.append("set-cookie", page.refusal_cookie(refused.detail, path))
@@ -335,7 +340,7 @@ async def _airflow_answer(
 
 
 def _what_was_read(request: Request, inputs: dict[str, Any]) -> dict[str, Any]:
-    """Return what an answer to Airflow's route says of the question that its sender has read."""
+    """Return the client's marker for the question that it displayed."""
     shown = inputs.pop(shown_question.FIELD, None)
     if blanks := shown_question.blanks_after(request.path_params["map_index"]):
         return {"blanks": blanks}
@@ -347,7 +352,7 @@ def _what_was_read(request: Request, inputs: dict[str, Any]) -> dict[str, Any]:
 
 @functools.cache
 def guarded_answer_route() -> ASGIApp:
-    """Build what stands in front of Airflow's own answer route, at the same path."""
+    """Build the application that replaces Airflow's answer endpoint for Handoff tasks."""
     app = _app(openapi_url=None)
     app.patch(
         "/api/v2/dags/{dag_id}/dagRuns/{dag_run_id}/taskInstances/{task_id}/{map_index}/hitlDetails",

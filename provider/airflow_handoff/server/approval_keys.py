@@ -1,4 +1,4 @@
-"""The approval keys of a Dag's gates, read from the serialized Dag."""
+"""Read the approval keys of HITL tasks from the serialized Dag."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from typing import Any
 from airflow_handoff.compat import records
 from airflow_handoff.hitl.state import unwrapped
 
-#: Template field of all our operators, their subclasses and decorated functions.
+#: A template field of all Handoff operators, including subclasses and decorated functions.
 MARK = "approval_key"
 
 
 def of_dag(dag_id: str, dag_version_id: str | None) -> Mapping[str, str]:
-    """Map our tasks to their approval keys, templates unrendered; without a version, of the latest."""
+    """Map Handoff task IDs to their unrendered approval keys. Defaults to the latest Dag version."""
     if dag_version_id is None:
         return _read(records.read_dag(dag_id))
     return _of_version(dag_id, dag_version_id)
@@ -30,7 +30,7 @@ def _read(tasks: Mapping[str, dict[str, Any]]) -> Mapping[str, str]:
     found = {}
     for task_id, task in tasks.items():
         if MARK in (task.get("template_fields") or ()):
-            of_all = unwrapped(task.get("partial_kwargs")) or {}  # of a mapped task
+            of_all = unwrapped(task.get("partial_kwargs")) or {}  # Set for mapped tasks.
             key = unwrapped(task.get(MARK) or of_all.get(MARK))
             found[task_id] = key if key and isinstance(key, str) else task_id
     return found

@@ -1,4 +1,4 @@
-"""The audit log: one line for each answer, written and read here."""
+"""Write and read the audit log entries for answers."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from typing import Any
 from pydantic import BaseModel, Field
 
 from airflow_handoff.compat import apiserver, records
-from airflow_handoff.hitl.people import MayAnswer, standing
+from airflow_handoff.hitl.people import MayAnswer, eligibility
 from airflow_handoff.hitl.question import COMMENT
 from airflow_handoff.hitl.verdict import Counted, Decision
-from airflow_handoff.server.errors import AnswerRefused
-from airflow_handoff.server.judgement import Given
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.judgement import Submission
 from airflow_handoff.server.models import Audit, AuditEntry
 from airflow_handoff.server.request import OpenRequest, Place
 
@@ -24,7 +24,7 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
 
 class AuditQuery(BaseModel):
-    """Which answers to list."""
+    """Filters for the audit log."""
 
     dag_id: str | None = Field(None, max_length=1000)
     run_id: str | None = Field(None, max_length=1000)
@@ -32,13 +32,13 @@ class AuditQuery(BaseModel):
     iteration: int | None = Field(
         None, ge=1, le=2**31 - 1, description="Only answers in this iteration of a loop."
     )
-    since: datetime | None = Field(None, description="Without a zone: UTC.")
+    since: datetime | None = Field(None, description="Interpreted as UTC if it has no time zone.")
     limit: int = Field(100, ge=1, le=1000)
     offset: int = Field(0, ge=0, le=2**31 - 1)
 
 
-def line(request: OpenRequest, given: Given, decided: Decision | None, reply: Any = None) -> str:
-    """Return the audit line of an answer as JSON; with it a vote can be counted again."""
+def line(request: OpenRequest, given: Submission, decided: Decision | None, reply: Any = None) -> str:
+    """Build an answer's audit log entry as JSON, with enough detail to recover the vote."""
     state = request.state
     kept = {} if given.facts else given.params_input
     facts = {
@@ -57,7 +57,7 @@ def line(request: OpenRequest, given: Given, decided: Decision | None, reply: An
     if isinstance(decided, Counted):
         giver, facts["level"] = decided.vote.on_behalf_of, decided.vote.level
     elif state is not None:
-        found = standing(state, given.person, datetime.now(timezone.utc), admitted=True)
+        found = eligibility(state, given.person, datetime.now(timezone.utc), admitted=True)
         giver = found.on_behalf_of if isinstance(found, MayAnswer) else None
     if giver is not None:
         facts["on_behalf_of"] = giver.model_dump()
@@ -65,13 +65,13 @@ def line(request: OpenRequest, given: Given, decided: Decision | None, reply: An
 
 
 def lines_of(place: Place, *events: str, limit: int, **narrower: Any) -> list[records.AuditLine]:
-    """Read what the audit log says of one task instance; blocks on the database."""
+    """Read a task instance's audit log entries. Blocks on the database."""
     where: Any = {name: value for name, value in place._asdict().items() if name != "dag_id"}
     return records.read_audit(events, dag_ids=[place.dag_id], limit=limit, **where, **narrower)
 
 
 def facts_of(line: records.AuditLine) -> Mapping[str, Any]:
-    """Return the JSON object in an audit line, or an empty one."""
+    """Return the JSON object in an audit log entry, or an empty one."""
     try:
         found = json.loads(line.extra or "")
     except ValueError:
@@ -80,7 +80,7 @@ def facts_of(line: records.AuditLine) -> Mapping[str, Any]:
 
 
 def read(user: Any, query: AuditQuery) -> Audit:
-    """List all answers of Dags whose audit log the caller may read, and the caller's own of the others."""
+    """List answers. Without audit log permission on a Dag, callers see only their own."""
     dag_ids, others = _readable(user, query.dag_id)
     lines = records.read_audit(
         (ANSWER,),
@@ -101,21 +101,21 @@ def read(user: Any, query: AuditQuery) -> Audit:
 
 
 def _readable(user: Any, dag_id: str | None) -> tuple[list[str], list[str]]:
-    """Return the Dags whose audit log the caller may read, and those of which they see their own answers."""
+    """Split the readable Dags into those with and without audit log permission."""
     known = apiserver.readable_dag_ids(user)
     if dag_id is None:
         known &= records.read_audited_dags((ANSWER,))
     elif dag_id in known:
         known = {dag_id}
     else:
-        raise AnswerRefused(403, f"You may not read {dag_id}.")
+        raise ApiError(403, f"You do not have permission to read Dag {dag_id}.")
     may = {dag: apiserver.may_access(user, "GET", "AUDIT_LOG", dag) for dag in sorted(known)}
     return [dag for dag in may if may[dag]], [dag for dag in may if not may[dag]]
 
 
 def _withheld(dag_ids: list[str]) -> str:
     few = ", ".join(dag_ids[:5]) + (f" and {len(dag_ids) - 5} more Dags" if len(dag_ids) > 5 else "")
-    return f"Of {few} only your own answers are listed: the rest needs the permission to read audit logs."
+    return f"Showing only your own answers for {few}. Other answers require permission to read audit logs."
 
 
 def _utc(since: datetime | None) -> datetime | None:
@@ -124,7 +124,7 @@ def _utc(since: datetime | None) -> datetime | None:
     try:
         at = since.replace(tzinfo=timezone.utc) if since.tzinfo is None else since.astimezone(timezone.utc)
     except OverflowError:
-        raise AnswerRefused(400, "since is out of range.") from None
+        raise ApiError(400, "since is out of range.") from None
     return max(at, _EPOCH)
 
 

@@ -1,4 +1,4 @@
-"""FastAPI dependencies of our routes: the caller, a client of Airflow with their login, parameters."""
+"""FastAPI dependencies: the current user, the Airflow API client and common parameters."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ async def _airflow_client(request: Request) -> AirflowClient:
 
 
 async def _json_only(request: Request, _user: User) -> None:
-    # Against CSRF: another site can make a browser send a form, but not this type.
+    # CSRF protection: a cross-site form cannot send this content type.
     kind = request.headers.get("content-type", "").partition(";")[0].strip().lower()
     if kind != "application/json":
         raise HTTPException(415, "Send the body as application/json.")
 
 
-#: A client of Airflow's own routes with the caller's credentials.
+#: An Airflow API client with the caller's credentials.
 Client = Annotated[AirflowClient, Depends(_airflow_client)]
 JSON_ONLY = Depends(_json_only)
 
@@ -37,5 +37,5 @@ Index = Annotated[int, Query(ge=-1, le=2**31 - 1)]
 #: Which iteration of a loop.
 InLoop = Annotated[
     int | None,
-    Query(ge=1, le=2**31 - 1, description="Which iteration of a loop (Airflow 3.4); the latest by default."),
+    Query(ge=1, le=2**31 - 1, description="The loop iteration (Airflow 3.4+). Defaults to the latest."),
 ]

@@ -1,7 +1,7 @@
-"""Delegations: somebody answers for somebody else for a while, also what is open already.
+"""Delegations, reassignments and link revocation.
 
-Airflow itself refuses by the assignees of a request's row. So the rows of open requests are written anew; a
-request that is asked later asks its task's worker, which reads the same Variable.
+Airflow authorizes answers by the assignees in the HITL row, so a delegation updates the rows of pending
+requests. For later requests, the task reads the delegations Variable itself.
 """
 
 from __future__ import annotations
@@ -17,18 +17,18 @@ from airflow_handoff.hitl import delegation, endings
 from airflow_handoff.hitl.delegation import Delegated
 from airflow_handoff.hitl.people import MayAnswer, open_to
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.state import TELL, Delegation, RequestState
+from airflow_handoff.hitl.state import NOTIFY, Delegation, RequestState
 from airflow_handoff.server.answer import wake
-from airflow_handoff.server.errors import AnswerRefused
+from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.judgement import refuse_if_closed
 from airflow_handoff.server.request import OpenRequest, RequestStatus
-from airflow_handoff.server.respondents import respondent, standing_of, unknown_people
+from airflow_handoff.server.respondents import eligibility_of, respondent, unknown_people
 
 log = logging.getLogger(__name__)
 
-#: Event in Airflow's audit log: of the change, and of each request whose assignees it changes.
+#: The audit log event for a changed delegation, and for each request that it affects.
 AUDIT_EVENT = "handoff_delegation"
-#: Event of ended links.
+#: The audit log event for revoked links.
 LINKS_ENDED = "handoff_links_ended"
 
 
@@ -43,32 +43,34 @@ def _holding(stored: str | None) -> list[Delegated]:
 
 
 def delegate(user: Any, giver: str | None, receiver: str, until: datetime) -> tuple[Delegated, int]:
-    """Let *receiver* answer for *giver*, the caller where left out, until then.
+    """Let *receiver* answer on behalf of *giver*, which defaults to the caller.
 
-    :returns: the delegation, and how many open requests it holds for already.
+    :returns: The delegation, and the number of pending requests that were updated.
     """
     now, person = datetime.now(timezone.utc), respondent(user)
     giver, giver_id = _giver(user, giver)
     until = until.replace(tzinfo=timezone.utc) if until.tzinfo is None else until
     if until <= now:
-        raise AnswerRefused(400, f"until {until.isoformat()} has passed: give a time to come.")
+        raise ApiError(400, f"until must be in the future, got {until.isoformat()}.")
     to = Respondent.of(receiver)
     if unknown_people([to]):
-        raise AnswerRefused(400, f"Nobody here is called {receiver}: is the name right?")
+        raise ApiError(400, f"Unknown user {receiver}. Check the username.")
     if receiver in (giver, giver_id):
-        raise AnswerRefused(400, f"{receiver} cannot answer for themselves: name somebody else.")
+        raise ApiError(400, f"{receiver} cannot delegate to themselves. Choose another user.")
     if not _may_answer(user if giver_id else _account(Respondent.of(giver)), None):
-        raise AnswerRefused(403, f"{giver} may not answer requests: there is nothing to delegate.")
+        raise ApiError(403, f"{giver} may not answer requests, and so cannot delegate.")
     if not _may_answer(_account(to), None):
-        raise AnswerRefused(400, f"{receiver} may not answer requests: name somebody else.")
+        raise ApiError(400, f"{receiver} may not answer requests. Choose another user.")
     made = Delegated(giver=giver, giver_id=giver_id, receiver=receiver, until=until, by=person.name, at=now)
 
     def add(known: list[Delegated]) -> list[Delegated]:
         kept = [one for one in known if (one.giver, one.receiver) != (giver, receiver)]
         if len(kept) >= delegation.MOST:
-            raise AnswerRefused(409, f"There are {len(kept)} delegations: end some first.")
-        if sum(one.giver == giver for one in kept) >= delegation.MOST_OF_ONE:
-            raise AnswerRefused(409, f"{delegation.MOST_OF_ONE} people answer for {giver}: end some first.")
+            raise ApiError(409, f"The limit of {len(kept)} delegations is reached. End one first.")
+        if sum(one.giver == giver for one in kept) >= delegation.MAX_PER_USER:
+            raise ApiError(
+                409, f"{giver} already has {delegation.MAX_PER_USER} delegates. End a delegation first."
+            )
         return [*kept, made]
 
     return made, _change(person, add, made.model_dump(mode="json", by_alias=True))
@@ -81,7 +83,7 @@ def end(user: Any, giver: str | None, receiver: str) -> int:
     def remove(known: list[Delegated]) -> list[Delegated]:
         kept = [one for one in known if (one.giver, one.receiver) != (giver, receiver)]
         if len(kept) == len(known):
-            raise AnswerRefused(404, f"{receiver} does not answer for {giver}.")
+            raise ApiError(404, f"There is no delegation from {giver} to {receiver}.")
         return kept
 
     ended = {"from": giver, "to": receiver, "ended": datetime.now(timezone.utc).isoformat()}
@@ -89,15 +91,15 @@ def end(user: Any, giver: str | None, receiver: str) -> int:
 
 
 def places(request: OpenRequest, user: Any) -> tuple[list[Respondent], list[Respondent]]:
-    """List whose place in an open request *user* may hand over: their own, and those of others.
+    """Return the assignments that *user* may reassign, as their own and those of other users.
 
-    For people who have left it takes the right to edit the run; whoever may edit Variables could delegate for
-    anybody.
+    Permission to edit the Dag run allows reassigning deactivated users. Permission to edit Variables allows
+    reassigning anyone, because it also allows creating any delegation.
     """
     state, dag_id = request.state, request.record.dag_id
     if state is None or request.status is not RequestStatus.OPEN:
         return [], []
-    people, person, found = state.question.assigned_users, respondent(user), standing_of(user, state)
+    people, person, found = state.question.assigned_users, respondent(user), eligibility_of(user, state)
     mine, others = list[Respondent](), list[Respondent]()
     if isinstance(found, MayAnswer) and apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id):
         mine = [found.on_behalf_of] if found.on_behalf_of else [*filter(person.is_same_as, people)]
@@ -109,66 +111,66 @@ def places(request: OpenRequest, user: Any) -> tuple[list[Respondent], list[Resp
 
 
 def hand_over(request: OpenRequest, user: Any, giver: str | None, receiver: str, note: str) -> Delegation:
-    """Let *receiver* answer one request in the place of *giver*: the caller's own where left out.
+    """Reassign a request from *giver*, which defaults to the caller, to *receiver*.
 
-    It holds however often the task asks in this run; another one of the same place ends it.
+    This applies to all of the task's requests in this Dag run, until *giver* is reassigned again.
     """
     refuse_if_closed(request)
     state, record, caller, new = request.state, request.record, respondent(user), Respondent.of(receiver)
     if state is None or not state.question.assigned_users:
-        raise AnswerRefused(
-            409, "This request is assigned to nobody: whoever may answer requests of its Dag may."
+        raise ApiError(
+            409, "This request has no assignees. Any user with permission on the Dag can answer it."
         )
     own, others = places(request, user)
     found = [one for one in (*own, *others) if giver in one.known_by] if giver else own
     if not found:
         names = ", ".join(one.name for one in state.question.assigned_users)
-        raise AnswerRefused(
+        raise ApiError(
             403,
-            f"{names} can hand this request over, each their own place; for people who have left, whoever "
-            "may edit the run can.",
+            f"Assignees ({names}) can reassign only their own assignment. Reassigning a deactivated "
+            "user requires permission to edit the Dag run.",
         )
     place = found[0]
     if objection := _against(state, record.dag_id, new):
-        raise AnswerRefused(400, objection)
-    given = Delegation(giver=place.id, receiver=receiver, until=delegation.FOR_GOOD)
+        raise ApiError(400, objection)
+    given = Delegation(giver=place.id, receiver=receiver, until=delegation.NO_EXPIRY)
     handed = (*(one for one in state.handed if one.giver != place.id), given)
     people = open_to(state.model_copy(update={"handed": handed}), datetime.now(timezone.utc))
     kwargs = RequestState.amended(record.next_kwargs, handed=handed, admitted=[receiver])
-    said = f"{new.name} for {place.name}, handed over by {caller.name}"
+    said = f"{new.name} for {place.name}, reassigned by {caller.name}"
     extra = json.dumps({"detail": said, "note": note, "from": place.id, "to": receiver})
     if not answers.reassign(
         record, kwargs, [one.model_dump() for one in people], delegation.HANDED_OVER, caller.name, extra
     ):
-        raise AnswerRefused(409, "This request has changed meanwhile: look at it again.")
-    _tell(state, record.ti_id)
+        raise ApiError(409, "This request has changed. Reload it and try again.")
+    _notify_assignees(state, record.ti_id)
     return given
 
 
-def _tell(state: RequestState, ti_id: str) -> None:
-    """Have a task that has told people of its request tell those who have been given a place.
+def _notify_assignees(state: RequestState, ti_id: str) -> None:
+    """Resume the task to notify new assignees, if it has sent notifications before.
 
-    The notifiers are the Dag author's: they run where tasks do.
+    Notifiers are Dag code, so they must run in the task.
     """
     if state.told:
-        wake(ti_id, {"error": "Somebody else may answer now.", "error_type": "timeout", TELL: True})
+        wake(ti_id, {"error": "The assignees have changed.", "error_type": "timeout", NOTIFY: True})
 
 
-def can_tell(name: str) -> bool:
-    """Say whether the auth manager can tell who is somebody: a misspelt name is refused then."""
+def can_verify_user(name: str) -> bool:
+    """Return whether the auth manager supports checking that a user exists."""
     return unknown_people([Respondent.of(name)]) is not None
 
 
 def _against(state: RequestState, dag_id: str, person: Respondent) -> str | None:
-    """Say why *person* cannot take somebody's place in a request."""
+    """Return why the request cannot be reassigned to *person*, or ``None``."""
     if person.is_one_of(state.question.assigned_users):
-        return f"{person.name} is asked already: name somebody else."
+        return f"{person.name} is already assigned. Choose another user."
     if unknown_people([person]):
-        return f"Nobody here is called {person.name}: is the name right?"
+        return f"Unknown user {person.name}. Check the username."
     if state.policy and (reason := state.policy.excludes(person)):
         return reason
     if not _may_answer(_account(person), dag_id):
-        return f"{person.name} may not answer requests of the Dag {dag_id}: name somebody else."
+        return f"{person.name} may not answer requests of the Dag {dag_id}. Choose another user."
     return None
 
 
@@ -180,7 +182,7 @@ def _account(person: Respondent) -> Any:
 
 
 def _may_answer(account: Any, dag_id: str | None) -> bool:
-    """Say whether an account may answer requests of a Dag, or of any; so may who has none that is known."""
+    """Return whether an account may answer requests of a Dag (or any Dag). True if it is unknown."""
     return account is None or apiserver.may_access(account, "PUT", "HITL_DETAIL", dag_id)
 
 
@@ -194,7 +196,7 @@ def _change(
 
 
 def _giver(user: Any, giver: str | None) -> tuple[str, str | None]:
-    """Return the name and, for the caller, the id of the person for whom *user* delegates."""
+    """Return the delegator's name, and their ID if the delegator is the caller."""
     person = respondent(user)
     if not giver or giver in person.known_by:
         return (person.name if person.name in person.known_by else person.id), person.id
@@ -203,9 +205,9 @@ def _giver(user: Any, giver: str | None) -> tuple[str, str | None]:
 
 
 def _check_variables(user: Any, person: str, name: str, what: str) -> None:
-    """Let only the person concerned, or somebody who may edit Variables, do this."""
+    """Require that the caller is *person* or has permission to edit Variables."""
     if person not in respondent(user).known_by and not variables.may_change(user, name):
-        raise AnswerRefused(403, f"Only {person}, or somebody who may edit Variables, can {what}.")
+        raise ApiError(403, f"Only {person}, or a user with permission to edit Variables, can {what}.")
 
 
 def _apply(who: str) -> int:
@@ -228,25 +230,25 @@ def _apply(who: str) -> int:
             ):
                 written += 1
                 if receivers:
-                    _tell(state, record.ti_id)
+                    _notify_assignees(state, record.ti_id)
         except Exception:
-            log.exception("The delegations of %s, run %s, stay as they were", record.task_id, record.run_id)
+            log.exception("Could not update the delegations of %s, run %s", record.task_id, record.run_id)
     return written
 
 
 def _sentence(holding: Any) -> str:
     told = [f"{one.receiver} for {one.giver} until {one.until.isoformat()}" for one in holding]
-    return f"May answer now: {', '.join(told)}." if told else "Nobody answers for somebody else any more."
+    return f"Active delegations: {', '.join(told)}." if told else "No active delegations."
 
 
 def end_links(user: Any, person: str) -> tuple[datetime, int]:
-    """End every link that was made for *person*, by id or name, until now; later ones answer.
+    """Revoke all existing links of *person*, given by ID or name.
 
-    :returns: when, and how many open requests that take links ask this person by name.
+    :returns: The revocation time, and the number of pending requests with signed links assigned to the user.
     """
     caller, now = respondent(user), datetime.now(timezone.utc)
-    _check_variables(user, person, endings.VARIABLE, f"end the links of {person}")
-    variables.change(endings.VARIABLE, lambda stored: endings.with_one_more(stored, person, now))
+    _check_variables(user, person, endings.VARIABLE, f"revoke the links of {person}")
+    variables.change(endings.VARIABLE, lambda stored: endings.add_revocation(stored, person, now))
     variables.audit(LINKS_ENDED, caller.name, json.dumps({"person": person, "ended": now.isoformat()}))
     called = Respondent(id=person, name=person)
     states = [OpenRequest.leniently(record).state for record in answers.parked()]

@@ -1,4 +1,4 @@
-"""Refusals and errors of our routes, as JSON."""
+"""API errors and their JSON responses."""
 
 from __future__ import annotations
 
@@ -14,20 +14,18 @@ from airflow_handoff.exceptions import HandoffError
 
 log = logging.getLogger(__name__)
 
-#: Default codes of refusals, by status.
+#: The default error code for each HTTP status.
 CODES = {400: "invalid", 403: "forbidden", 404: "unknown", 409: "closed", 425: "busy", 429: "too_many"}
 
 
-class AnswerRefused(HandoffError):
-    """An answer, or something else that a caller wants, is not taken now or not at all.
+class ApiError(HandoffError):
+    """An error to report to the caller, as JSON in the API or as a message on a page.
 
-    Whatever refuses raises it; the routes make JSON of it, and the pages a message.
-
-    :param status: HTTP status.
-    :param detail: one sentence for the person.
-    :param facts: more members of the response's body.
-    :param retry_after: seconds after which to try again.
-    :param code: one word for the reason, for metrics and traces.
+    :param status: The HTTP status.
+    :param detail: The error message.
+    :param facts: Additional fields for the response body.
+    :param retry_after: Seconds after which the caller may retry.
+    :param code: A stable error code for metrics and traces.
     """
 
     def __init__(
@@ -48,15 +46,15 @@ class AnswerRefused(HandoffError):
 
 
 class ProblemResponse(JSONResponse):
-    """A problem as JSON, in ASCII: a caller may have sent half a surrogate pair, which UTF-8 lacks."""
+    """A JSON error response. It is ASCII because it may echo unpaired surrogates from the input."""
 
     def __init__(self, status: int, detail: Any, retry_after: int | None = None, **facts: Any) -> None:
         headers = {} if retry_after is None else {"Retry-After": str(retry_after)}
         super().__init__({"detail": detail, **facts}, status, headers)
 
     @classmethod
-    def of(cls, refused: AnswerRefused) -> ProblemResponse:
-        """Return the response to a refusal."""
+    def of(cls, refused: ApiError) -> ProblemResponse:
+        """Build the response for an error."""
         return cls(refused.status, refused.detail, refused.retry_after, **refused.facts)
 
     def render(self, content: Any) -> bytes:
@@ -65,8 +63,8 @@ class ProblemResponse(JSONResponse):
 
 
 def handle_errors(app: FastAPI) -> None:
-    """Turn our errors into JSON responses."""
-    app.add_exception_handler(AnswerRefused, _refused)
+    """Register handlers that convert Handoff's errors to JSON responses."""
+    app.add_exception_handler(ApiError, _refused)
     app.add_exception_handler(HandoffError, _unreadable)
     app.add_exception_handler(RequestValidationError, _malformed)
 
@@ -76,11 +74,11 @@ async def _refused(_request: Any, error: Any) -> ProblemResponse:
 
 
 async def _malformed(_request: Any, error: Any) -> ProblemResponse:
-    # Without the input: it may be large, or a value such as NaN that JSON lacks.
+    # Omit the input, which may be large or contain non-JSON values such as NaN.
     found = [{name: item[name] for name in ("type", "loc", "msg")} for item in error.errors()]
     return ProblemResponse(422, found)
 
 
 async def _unreadable(_request: Any, error: Any) -> ProblemResponse:
-    log.error("A request cannot be read: %s", error)
+    log.error("Could not load a request: %s", error)
     return ProblemResponse(503, str(error))

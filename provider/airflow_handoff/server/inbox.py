@@ -1,4 +1,4 @@
-"""The requests that one reader can answer or read, by the same rules as the answer service."""
+"""List the requests that a user can answer or read, using the same rules as the answer service."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from airflow_handoff.server.respondents import may_answer, respondent
 
 View = Literal["mine", "votes", "all", "asked", "history"]
 VIEWS: tuple[View, ...] = ("mine", "votes", "all", "asked", "history")
-#: Requests whose votes are read, oldest first. Beyond that, voters still see what they voted on.
+#: The maximum number of requests checked for the user's votes. Later ones stay listed after a vote.
 MAX_VOTED = 2_000
-#: Seconds and readers for which the number in the navigation is cached.
+#: The lifetime in seconds and the size of the cache for the navigation badge.
 REMEMBERED, READERS = 10.0, 4_096
 
 
@@ -30,12 +30,11 @@ class Listed(NamedTuple):
 def listed(
     user: Any, view: View, filters: inbox.Filters, order: inbox.Order, limit: int, offset: int
 ) -> Listed:
-    """List requests that *user* may read; blocks on the database.
+    """List the requests that *user* may read. Blocks on the database.
 
-    :param view: ``mine``: what *user* may answer and has not; ``votes``: of these what others have answered
-        already; ``all``: what is open; ``asked``: what runs of *user*'s own have asked; ``history``: what is
-        answered.
-    :param filters: what else is asked for; its Dags and assignees are set here.
+    :param view: ``mine`` (waiting for the user), ``votes`` (those that already have votes), ``all``
+        (pending), ``asked`` (from runs that the user triggered) or ``history`` (answered).
+    :param filters: Additional filters. The Dags and assignees are set by this function.
     """
     found = _seen_by(user, view, filters)
     total = inbox.count(found)
@@ -68,7 +67,7 @@ def _seen_by(user: Any, view: View, filters: inbox.Filters) -> inbox.Filters:
     return dataclasses.replace(found, without=voted)
 
 
-#: For each reader's id, when their requests were counted, and the number.
+#: The cached timestamp and count for each user ID.
 _counted: OrderedDict[str, tuple[float, int]] = OrderedDict()
 
 

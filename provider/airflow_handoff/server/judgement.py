@@ -1,4 +1,4 @@
-"""Whether an answer may be given now, and each reason why not."""
+"""Validate an answer against the current request, and explain why it is not accepted."""
 
 from __future__ import annotations
 
@@ -14,28 +14,27 @@ from airflow_handoff.hitl.people import open_to
 from airflow_handoff.hitl.question import Answer, FormField, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Decision, Refused, allowed, decide
-from airflow_handoff.hitl.votes import told
+from airflow_handoff.hitl.votes import describe_vote
 from airflow_handoff.server.airflow import shown_question
-from airflow_handoff.server.errors import AnswerRefused
+from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.request import OpenRequest, RequestStatus
-from airflow_handoff.server.respondents import BoundPerson, barred, judged_for, may_answer, respondent
+from airflow_handoff.server.respondents import SignedUser, barred, may_answer, respondent, with_exclusions
 
-#: HTTP status of a refusal, by its reason.
+#: The HTTP status for each validation failure.
 STATUS = {"answer": 400, "voted": 409, "excluded": 403, "not_assigned": 403, "person": 403}
 
 _ENDED = {"failed": "has failed", "success": "was marked a success", "skipped": "was skipped"}
 
 
 @dataclass(frozen=True)
-class Given:
-    """An answer as it came in.
+class Submission:
+    """A submitted answer.
 
-    :param user: who gives it: as Airflow's auth manager has them, or a :class:`BoundPerson`.
-    :param channel: how it came in: ``airflow`` (Airflow's own page and API) or the name of one of our routes.
-    :param expected: what the reader saw, as far as it is known: ``digest``, ``try_number``, ``ti_id``,
-        ``created_at``, ``blanks`` (see ``shown_question.py``), and ``asked_at``: the time of the
-        request that a client of Airflow 3.4 names.
-    :param facts: more for the audit line; with them the form input stays out of it.
+    :param user: The auth manager's user, or a :class:`SignedUser`.
+    :param channel: ``airflow`` for the Airflow UI and API, or the name of a Handoff endpoint.
+    :param expected: Identifies the question that the user saw: any of ``digest``, ``try_number``, ``ti_id``,
+        ``created_at``, ``blanks`` (see ``shown_question.py``) and ``asked_at`` (sent by Airflow 3.4 clients).
+    :param facts: Extra fields for the audit log entry. If set, the form values are not logged.
     """
 
     user: Any
@@ -52,33 +51,33 @@ class Given:
 
     @property
     def values(self) -> dict[str, Any]:
-        """The answer as Airflow's route takes it."""
+        """The request body for Airflow's answer endpoint."""
         return {"chosen_options": list(self.chosen_options), "params_input": dict(self.params_input)}
 
 
-def judge(request: OpenRequest, given: Given) -> Decision | None:
-    """Decide what an answer leads to; blocks on the database.
+def evaluate_answer(request: OpenRequest, given: Submission) -> Decision | None:
+    """Validate an answer and return the decision. Blocks on the database.
 
-    :returns: ``None`` for a request of another operator: Airflow checks its options as it writes.
-    :raises AnswerRefused: if the answer cannot be given; the request stays as it is.
+    :returns: ``None`` for another provider's request, which Airflow validates on write.
+    :raises ApiError: If the answer is not accepted. The request is unchanged.
     """
     user = given.user
     refuse_if_closed(request)
     if request.record.dag_gone and request.status is RequestStatus.OPEN:
-        raise AnswerRefused(
+        raise ApiError(
             409,
-            f"Airflow no longer finds the Dag {request.record.dag_id}: its task could not go on, and the "
-            "answer would be lost. The request stays open until the Dag file is back.",
+            f"Dag {request.record.dag_id} was not found, so the task cannot resume. The request stays "
+            "pending and can be answered when the Dag file is restored.",
             code="dag_gone",
         )
     if not _was_read(request, given.expected):
         raise asked_again(request)
-    # For a login, Airflow's own route checks this as it writes.
-    if isinstance(user, BoundPerson) and (reason := barred(user, request.record.dag_id)):
-        raise AnswerRefused(403, reason, code="barred")
+    # For logged-in users, Airflow's endpoint checks permissions on write.
+    if isinstance(user, SignedUser) and (reason := barred(user, request.record.dag_id)):
+        raise ApiError(403, reason, code="barred")
     if request.state is None:
         return None
-    state, now = judged_for(user, request.state), datetime.now(timezone.utc)
+    state, now = with_exclusions(user, request.state), datetime.now(timezone.utc)
     answer = Answer(
         chosen_options=given.chosen_options,
         params_input=dict(given.params_input),
@@ -90,8 +89,8 @@ def judge(request: OpenRequest, given: Given) -> Decision | None:
         return decided
     status, text = STATUS[decided.because], " ".join(decided.reasons)
     if status == 400:
-        raise AnswerRefused(400, text, reasons=list(decided.reasons), allowed=allowed(request.state.question))
-    raise AnswerRefused(status, sentence(text) if decided.because == "voted" else text, code=decided.because)
+        raise ApiError(400, text, reasons=list(decided.reasons), allowed=allowed(request.state.question))
+    raise ApiError(status, sentence(text) if decided.because == "voted" else text, code=decided.because)
 
 
 def sentence(text: str) -> str:
@@ -100,39 +99,39 @@ def sentence(text: str) -> str:
 
 
 def refuse_if_closed(request: OpenRequest) -> None:
-    """Refuse an answer that is late, or that comes before anything was asked."""
+    """Raise if the request is no longer pending or does not exist yet."""
     status, row = request.status, request.record.row
     if status in (RequestStatus.ANSWERED, RequestStatus.OVER) and row is not None and row.responded_at:
-        by = (row.responded_by or {}).get("name") or "nobody"
+        by = (row.responded_by or {}).get("name") or "the system"
         at = row.responded_at.astimezone(timezone.utc).isoformat(timespec="seconds").replace("+00:00", "Z")
         said = f"This request has already been answered by {by} at {at}."
-        raise AnswerRefused(409, said, code="answered", answered_by=by, answered_at=at)
+        raise ApiError(409, said, code="answered", answered_by=by, answered_at=at)
     if status is RequestStatus.OVER:
-        raise AnswerRefused(409, over(request))
+        raise ApiError(409, over(request))
     if status is RequestStatus.NOT_ASKED:
         if row is None:
-            raise AnswerRefused(404, f"Nothing has been asked by {request.record.task_id} yet.")
-        raise AnswerRefused(
-            409, "This request is not open yet: its task was cleared or retried and has to ask again."
+            raise ApiError(404, f"Task {request.record.task_id} has not created a request yet.")
+        raise ApiError(
+            409, "This request is not open yet. Its task was cleared or retried and will ask again."
         )
 
 
 def over(request: OpenRequest) -> str:
-    """Say that the task of a request has ended without an answer."""
+    """Explain that a request's task finished without an answer."""
     state = str(request.record.state)
     return f"This request is no longer open: its task {_ENDED.get(state, f'is {state}')}."
 
 
-def asked_again(request: OpenRequest) -> AnswerRefused:
-    """Return the refusal for an answer to an earlier question."""
+def asked_again(request: OpenRequest) -> ApiError:
+    """Return the error for an answer to an outdated question."""
     try:
         refuse_if_closed(request)
-    except AnswerRefused as refused:
+    except ApiError as refused:
         return refused
     page = _page_of(request)
-    return AnswerRefused(
+    return ApiError(
         409,
-        f"This request has been asked again since: read the open one, then answer it: {page}",
+        f"This request was asked again after you loaded it. Review the current version: {page}",
         open=page,
         code="asked_again",
         try_number=request.record.try_number,
@@ -141,7 +140,7 @@ def asked_again(request: OpenRequest) -> AnswerRefused:
 
 
 def _page_of(request: OpenRequest) -> str:
-    """Return the URL of Airflow's page for the request, or its path if there is no base_url."""
+    """Return the request's URL in the Airflow UI, or its path if there is no base URL."""
     record = request.record
     base = apiserver.base_url()
     absolute = base.startswith(("http://", "https://"))
@@ -157,7 +156,7 @@ def _page_of(request: OpenRequest) -> str:
 
 
 def _was_read(request: OpenRequest, expected: Mapping[str, Any]) -> bool:
-    """Check that the answer is for the open question, as far as its sender said what they read."""
+    """Return whether the markers sent by the client, if any, match the pending question."""
     record, row = request.record, request.record.row
     known = {
         "digest": request.digest,
@@ -175,7 +174,7 @@ def _was_read(request: OpenRequest, expected: Mapping[str, Any]) -> bool:
 
 
 def _was_open_at(request: OpenRequest, asked_at: datetime) -> bool:
-    """Check that the open question was open at that time. Each vote on it moves ``created_at``."""
+    """Return whether the current question was pending at *asked_at*. Votes update ``created_at``."""
     row, state = request.record.row, request.state
     if row is None or asked_at == row.created_at:
         return row is not None
@@ -185,29 +184,31 @@ def _was_open_at(request: OpenRequest, asked_at: datetime) -> bool:
 
 @dataclass(frozen=True)
 class Obstacle:
-    """The options that a reader cannot choose, and why; both empty if there are none."""
+    """The options that a user cannot choose, and the reason. Both are empty if there are none."""
 
     why: str = ""
     options: tuple[str, ...] = ()
 
 
 def obstacle(request: OpenRequest, user: Any) -> Obstacle:
-    """Find out what *user* cannot choose, whatever they fill in; blocks on the database."""
+    """Find the options that *user* cannot choose with any form values. Blocks on the database."""
     question, dag_id = request.question, request.record.dag_id
-    state = request.state and judged_for(user, request.state)
-    by_link, person, now = isinstance(user, BoundPerson), respondent(user), datetime.now(timezone.utc)
+    state = request.state and with_exclusions(user, request.state)
+    by_link, person, now = isinstance(user, SignedUser), respondent(user), datetime.now(timezone.utc)
     if not by_link and not apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id):
-        text = f"You may read this request, but not answer requests of the Dag {dag_id}."
+        text = f"You can view this request, but do not have permission to answer requests of Dag {dag_id}."
         return Obstacle(text, question.options)
     people = question.assigned_users if state is None else open_to(state, now)
     is_excluded = state is not None and state.policy is not None and state.policy.excludes(person)
     if not is_excluded and not may_answer(user, people):
         names = ", ".join(person.name for person in people)
         if by_link or not request.may_name_others(now):
-            return Obstacle(f"You cannot answer: only {names} may.", question.options)
-        return Obstacle(f"So far {names} may answer. If you do, it is looked up again whether you may, too.")
-    shut = {} if state is None else _shut(state, person, now)
-    why = next(iter(shut.values()), None) or (told(state, person) if state else None)
+            return Obstacle(f"You cannot answer this request. It is assigned to {names}.", question.options)
+        return Obstacle(
+            f"This request is assigned to {names}. If you answer, your eligibility is checked again."
+        )
+    shut = {} if state is None else _denied_options(state, person, now)
+    why = next(iter(shut.values()), None) or (describe_vote(state, person) if state else None)
     if why is None:
         return Obstacle()
     # Until it is decided, voters may change their vote.
@@ -216,11 +217,11 @@ def obstacle(request: OpenRequest, user: Any) -> Obstacle:
     return Obstacle(f"{sentence(why)}{more}", tuple(shut))
 
 
-def _shut(state: RequestState, person: Respondent, now: datetime) -> dict[str, str]:
-    """Return the options that the policy closes to *person*, each with its reason."""
+def _denied_options(state: RequestState, person: Respondent, now: datetime) -> dict[str, str]:
+    """Return the options that the policy denies to *person*, with the reasons."""
     if state.policy is None:
         return {}
-    # Voters may approve other values, so each free field gets a value that nobody has given.
+    # A voter may approve different values, so probe with a unique value in each editable field.
     free = [name for name, field in state.question.form.items() if "const" not in field.schema]
     form = {name: FormField(name=name, schema={}) for name in free}
     question = state.question.model_copy(update={"form": form})

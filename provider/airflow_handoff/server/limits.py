@@ -1,4 +1,4 @@
-"""Limits that keep one caller from using up the api-server: size, rate, and concurrent writes."""
+"""Limits that keep one caller from using up the API server: size, rate, and concurrent writes."""
 
 from __future__ import annotations
 
@@ -13,28 +13,28 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff.server.errors import ProblemResponse
 
-#: 64 KiB of form input, its envelope and a comment, also where a client writes every letter as an escape.
+#: Allows 64 KiB of form input plus a comment, even if the client escapes characters.
 MAX_BODY_BYTES = 256 * 1024
 #: Tokens in a full bucket, and seconds until one is refilled.
 BURST, EVERY = 30, 2.0
 #: Callers with a bucket; the least recent one is dropped first.
 CALLERS = 4_096
-_TOO_LARGE = f"The body may have {MAX_BODY_BYTES} bytes."
+_TOO_LARGE = f"The request body must not exceed {MAX_BODY_BYTES} bytes."
 
 
 class Limits:
-    """Refuses bodies above the limit, and addresses with a NUL character, which no database takes."""
+    """Blocks oversized bodies, and URLs with a NUL character, which databases cannot handle."""
 
     def __init__(self, app: ASGIApp) -> None:
         self.app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Take one connection."""
+        """Handle an ASGI connection."""
         if scope["type"] != "http":
             await self.app(scope, receive, send)
             return
         if "\0" in scope["path"] or b"%00" in scope.get("query_string", b""):
-            await ProblemResponse(400, "The address has a NUL character.")(scope, receive, send)
+            await ProblemResponse(400, "The URL contains a NUL character.")(scope, receive, send)
             return
         length = dict(scope["headers"]).get(b"content-length", b"0")
         if not length.isdigit() or int(length) > MAX_BODY_BYTES:
@@ -72,7 +72,7 @@ class Rate:
         return 0.0 if left >= 1 else (1 - left) * EVERY
 
 
-class Turn:
+class WriteLimiter:
     """Limits concurrent writes.
 
     It has one semaphore for each event loop: an ``asyncio.Semaphore`` belongs to the first loop that waits.

@@ -1,4 +1,4 @@
-"""What our routes take and give, with the examples that OpenAPI shows."""
+"""Request and response models of the REST API."""
 
 from __future__ import annotations
 
@@ -24,14 +24,16 @@ _RUN = {"dag_id": "expenses", "run_id": "manual__2026-01-01T00:00:00+00:00"}
 
 
 def _example(**members: Any) -> ConfigDict:
-    """Let the OpenAPI document show what a body may look like."""
+    """Return a model config with an OpenAPI example."""
     return ConfigDict(json_schema_extra={"examples": [members]})
 
 
 class _InLoop(BaseModel):
-    """Says in which iteration of a loop a task instance is; outside of loops the member is left out."""
+    """Adds the loop iteration, which is omitted for tasks outside a loop."""
 
-    iteration: int | None = Field(None, description="Of a loop (Airflow 3.4); missing outside of loops.")
+    iteration: int | None = Field(
+        None, description="The loop iteration (Airflow 3.4+). Omitted outside loops."
+    )
 
     @model_serializer(mode="wrap")
     def _said_in_loops_only(self, handler: Any):  # type: ignore[no-untyped-def]  # a type would be the schema
@@ -50,13 +52,13 @@ class _TaskInstance(_InLoop):
 
 class _Body(BaseModel, extra="forbid"):
     data: dict[str, Any] = Field(default_factory=dict, description="Values of the form's fields.")
-    comment: StrictStr | None = Field(None, max_length=MAX_COMMENT_CHARS, description="Free text, audited.")
+    comment: StrictStr | None = Field(
+        None, max_length=MAX_COMMENT_CHARS, description="Saved in the audit log."
+    )
     digest: StrictStr | None = Field(
-        None, max_length=128, description="Digest of the question that was read; 409 if another one is open."
+        None, max_length=128, description="The expected question digest. A mismatch returns 409."
     )
-    try_number: StrictInt | None = Field(
-        None, description="Attempt whose question was read; 409 if another one is open."
-    )
+    try_number: StrictInt | None = Field(None, description="The expected try number. A mismatch returns 409.")
 
 
 class Approval(_Body):
@@ -76,14 +78,14 @@ class Choice(_Body):
 
 
 class Person(BaseModel):
-    """Who answered."""
+    """A user."""
 
     id: str
     name: str
 
 
 class AnswerTaken(_TaskInstance):
-    """The answer was written."""
+    """An accepted answer."""
 
     model_config = _example(
         **_RUN,
@@ -103,77 +105,79 @@ class AnswerTaken(_TaskInstance):
     responded_by: Person | None
     responded_at: datetime | None
     digest: str
-    progress: str | None = Field(None, description="For a vote: how far it is now, and what is needed.")
+    progress: str | None = Field(None, description="For a vote, the progress toward the quorum.")
 
 
 class EndedDelegation(BaseModel, extra="forbid"):
-    """Which delegation is to end."""
+    """The delegation to end."""
 
     giver: StrictStr | None = Field(
-        None, alias="from", min_length=1, max_length=250, description="The caller where left out."
+        None, alias="from", min_length=1, max_length=250, description="Defaults to the caller."
     )
     receiver: StrictStr = Field(alias="to", min_length=1, max_length=250)
 
 
 class NewDelegation(EndedDelegation):
-    """Somebody is to answer for somebody else for a while."""
+    """The delegation to create."""
 
     model_config = _example(**{"from": "ada", "to": "bob", "until": "2026-12-24T18:00:00Z"})
 
-    until: datetime = Field(description="Without a zone: UTC.")
+    until: datetime = Field(description="Interpreted as UTC if it has no time zone.")
 
 
 class DelegationShown(BaseModel):
-    """Somebody may answer for somebody else."""
+    """A delegation, which lets one user answer on behalf of another."""
 
     giver: str = Field(alias="from")
     receiver: str = Field(alias="to")
     until: datetime
-    by: str | None = Field(description="Who has made it.")
+    by: str | None = Field(description="The user who created the delegation.")
     at: datetime | None
 
 
 class Delegations(BaseModel):
-    """All that hold now."""
+    """The active delegations."""
 
     delegations: list[DelegationShown]
 
 
-_CHECKED = "Whether the receiver is somebody who may log in; false where this Airflow cannot tell."
+_CHECKED = "Whether the recipient's account was verified. False if the auth manager cannot look up users."
 
 
 class DelegationMade(BaseModel):
-    """The delegation holds."""
+    """The created delegation."""
 
     delegation: DelegationShown
-    open_requests: int = Field(description="For how many open requests it was written already.")
+    open_requests: int = Field(description="The number of pending requests that were updated.")
     checked: bool = Field(description=_CHECKED)
 
 
 class DelegationEnded(BaseModel):
-    """The delegation does not hold any more."""
+    """The result of ending a delegation."""
 
     open_requests: int
 
 
 class HandOver(BaseModel):
-    """Who is to answer one request in somebody's place."""
+    """The reassignment to make."""
 
-    model_config = {"extra": "forbid", **_example(to="bob", note="He has ordered the chairs.")}
+    model_config = {"extra": "forbid", **_example(to="bob", note="Bob ordered the chairs.")}
 
     giver: StrictStr | None = Field(
         None,
         alias="from",
         min_length=1,
         max_length=250,
-        description="Whose place; the caller's where left out.",
+        description="The assignee to replace. Defaults to the caller.",
     )
-    receiver: StrictStr = Field(alias="to", min_length=1, max_length=250, description="Their id or name.")
-    note: StrictStr = Field("", max_length=MAX_COMMENT_CHARS, description="Free text, audited.")
+    receiver: StrictStr = Field(
+        alias="to", min_length=1, max_length=250, description="A user ID or username."
+    )
+    note: StrictStr = Field("", max_length=MAX_COMMENT_CHARS, description="Saved in the audit log.")
 
 
 class HandedOver(BaseModel):
-    """The request was handed over."""
+    """The completed reassignment."""
 
     giver: str = Field(alias="from")
     receiver: str = Field(alias="to")
@@ -181,25 +185,25 @@ class HandedOver(BaseModel):
 
 
 class WhoseLinks(BaseModel):
-    """Whose signed links are to end."""
+    """The user whose signed links to revoke."""
 
     model_config = {"extra": "forbid", **_example(person="ada")}
 
-    person: StrictStr = Field(min_length=1, max_length=250, description="Their id or name.")
+    person: StrictStr = Field(min_length=1, max_length=250, description="A user ID or username.")
 
 
 class LinksEnded(BaseModel):
-    """No link that was made for this person until then answers any more."""
+    """The result of revoking a user's signed links."""
 
     person: str
     ended_at: datetime
-    open_requests: int = Field(description="How many open requests that take links ask them by name.")
+    open_requests: int = Field(description="The user's pending requests that use signed links.")
 
 
 class CallbackTaken(_TaskInstance):
-    """A post of another system was taken; the same post gets the same response.
+    """An accepted callback. Repeating the callback returns the same response.
 
-    :param held: whether it came before its task waited, and is kept for it.
+    ``held`` is true if it was queued because the task was not waiting yet.
     """
 
     callback_key: str
@@ -209,7 +213,7 @@ class CallbackTaken(_TaskInstance):
 
 
 class Interrupt(_InLoop):
-    """An open gate of a run: metadata only."""
+    """The metadata of a pending request in a Dag run."""
 
     approval_key: str
     kind: Kind
@@ -230,7 +234,7 @@ class RunError(_InLoop):
 
 
 class RunStatus(BaseModel):
-    """Where a run stands."""
+    """The status of a Dag run."""
 
     model_config = _example(
         **_RUN,
@@ -253,24 +257,26 @@ class RunStatus(BaseModel):
     dag_id: str
     run_id: str
     status: Literal["Running", "Interrupted", "Completed", "Failed"]
-    interrupt: Interrupt | None = Field(description="The first of interrupts.")
+    interrupt: Interrupt | None = Field(description="The first item of interrupts.")
     interrupts: list[Interrupt]
-    outcome: str | None = Field(description="Of the gate that was decided last, for example approved.")
+    outcome: str | None = Field(description="The outcome of the last decided request, such as approved.")
     error: RunError | None
     result: dict[str, Any] | None = Field(
-        description="XComs of the tasks nobody waits for, by task id; only for who may read XComs."
+        description="The return values of the leaf tasks, by task ID. Requires permission to read XComs."
     )
-    result_omitted: str | None = Field(None, description="Why there is no result: it is too large.")
+    result_omitted: str | None = Field(
+        None, description="An explanation, if the result is too large to include."
+    )
 
 
 class Problem(BaseModel):
-    """What is wrong, in one sentence; more members where they help."""
+    """An error message, with additional fields for some errors."""
 
     model_config = {
         "extra": "allow",
         **_example(
-            detail="'maybe' was not offered: choose from 'Approve', 'Reject'.",
-            reasons=["'maybe' was not offered: choose from 'Approve', 'Reject'."],
+            detail="'maybe' is not a valid option: choose from 'Approve', 'Reject'.",
+            reasons=["'maybe' is not a valid option: choose from 'Approve', 'Reject'."],
             allowed={"options": ["Approve", "Reject"], "multiple": False, "fields": {}},
         ),
     }
@@ -279,39 +285,41 @@ class Problem(BaseModel):
 
 
 class Vote(BaseModel):
-    """An answer that was counted in this attempt, or refused."""
+    """A counted or invalid answer in the current attempt."""
 
     by: str | None
     at: datetime | None
     options: list[str]
     comment: str | None = None
     reasons: list[str] = Field(default_factory=list)
-    for_whom: str | None = Field(None, description="Whom the person has answered for.")
-    level: int = Field(0, description="The step of the escalation.")
-    channel: str | None = Field(None, description="How it came in, where known.")
+    for_whom: str | None = Field(None, description="The delegator, if the user answered as a delegate.")
+    level: int = Field(0, description="The escalation level.")
+    channel: str | None = Field(None, description="How the answer was submitted, if known.")
 
 
 class HandoffFacts(BaseModel):
-    """What this package knows about a request beside Airflow's own fields."""
+    """The fields that Handoff adds to Airflow's HITL detail."""
 
     approval_key: str
     kind: Kind
     digest: str
     level: int
     asked_at: datetime | None = Field(
-        None, description="When it was first asked; Airflow's created_at moves with each vote."
+        None, description="When the request was created. Airflow's created_at changes with each vote."
     )
     expires_at: datetime | None
-    answerable_at: datetime | None = Field(description="Earlier answers are held until then.")
+    answerable_at: datetime | None = Field(description="Earlier answers are delayed until this time.")
     mine: bool = Field(description="Whether the caller may answer.")
     assigned: list[Person]
     assigned_checked: bool = Field(
-        description="Whether the assignees were looked up; false where the auth manager lists no users."
+        description="Whether the assignees were verified. False if the auth manager cannot look up users."
     )
-    warnings: list[str] = Field(description="What is doubtful, such as an assignee whom nobody is called.")
+    warnings: list[str] = Field(description="Possible mistakes, such as an unknown assignee.")
     votes: list[Vote]
-    progress: VoteProgress | None = Field(None, description="How far it is; null where one answer decides.")
-    voted: str | None = Field(None, description="What the caller has said, and what is still needed.")
+    progress: VoteProgress | None = Field(
+        None, description="The voting progress. Null without an approval policy."
+    )
+    voted: str | None = Field(None, description="The caller's vote, and the approvals still needed.")
     refused: list[Vote]
 
 
@@ -329,11 +337,11 @@ class AuditEntry(_InLoop):
     chosen_options: list[str]
     params_input: dict[str, Any]
     comment: str | None
-    channel: str | None = Field(description="How it came in: airflow, approve, answer, or a link.")
+    channel: str | None = Field(description="How it was submitted, such as airflow, approve, answer or link.")
     digest: str | None
-    for_whom: str | None = Field(None, description="For whom the person has answered, by a delegation.")
+    for_whom: str | None = Field(None, description="The delegator, if the user answered as a delegate.")
 
-    @computed_field(description="The name of `channel` in 0.1; leaves with 0.3.")  # type: ignore[prop-decorator]
+    @computed_field(description="An alias of `channel`, kept for compatibility.")  # type: ignore[prop-decorator]
     @property
     def door(self) -> str | None:
         """The same as ``channel``."""
@@ -344,15 +352,17 @@ class Audit(BaseModel):
     """Answers, oldest first."""
 
     entries: list[AuditEntry]
-    next_offset: int | None = Field(description="Where to read on; null at the end.")
-    withheld: str | None = Field(None, description="Of what the caller may see only their own answers.")
+    next_offset: int | None = Field(description="The offset of the next page, or null on the last page.")
+    withheld: str | None = Field(
+        None, description="Names the Dags for which only the caller's answers are listed."
+    )
 
 
 class Requests(BaseModel):
-    """A page of Airflow's list of requests, each with two members more.
+    """A page of Airflow's HITL details, each with two additional fields.
 
-    ``mine`` says whether the caller may answer; ``handoff`` what this package knows of it, null for other
-    operators.
+    ``mine`` is true if the caller may answer. ``handoff`` contains Handoff's details, and is null for
+    requests from other providers.
     """
 
     hitl_details: list[dict[str, Any]]
@@ -370,7 +380,7 @@ class Finding(BaseModel):
 
 
 class Health(BaseModel):
-    """What the api-server's own process sees of its configuration."""
+    """The results of the API server's configuration checks."""
 
     errors: int
     warnings: int
@@ -378,7 +388,7 @@ class Health(BaseModel):
 
 
 class Service(BaseModel):
-    """What this api-server runs."""
+    """The Handoff version and settings of an API server."""
 
     version: str
     settle_seconds: float

@@ -1,4 +1,4 @@
-"""What Airflow loads through the ``airflow.plugins`` entry point, in every process: nothing heavy."""
+"""The ``airflow.plugins`` entry point. Every Airflow process loads it, so imports must stay light."""
 
 from __future__ import annotations
 
@@ -8,30 +8,30 @@ from urllib.parse import urlsplit
 from airflow.configuration import conf
 from airflow.plugins_manager import AirflowPlugin
 
-from airflow_handoff.server.airflow.guard import Guard
+from airflow_handoff.server.airflow.guard import HandoffMiddleware
 
 if TYPE_CHECKING:
     from starlette.types import Receive, Scope, Send
 
 
 async def routes(scope: Scope, receive: Receive, send: Send) -> None:
-    """Serve the routes below ``/handoff``, which are built with the first request."""
+    """Serve ``/handoff``. The application is built on the first request."""
     from airflow_handoff.server.api import build
 
     await build()(scope, receive, send)
 
 
 class QueueListener:
-    """Reports tasks of other languages that run as Python or never start; imports lazily."""
+    """Reports non-Python tasks that run as Python or never start."""
 
     def on_task_instance_running(self, task_instance: Any) -> None:
-        """Warn in the log of a task of another language that runs as Python."""
+        """Log a warning if a non-Python task is running as Python."""
         from airflow_handoff.compat.queues import speak_up
 
         speak_up(task_instance)
 
     def on_task_instance_failed(self, task_instance: Any, error: Any) -> None:
-        """Explain, from the scheduler, a failed task that no coordinator took."""
+        """In the scheduler, explain the failure of a task that no coordinator started."""
         from airflow_handoff.compat.queues import speak_for
 
         speak_for(task_instance, error)
@@ -53,10 +53,10 @@ def _navigation() -> list[Any]:
 
 
 def _answer_buttons() -> list[Any]:
-    """Return the button on a task instance that waits for a person; it leads to the page of its request.
+    """Return the buttons that link a waiting task instance to its request page (Airflow 3.4+).
 
-    Airflow puts in what names the task instance. Outside of loops it has no region, and ``{REGION_ID}`` would
-    stay as it is: hence one button for each. Versions before 3.4 look at neither.
+    Airflow fills in the placeholders, but leaves ``{REGION_ID}`` as is outside loops. There is therefore one
+    button for tasks in loops and one for all others.
     """
     page = f"{_home()}/answer?"
     page += "dag_id={DAG_ID}&run_id={RUN_ID}&task_id={TASK_ID}&map_index={MAP_INDEX}"
@@ -86,7 +86,7 @@ def callback_url(ti: Any, key: str, map_index: int = -1) -> str:
 
     base = apiserver.base_url()
     if not base:
-        raise EnvironmentUnfit("The address of a callback needs [api] base_url: set it for workers, too.")
+        raise EnvironmentUnfit("Callback URLs require [api] base_url. Set it on workers too.")
     return base.rstrip("/") + links.callback_path(callback.Address(ti.dag_id, ti.run_id, key, map_index))
 
 
@@ -104,7 +104,7 @@ def callback_secret(ti: Any, key: str, map_index: int = -1) -> str:
 
 
 class HandoffPlugin(AirflowPlugin):
-    """Adds the routes and the middleware to the api-server, a listener and template macros to the workers."""
+    """Registers Handoff's endpoints, middleware, UI links, listener and template macros."""
 
     name = "handoff"
     listeners: list[Any] = [QueueListener()]  # noqa: RUF012 - Airflow's way
@@ -113,5 +113,5 @@ class HandoffPlugin(AirflowPlugin):
     external_views: list[Any] = _navigation()
     ui_actions: list[Any] = _answer_buttons()
     fastapi_root_middlewares: list[Any] = [  # noqa: RUF012 - Airflow's way
-        {"name": "handoff", "middleware": Guard, "args": [], "kwargs": {}}
+        {"name": "handoff", "middleware": HandoffMiddleware, "args": [], "kwargs": {}}
     ]

@@ -1,4 +1,4 @@
-"""``handoff to-standard``: what waits can go on without this package."""
+"""The ``handoff to-standard`` command."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ Examples:
   handoff to-standard --now
 """,
 )
-@click.option("--now", is_flag=True, help="Hand over what can be; without it nothing changes.")
+@click.option("--now", is_flag=True, help="Migrate the requests. Without this flag, they are only listed.")
 def to_standard(now: bool) -> None:
-    """List what waits, and hand it to the standard provider's operators.
+    """Migrate pending requests to the standard provider.
 
-    For whoever changes the import back or removes this package: run it before, where Airflow's database can
-    be reached, such as beside the api-server. What is answered afterwards goes on with the standard
-    operators. Exit code 1 where something is left that only this package can go on with.
+    Run this before you switch imports back or uninstall Handoff, on a host with access to the metadata
+    database. Migrated requests resume with the standard operators. Exits with code 1 if any request cannot be
+    migrated.
     """
     from airflow_handoff.compat.versions import require_airflow
     from airflow_handoff.output import own_output
@@ -35,19 +35,19 @@ def to_standard(now: bool) -> None:
         for request in map(OpenRequest.leniently, answers.parked()):
             record, state = request.record, request.state
             if state is None:
-                continue  # asked by another package
+                continue  # Created by another provider.
             if state.policy is not None and state.policy.model_copy(update={"first": ()}) != Rules():
-                said = "stays: only this package knows its policy; answer it, or clear it after the change"
+                said = "not migrated: it has a policy. Answer it first, or clear it after the switch."
             elif state.callback is not None or (record.operator or "").startswith("@"):
-                said = f"stays: the standard provider has no {record.operator}; answer it first"
+                said = f"not migrated: the standard provider has no {record.operator}. Answer it first."
             elif not now:
-                said = "can be handed over: --now does it"
+                said = "can be migrated with --now"
             elif answers.park_as_standard(
                 record, RequestState.removed(record.next_kwargs), state.defaults, state.deadline
             ):
-                said = "handed over"
+                said = "migrated"
             else:
-                said = "stays: it has changed meanwhile; look again"
-            left += said.startswith("stays")
+                said = "not migrated: the request has changed. Run the command again."
+            left += said.startswith("not migrated")
             print(f"{request.place}: {said}", file=out)
     raise SystemExit(bool(left))

@@ -1,4 +1,4 @@
-"""One request: Airflow's rows of it, and the state that its task left in the resume kwargs."""
+"""A request, loaded from Airflow's database rows and the state in its task's resume kwargs."""
 
 from __future__ import annotations
 
@@ -17,22 +17,22 @@ from airflow_handoff.hitl.question import COMMENT, Answer, FormField, Question, 
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Approved, Counted, Decision, Refused, Rejected, after, decide
 from airflow_handoff.server import approval_keys
-from airflow_handoff.server.errors import AnswerRefused
+from airflow_handoff.server.errors import ApiError
 
 _OVER = frozenset({"success", "failed", "skipped", "upstream_failed", "removed"})
-#: States in which a parked task resumes, for an answer, a timeout or a timer.
+#: The states that a suspended task passes through when it resumes.
 _RESUMING = frozenset({"scheduled", "queued", "running"})
 
-#: A scheduler without a heartbeat for so long is dead, and a new one does not know the old process.
+#: A scheduler with no heartbeat for this long is considered dead. Its replacement cannot fail the task.
 DEAD_AFTER = timedelta(seconds=30)
-#: How long before the end of the settle time the scheduler may have come by.
+#: A heartbeat counts if it is at most this long before the end of the resume delay.
 _EARLY = timedelta(seconds=1)
-#: Seconds between two looks at the scheduler's heartbeat.
-LOOK_AGAIN = 0.5
+#: Seconds between polls of the scheduler's heartbeat.
+HEARTBEAT_POLL = 0.5
 
 
 class Place(NamedTuple):
-    """Names the task instance that asks; of a loop, the latest iteration where none is given."""
+    """Identifies a task instance. In a loop, *iteration* defaults to the latest."""
 
     dag_id: str
     run_id: str
@@ -47,7 +47,7 @@ class Place(NamedTuple):
 
 
 class RequestStatus(Enum):
-    """What an answer would meet now."""
+    """Whether a request can be answered."""
 
     OPEN = "open"
     BUSY = "busy"
@@ -57,14 +57,14 @@ class RequestStatus(Enum):
 
 
 class UnreadableState(HandoffError):
-    """The resume kwargs of a task of ours are invalid."""
+    """Raised when a Handoff task's resume kwargs are invalid."""
 
 
 @dataclass(frozen=True)
 class OpenRequest:
-    """A request as Airflow's rows have it, with our state.
+    """A request's database record and Handoff state.
 
-    :param state: from the resume kwargs; ``None`` for another operator's task, and before a task has parked.
+    :param state: ``None`` for another provider's task, and until the task has suspended.
     """
 
     record: RequestRecord
@@ -75,15 +75,15 @@ class OpenRequest:
         """Read the request at *place*; blocks on the database."""
         record = records.read_request(*place)
         if record is None:
-            raise AnswerRefused(404, f"There is no task instance {place}.")
+            raise ApiError(404, f"There is no task instance {place}.")
         return cls.of(record)
 
     @classmethod
     def of(cls, record: RequestRecord) -> OpenRequest:
-        """Read the state in the resume kwargs.
+        """Parse the state in the resume kwargs.
 
-        :raises UnknownStateVersion: if a newer version of this package parked the task.
-        :raises UnreadableState: if it is invalid.
+        :raises UnknownStateVersion: If a newer version of Handoff wrote it.
+        :raises UnreadableState: If it is invalid.
         """
         try:
             return cls(record, RequestState.from_kwargs(record.next_kwargs))
@@ -91,13 +91,13 @@ class OpenRequest:
             raise
         except ValueError as error:
             raise UnreadableState(
-                f"What {record.task_id} was parked with cannot be read ({_places(error)}): "
-                "clear the task to ask again."
+                f"The stored state of {record.task_id} cannot be read ({_places(error)}). Clear the "
+                "task to ask again."
             ) from None
 
     @classmethod
     def leniently(cls, record: RequestRecord) -> OpenRequest:
-        """Read the state, or go on without it if it is invalid or of a newer version."""
+        """Like :meth:`of`, but ignore a state that is invalid or from a newer version."""
         try:
             return cls.of(record)
         except HandoffError:
@@ -110,7 +110,7 @@ class OpenRequest:
 
     @property
     def status(self) -> RequestStatus:
-        """What an answer would meet now."""
+        """The current status."""
         record, row = self.record, self.record.row
         if record.state in _OVER:
             return RequestStatus.OVER
@@ -118,7 +118,7 @@ class OpenRequest:
             return RequestStatus.NOT_ASKED
         is_parked = record.state in PARKED_STATES
         is_resuming = record.next_kwargs is not None and record.state in _RESUMING
-        # An older row is of the attempt before.
+        # An older row belongs to the previous attempt.
         is_new = record.queued_at is None or row.created_at >= record.queued_at
         if not (is_parked or is_resuming or (record.state == "running" and is_new)):
             return RequestStatus.NOT_ASKED
@@ -127,10 +127,10 @@ class OpenRequest:
         return RequestStatus.OPEN if is_parked else RequestStatus.BUSY
 
     def settled_in(self, now: datetime, settle: timedelta) -> float:
-        """Return the seconds after which to check again whether an answer is safe, or 0 if it is.
+        """Return the seconds to wait before checking again, or 0 if it is safe to answer.
 
-        Up to Airflow 3.3 the scheduler fails a task that is queued again before it has read that the first
-        process ended. That end is known well within *settle* of the park; then the scheduler has to come by.
+        Up to Airflow 3.3, the scheduler fails a task that is queued again before it has seen the previous
+        process exit. The process exits within *settle* of suspending, and a scheduler loop must then run.
         """
         parked = self.record.updated_at
         if parked is None or not settle:
@@ -141,26 +141,26 @@ class OpenRequest:
         seen = self.record.scheduler_seen_at
         if seen is None or now - seen > DEAD_AFTER or seen >= parked + settle - min(settle / 8, _EARLY):
             return 0.0
-        return LOOK_AGAIN
+        return HEARTBEAT_POLL
 
     def same_question_as(self, other: OpenRequest) -> bool:
-        """Check that both are of the same attempt, and that neither is a later question."""
+        """Return whether both have the same attempt and question."""
         if self.record.ti_id != other.record.ti_id:
             return False
-        # While a task resumes, its kwargs may be of an earlier question than its row.
+        # While a task resumes, its kwargs may describe an earlier question than its row.
         is_known = self.state and self.state.policy and other.status is not RequestStatus.BUSY
         if is_known and self.state and other.state:
-            # Votes do not change the question: whoever has read it may still vote.
+            # Votes do not change the question, so a user who loaded it earlier can still vote.
             return (self.digest, self.state.round) == (other.digest, other.state.round)
-        # Every upsert of a question moves created_at; a park that only sets a timer does not.
+        # Each upsert updates created_at. Suspending again after a timer does not.
         mine, theirs = self.record.row, other.record.row
         return (mine and mine.created_at) == (theirs and theirs.created_at)
 
     @property
     def vote_being_counted(self) -> Decision | None:
-        """The vote in Airflow's row after which the request will open again, as the task will judge it.
+        """The decision for the unprocessed vote in the HITL row, if the request will reopen after it.
 
-        The row has room for one answer: until the task has counted it and parked again, other votes wait.
+        The row holds only one answer, so other votes must wait until the task has counted it.
         """
         state, row = self.state, self.record.row
         if state is None or state.policy is None or row is None or row.responded_at is None:
@@ -173,7 +173,7 @@ class OpenRequest:
             respondent=Respondent.of(row.responded_by),
         )
         decided = decide(state, answer, row.responded_at)
-        # After a revision, which is a Rejected, too, another question follows.
+        # Revised is a subclass of Rejected, and is followed by a different question.
         goes_on = isinstance(decided, Refused | Counted) and not isinstance(decided, Approved | Rejected)
         return decided if goes_on else None
 
@@ -189,12 +189,12 @@ class OpenRequest:
         )
 
     def may_name_others(self, at: datetime) -> bool:
-        """Check whether the task can ask its resolver now, which may name more people than before."""
+        """Return whether the task can run its resolver again now to find new assignees."""
         return self.state is not None and people.may_name_others(self.state, at) and answers.can_wake()
 
     @property
     def deadline(self) -> datetime | None:
-        """Until when it can be answered. Another operator's task is woken for nothing else."""
+        """The deadline. For another provider's task, this is its only timer."""
         return self.state.deadline if self.state else self.record.times_out_at
 
     @property
@@ -204,12 +204,12 @@ class OpenRequest:
 
     @property
     def question(self) -> Question:
-        """The question, from our state or else from Airflow's row."""
+        """The question, from the Handoff state or else from the HITL row."""
         if self.state is not None:
             return self.state.question
         row = self.record.row
         if row is None:
-            raise LookupError(f"{self.record.task_id} has not asked anything yet")
+            raise LookupError(f"{self.record.task_id} has not created a request yet")
         return Question(
             subject=row.subject,
             body=row.body,
@@ -230,7 +230,7 @@ class OpenRequest:
 
 
 def _places(error: ValueError) -> str:
-    """Name where a state is invalid, but no value: only who may read the request may see its question."""
+    """List the invalid fields of a state. Values are omitted because they may be confidential."""
     if not isinstance(error, ValidationError):
         return type(error).__name__
     found = error.errors(include_input=False, include_url=False, include_context=False)
@@ -238,10 +238,10 @@ def _places(error: ValueError) -> str:
 
 
 def is_ours(record: RequestRecord) -> bool:
-    """Check whether the answer service takes the answers to a request; may block on the database.
+    """Return whether the answer service handles this request. May block on the database.
 
-    It does for our operators, which the serialized Dag shows for a task that is not parked, and for programs
-    in other languages: Airflow checks their options, but would lose an early answer.
+    It handles Handoff operators, identified by the serialized Dag if the task is not suspended. It also
+    handles non-Python tasks, because Airflow would lose an early answer to them.
     """
     if record.foreign and record.row is not None:
         return True

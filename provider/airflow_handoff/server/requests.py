@@ -1,4 +1,4 @@
-"""Airflow's list of requests and its single request, each with what this package knows of it."""
+"""Proxy Airflow's HITL detail endpoints and add Handoff's fields."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.people import MayAnswer, open_to
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.votes import progress, told
+from airflow_handoff.hitl.votes import describe_vote, progress
 from airflow_handoff.server.airflow import shown_question
 from airflow_handoff.server.airflow.client import AirflowClient
-from airflow_handoff.server.airflow.exchanges import Reply
-from airflow_handoff.server.errors import AnswerRefused
+from airflow_handoff.server.airflow.exchanges import BufferedResponse
+from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import HandoffFacts, Person, Requests, Vote
 from airflow_handoff.server.request import Place
-from airflow_handoff.server.respondents import respondent, standing_of, unknown_people, unknown_warning
+from airflow_handoff.server.respondents import eligibility_of, respondent, unknown_people, unknown_warning
 
 #: Filters of Airflow's list in all supported versions. Newer ones are passed on undocumented.
 _TEXT_FILTERS = ["dag_id_pattern", "task_id", "task_id_pattern", "subject_search", "body_search"]
@@ -33,16 +33,16 @@ _LIST_FILTERS = ("state", "responded_by_user_id", "responded_by_user_name", "ord
 _MAX_DIGITS = 9
 
 
-def _filter(name: str, schema: Mapping[str, Any], text: str = "As in Airflow's list.") -> dict[str, Any]:
+def _filter(name: str, schema: Mapping[str, Any], text: str = "Same as in Airflow's API.") -> dict[str, Any]:
     return {"name": name, "in": "query", "required": False, "schema": schema, "description": text}
 
 
 FILTERS = [
-    _filter("dag_id", {"type": "string"}, "Requests of one Dag."),
-    _filter("run_id", {"type": "string"}, "Requests of the runs with this id."),
-    _filter("limit", {"type": "integer", "default": 50, "minimum": 0}, "Airflow gives at most 100."),
+    _filter("dag_id", {"type": "string"}, "Filter by Dag ID."),
+    _filter("run_id", {"type": "string"}, "Filter by run ID."),
+    _filter("limit", {"type": "integer", "default": 50, "minimum": 0}, "Airflow returns at most 100."),
     _filter("offset", {"type": "integer", "default": 0, "minimum": 0}),
-    _filter("response_received", {"type": "boolean"}, "false: what is open."),
+    _filter("response_received", {"type": "boolean"}, "Use false for pending requests."),
     _filter("map_index", {"type": "integer"}),
     *(_filter(name, {"type": "string"}) for name in (*_TEXT_FILTERS, *_TIME_FILTERS)),
     *(_filter(name, {"type": "array", "items": {"type": "string"}}) for name in _LIST_FILTERS),
@@ -53,12 +53,12 @@ async def listed(filters: Sequence[tuple[str, str]], user: Any, airflow: Airflow
     """List the requests that the caller may read."""
     for name, value in filters:
         if name in ("map_index", "limit", "offset") and len(value) > _MAX_DIGITS:
-            raise AnswerRefused(400, f"{name} is out of range.")
+            raise ApiError(400, f"{name} is out of range.")
     ours = {name: value for name, value in filters if name in ("dag_id", "run_id")}
     for name, value in ours.items():
-        # It becomes part of a path: with a slash it could reach another of Airflow's routes.
+        # The value becomes part of a path, so a slash could reach another Airflow endpoint.
         if "/" in value:
-            raise AnswerRefused(400, f"{name} cannot have a slash: give one id.")
+            raise ApiError(400, f"{name} must not contain a slash.")
     path = ("dags", ours.get("dag_id") or "~", "dagRuns", ours.get("run_id") or "~", "hitlDetails")
     page = _content(await airflow.call(*path, query=[pair for pair in filters if pair[0] not in ours]))
     await run_in_threadpool(_enrich, page["hitl_details"], user)
@@ -67,14 +67,14 @@ async def listed(filters: Sequence[tuple[str, str]], user: Any, airflow: Airflow
 
 async def shown(place: Place, try_number: int | None, user: Any, airflow: AirflowClient) -> dict[str, Any]:
     """Return one request that the caller may read, or an earlier try of it."""
-    # For a request in a loop, Airflow's route needs its region.
+    # Airflow's endpoint needs the region of a request in a loop.
     known = await run_in_threadpool(records.read_request, *place) if HAS_REGIONS else None
     if (
         known is None
         and place.iteration is not None
         and apiserver.may_access(user, "GET", "HITL_DETAIL", place.dag_id)
     ):
-        raise AnswerRefused(404, f"There is no task instance {place}.")
+        raise ApiError(404, f"There is no task instance {place}.")
     tries = () if try_number is None or not HAS_ANSWER_HISTORY else ("tries", str(try_number))
     found: dict[str, Any] = _content(
         await airflow.call(
@@ -85,25 +85,25 @@ async def shown(place: Place, try_number: int | None, user: Any, airflow: Airflo
     )
     is_latest = try_number in (None, (found.get("task_instance") or {}).get("try_number"))
     if not is_latest and not HAS_ANSWER_HISTORY:
-        raise AnswerRefused(404, "Airflow keeps the questions of earlier tries from version 3.2 on.")
+        raise ApiError(404, "Viewing earlier tries requires Airflow 3.2 or later.")
     if is_latest:
         await run_in_threadpool(_enrich, [found], user)
     return {"handoff": None, **found}
 
 
-def _content(reply: Reply) -> Any:
+def _content(reply: BufferedResponse) -> Any:
     body = reply.json()
     if reply.status == 200 and isinstance(body, dict):
         return body
     detail = body.get("detail") if isinstance(body, dict) else None
     if reply.status >= 500 or detail is None:
-        raise AnswerRefused(502, "Airflow's own route failed: see the api-server's log.")
-    text = detail if isinstance(detail, str) else "Airflow refused the request."
-    raise AnswerRefused(reply.status, text, **({} if isinstance(detail, str) else {"reasons": detail}))
+        raise ApiError(502, "Airflow's API returned an error. Check the API server log.")
+    text = detail if isinstance(detail, str) else "Airflow did not accept the request."
+    raise ApiError(reply.status, text, **({} if isinstance(detail, str) else {"reasons": detail}))
 
 
 def _enrich(items: list[dict[str, Any]], user: Any) -> None:
-    """Add our facts to Airflow's descriptions, and whether *user* may answer them."""
+    """Add the ``handoff`` and ``mine`` fields to Airflow's HITL details."""
     places = [shown_question.place_of(item) for item in items]
     known = records.read_kwargs([place for place in places if place is not None])
     may: dict[str, bool] = {}
@@ -124,7 +124,7 @@ def _enrich(items: list[dict[str, Any]], user: Any) -> None:
 
 
 def _state(kwargs: Any) -> RequestState | None:
-    """Read our state; one that is invalid does not break the list."""
+    """Parse the state, returning ``None`` if it is invalid so that the list still loads."""
     try:
         return RequestState.from_kwargs(kwargs)
     except (HandoffError, ValueError):
@@ -132,11 +132,11 @@ def _state(kwargs: Any) -> RequestState | None:
 
 
 def _facts(state: RequestState, parked_at: datetime | None, user: Any, may_write: bool) -> HandoffFacts:
-    """Return our facts about a request for one reader."""
+    """Build the ``handoff`` field of a request for *user*."""
     now = datetime.now(timezone.utc)
     people = open_to(state, now)
-    found, decision = standing_of(user, state), progress(state, now)
-    strangers = unknown_people(people)
+    found, decision = eligibility_of(user, state), progress(state, now)
+    unknown = unknown_people(people)
     return HandoffFacts(
         approval_key=state.approval_key,
         kind=state.kind,
@@ -147,8 +147,8 @@ def _facts(state: RequestState, parked_at: datetime | None, user: Any, may_write
         answerable_at=None if parked_at is None else parked_at + settle_time(),
         mine=may_write and isinstance(found, MayAnswer),
         assigned=_people(people),
-        assigned_checked=strangers is not None,
-        warnings=[unknown_warning(person) for person in strangers or ()],
+        assigned_checked=unknown is not None,
+        warnings=[unknown_warning(person) for person in unknown or ()],
         votes=[
             Vote(
                 by=vote.respondent.name if vote.respondent else None,
@@ -162,7 +162,7 @@ def _facts(state: RequestState, parked_at: datetime | None, user: Any, may_write
             for vote in state.votes
         ],
         progress=decision,
-        voted=told(state, respondent(user)),
+        voted=describe_vote(state, respondent(user)),
         refused=[
             Vote(
                 by=refusal.respondent.name if refusal.respondent else None,

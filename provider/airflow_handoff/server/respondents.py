@@ -1,4 +1,4 @@
-"""Who answers, and whether they may. The auth manager decides, in every channel."""
+"""Identify respondents and authorize them through the auth manager, for every channel."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 
 from airflow_handoff.compat import accounts, apiserver, variables
 from airflow_handoff.hitl import CALLBACK_ID, endings
-from airflow_handoff.hitl.people import Standing, open_to, standing
+from airflow_handoff.hitl.people import Eligibility, eligibility, open_to
 from airflow_handoff.hitl.policy import Excluded
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
@@ -17,20 +17,20 @@ from airflow_handoff.hitl.token import LinkClaim
 
 
 @dataclass(frozen=True)
-class BoundPerson:
-    """Somebody who answers without a login: the person of a signed link, or a system with its signature.
+class SignedUser:
+    """A respondent without a login: the user of a signed link, or the sender of a signed callback.
 
-    It has the two methods that every auth manager's user has.
+    Implements ``get_id`` and ``get_name`` like an auth manager's user.
 
-    :param claim: of the link; ``None`` for a system.
+    :param claim: The link's claims, or ``None`` for a callback.
     """
 
     person: Respondent
     claim: LinkClaim | None = None
 
     @classmethod
-    def of(cls, claim: LinkClaim) -> BoundPerson:
-        """Return the person of a link under the account that they would log in with, if it is known."""
+    def of(cls, claim: LinkClaim) -> SignedUser:
+        """Return the link's user, identified by their account if it can be found."""
         account = _account_of(cls(claim.person, claim))
         return cls(claim.person if account is None else respondent(account), claim)
 
@@ -49,8 +49,8 @@ def respondent(user: Any) -> Respondent:
 
 
 def _account_of(user: Any) -> Any:
-    """Return the auth manager's current user for *user*, or ``None`` for a system and if it has none."""
-    if not isinstance(user, BoundPerson):
+    """Return the current account of *user*, or ``None`` for a callback or an unknown user."""
+    if not isinstance(user, SignedUser):
         return user
     try:
         return accounts.account(user.person.id, user.person.name) if user.claim else None
@@ -58,52 +58,50 @@ def _account_of(user: Any) -> Any:
         return None
 
 
-def barred(user: BoundPerson, dag_id: str) -> str | None:
-    """Return why a link does not work for its person now, or ``None``. Blocks on the database.
+def barred(user: SignedUser, dag_id: str) -> str | None:
+    """Return why a link is no longer valid for its user, or ``None``. Blocks on the database.
 
-    A link can do what its person may do now, as far as the auth manager can be asked about somebody who is
-    not logged in.
+    A link has its user's current permissions, if the auth manager can check them without a login.
     """
     person, claim = user.person, user.claim
     if claim is None:
         return None
     stored = variables.stored(endings.VARIABLE)
     if ended := endings.ended_at(stored, (person, claim.person), claim.made_at):
-        return f"All links of {person.name} were ended on {ended:%Y-%m-%d at %H:%M} UTC. A later one answers."
+        return f"All links of {person.name} created before {ended:%Y-%m-%d %H:%M} UTC were revoked."
     try:
         account = accounts.account(person.id, person.name)
     except accounts.NoAccount:
         return (
-            f"{person.name} has no active account in this Airflow, so this link does not answer. If that is "
-            "wrong, ask who looks after its accounts."
+            f"This link is disabled because {person.name} has no active account. If this is a mistake, "
+            "contact your Airflow administrator."
         )
     if account is not None and not apiserver.may_access(account, "PUT", "HITL_DETAIL", dag_id):
-        return f"{person.name} may not answer requests of the Dag {dag_id}, so this link does not either."
+        return f"This link is disabled because {person.name} may not answer requests of the Dag {dag_id}."
     return None
 
 
 def may_answer(user: Any, people: Iterable[Respondent]) -> bool:
-    """Ask the auth manager whether *user* may answer a request that is assigned to *people*.
+    """Ask the auth manager whether *user* may answer a request assigned to *people*.
 
-    Whether they may answer requests of the Dag at all is another question:
-    :func:`airflow_handoff.compat.apiserver.may_access`.
+    This does not check the permission on the Dag; see :func:`airflow_handoff.compat.apiserver.may_access`.
 
-    :param user: as Airflow's auth manager has it, or whom a signed link speaks for.
-    :param people: nobody means everybody who may answer requests of the Dag.
+    :param user: The auth manager's user, or a :class:`SignedUser`.
+    :param people: The assignees. If empty, the request is unrestricted.
     """
     people, account = list(people), _account_of(user)
     if account is None:
-        # Without an account the assignees decide: the worker made the link for one of them.
+        # Without an account, match the assignees directly. The worker created the link for one of them.
         return not people or user.person.is_one_of(people)
     asked = asked_about(account, people)
     return not asked or apiserver.admits(account, [person["id"] for person in asked])
 
 
 def asked_about(user: Any, people: Iterable[Respondent]) -> list[dict[str, Any]]:
-    """Return *people* in the form in which the auth manager is asked about them.
+    """Convert *people* to the assignee list for the auth manager.
 
-    Airflow's own auth managers compare ids only, and not as text. So if *user* is among *people* by name, or
-    by an id of another type, their own id is added.
+    Airflow's auth managers compare IDs only, without converting types. If *user* matches by name or by an ID
+    of another type, their actual ID is therefore added.
     """
     people = list(people)
     asked: list[dict[str, Any]] = [{"id": person.id, "name": person.name} for person in people]
@@ -112,10 +110,10 @@ def asked_about(user: Any, people: Iterable[Respondent]) -> list[dict[str, Any]]
     return asked
 
 
-def judged_for(user: Any, state: RequestState) -> RequestState:
-    """Return *state* with its exclusions under the name by which *user* answers.
+def with_exclusions(user: Any, state: RequestState) -> RequestState:
+    """Return *state* with any exclusion of *user* extended to their respondent identity.
 
-    A task knows who has started its run by the name that Airflow remembers, which may be their full name.
+    The task knows the triggering user only by the name that Airflow recorded, which may be a display name.
     """
     account = _account_of(user)
     if state.policy is None or account is None:
@@ -129,14 +127,14 @@ def judged_for(user: Any, state: RequestState) -> RequestState:
     return state.model_copy(update={"policy": state.policy.model_copy(update={"excluded": excluded})})
 
 
-def standing_of(user: Any, state: RequestState) -> Standing:
+def eligibility_of(user: Any, state: RequestState) -> Eligibility:
     """Apply the rules of the request to *user*, with the auth manager's decision."""
-    state, now = judged_for(user, state), datetime.now(timezone.utc)
-    return standing(state, respondent(user), now, admitted=may_answer(user, open_to(state, now)))
+    state, now = with_exclusions(user, state), datetime.now(timezone.utc)
+    return eligibility(state, respondent(user), now, admitted=may_answer(user, open_to(state, now)))
 
 
 def unknown_people(people: Iterable[Respondent]) -> tuple[Respondent, ...] | None:
-    """Return the *people* that match no user by id or name; ``None`` if it cannot be told."""
+    """Return the *people* that match no user by ID or name, or ``None`` if users cannot be listed."""
     people = [person for person in people if person.id != CALLBACK_ID]
     users = apiserver.known_users({name for person in people for name in (person.id, person.name)})
     if users is None:
@@ -147,4 +145,4 @@ def unknown_people(people: Iterable[Respondent]) -> tuple[Respondent, ...] | Non
 def unknown_warning(person: Respondent) -> str:
     """Return the warning about an unknown assignee."""
     called = person.id if person.id == person.name else f"{person.id} or {person.name}"
-    return f"Nobody here is called {called}, who is to answer: is the name right?"
+    return f"Unknown user {called} is assigned to this request. Check the username."

@@ -1,4 +1,4 @@
-"""The status of a run, and its gates by approval key."""
+"""Report a Dag run's status, and find its requests by approval key."""
 
 from __future__ import annotations
 
@@ -8,32 +8,32 @@ from typing import Any, NamedTuple
 from airflow_handoff.compat import apiserver, records
 from airflow_handoff.hitl.state import unwrapped
 from airflow_handoff.server import approval_keys
-from airflow_handoff.server.errors import AnswerRefused
+from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Interrupt, RunError, RunStatus
 from airflow_handoff.server.request import OpenRequest, RequestStatus
 
 #: XCom with the outcome of a request.
 OUTCOME_XCOM = "handoff"
-#: XCom with the part of it that is read here, in case an XCom backend stores the first elsewhere.
+#: XCom with a summary of the outcome, used if a custom XCom backend stores the full record.
 FACTS_XCOM = "handoff_outcome"
 RETURN_VALUE = "return_value"
-#: Characters of the largest result in a run's status.
+#: The maximum size, in characters, of the result in a run's status.
 MAX_RESULT = 1 << 20
 
 
 class Run(NamedTuple):
-    """A run in an address, which has no Dag if the run id is enough."""
+    """A Dag run in a URL. The Dag ID may be omitted if the run ID is unique."""
 
     dag_id: str | None
     run_id: str
 
 
 class Gate(NamedTuple):
-    """A gate in an address.
+    """A request in a URL.
 
-    :param key: the approval key or, if several gates share it, the task id.
-    :param map_index: needed if several instances of a mapped task share the key.
-    :param iteration: of a loop; the latest if left out.
+    :param key: The approval key, or the task ID if several tasks share the key.
+    :param map_index: Required if several instances of a mapped task share the key.
+    :param iteration: The loop iteration. Defaults to the latest.
     """
 
     run: Run
@@ -42,7 +42,7 @@ class Gate(NamedTuple):
     iteration: int | None
 
 
-#: What a task keeps of its request when it is decided.
+#: The record that a task pushes when its request is decided.
 Outcome = Mapping[str, Any]
 
 
@@ -57,56 +57,56 @@ class Asked(NamedTuple):
 def _find_run(user: Any, named: Run) -> records.RunRecord:
     dag_id, run_id = named
     if dag_id is not None and not apiserver.may_access(user, "GET", "RUN", dag_id):
-        raise AnswerRefused(403, f"You may not read the runs of {dag_id}.")
+        raise ApiError(403, f"You may not read the runs of {dag_id}.")
     runs = records.read_runs(run_id, dag_id)
     if dag_id is None:
         runs = [run for run in runs if apiserver.may_access(user, "GET", "RUN", run.dag_id)]
     if not runs:
-        raise AnswerRefused(404, f"There is no run {run_id}" + (f" of {dag_id}." if dag_id else "."))
+        raise ApiError(404, f"There is no run {run_id}" + (f" of {dag_id}." if dag_id else "."))
     if len(runs) > 1:
         names = [run.dag_id for run in runs]
-        text = f"Several Dags have a run {run_id}: name one of {', '.join(names)} with /handoff/v1/dags/..."
-        raise AnswerRefused(409, text, dags=names)
+        text = f"Several Dags have a run {run_id}. Use /handoff/v1/dags/... with one of: {', '.join(names)}."
+        raise ApiError(409, text, dags=names)
     return runs[0]
 
 
 def find_gate(user: Any, gate: Gate) -> OpenRequest:
-    """Find the request of a gate; blocks on the database."""
+    """Find a request by approval key. Blocks on the database."""
     run = _find_run(user, gate.run)
     if not apiserver.may_access(user, "PUT", "HITL_DETAIL", run.dag_id):
-        raise AnswerRefused(403, f"You may not answer requests of {run.dag_id}.")
+        raise ApiError(403, f"You may not answer requests of {run.dag_id}.")
     known, key = asked_in(run), gate.key
-    # If several gates have the same key, the task id identifies one.
+    # If several tasks share a key, the task ID selects one.
     asked = [one.request for one in known if one.key == key] or [
         one.request for one in known if one.request.record.task_id == key
     ]
     if asked and gate.iteration is not None:
         asked = [request for request in asked if request.record.iteration == gate.iteration]
         if not asked:
-            raise AnswerRefused(404, f"The gate {key} has not asked anything in iteration {gate.iteration}.")
-    # Of a loop the latest iteration is meant.
+            raise ApiError(404, f"Request {key} does not exist in iteration {gate.iteration}.")
+    # In a loop, use the latest iteration.
     asked = list({(one.record.task_id, one.record.map_index): one for one in asked}.values())
     found = [request for request in asked if gate.map_index in (None, request.record.map_index)]
     indexes = sorted(request.record.map_index for request in found or asked)
     if asked and not found:
-        instances = "is not mapped: leave map_index out" if indexes == [-1] else "has other instances"
-        raise AnswerRefused(404, f"The gate {key} {instances}.", map_indexes=indexes)
+        instances = "is not mapped: omit map_index" if indexes == [-1] else "has no such map index"
+        raise ApiError(404, f"Request {key} {instances}.", map_indexes=indexes)
     if not found:
         if key in approval_keys.of_dag(run.dag_id, None).values():
-            raise AnswerRefused(404, f"The gate {key} has not asked anything yet.")
+            raise ApiError(404, f"Request {key} has not been created yet.")
         keys = ", ".join(sorted({one.key for one in known})) or "none"
-        raise AnswerRefused(404, f"This run has no gate {key}; the gates that have asked: {keys}.")
+        raise ApiError(404, f"This run has no request {key}. Existing requests: {keys}.")
     if len(tasks := sorted({request.record.task_id for request in found})) > 1:
-        text = f"Several gates have the key {key}: put the task id in its place, one of {', '.join(tasks)}."
-        raise AnswerRefused(409, text, task_ids=tasks)
+        text = f"Several tasks have the key {key}. Use a task ID instead: {', '.join(tasks)}."
+        raise ApiError(409, text, task_ids=tasks)
     if len(found) > 1:
-        text = f"The gate {key} has several instances: add ?map_index=."
-        raise AnswerRefused(409, text, map_indexes=indexes)
+        text = f"Request {key} has several mapped instances. Add ?map_index=."
+        raise ApiError(409, text, map_indexes=indexes)
     return found[0]
 
 
 def asked_in(run: records.RunRecord) -> list[Asked]:
-    """List the requests of a run in the order of asking; blocks on the database."""
+    """List a run's requests in order of creation. Blocks on the database."""
     found = [OpenRequest.leniently(record) for record in records.read_run_requests(run.dag_id, run.run_id)]
     outcomes, asked = outcomes_of([one for one in found if one.status is not RequestStatus.OPEN]), []
     for request in found:
@@ -126,7 +126,7 @@ def outcomes_of(requests: Sequence[OpenRequest]) -> dict[str, Outcome]:
     for name in (OUTCOME_XCOM, FACTS_XCOM):
         for place, value in records.read_xcoms_at(places, name).items():
             outcome, record = unwrapped(value), attempts[place]
-            # An XCom backend may keep the first in a place of its own.
+            # With a custom XCom backend, the value may be only a reference.
             if isinstance(outcome, Mapping) and isinstance(outcome.get("outcome"), str):
                 places.remove(place)
                 if outcome.get("try_number", record.try_number) == record.try_number:
@@ -177,7 +177,7 @@ def _error(asked: Iterable[Asked]) -> RunError:
 
 
 def _result(user: Any, run: records.RunRecord) -> dict[str, Any]:
-    """Return the members ``result`` and, if it is too large, ``result_omitted``."""
+    """Return the ``result`` field, and ``result_omitted`` if the result is too large."""
     if not apiserver.may_access(user, "GET", "XCOM", run.dag_id):
         return {"result": None}
     version = records.read_run_version(run.dag_id, run.run_id)
@@ -185,9 +185,9 @@ def _result(user: Any, run: records.RunRecord) -> dict[str, Any]:
     leaves = sorted(task_id for task_id, task in tasks.items() if not task.get("downstream_task_ids"))
     size = records.xcom_size(run.dag_id, run.run_id, RETURN_VALUE, leaves)
     if size > MAX_RESULT:
-        # Each client that polls would make an api-server worker load it.
+        # Each client that polls would make an API server worker load it.
         text = f"The result has {size} characters, more than {MAX_RESULT}: read the XComs of "
-        text += f"{', '.join(leaves[:5])} one by one, by Airflow's own routes."
+        text += f"{', '.join(leaves[:5])} individually through Airflow's REST API."
         return {"result": None, "result_omitted": text}
     values = records.read_xcoms(run.dag_id, run.run_id, RETURN_VALUE, task_ids=leaves)
     result: dict[str, Any] = {}

@@ -1,4 +1,4 @@
-"""Signing keys: Airflow's own for what a browser keeps for us, ours for links and callbacks."""
+"""Signing keys: Airflow's for cookies and form tokens, and Handoff's for links and callbacks."""
 
 from __future__ import annotations
 
@@ -18,16 +18,16 @@ def link_keys() -> LinkKeys:
     try:
         return LinkKeys.parse(secrets.link_keys())
     except WeakKey as error:
-        log.error("No link and no signed callback is taken: %s", error)
+        log.error("Signed links and callbacks are disabled: %s", error)
         return LinkKeys()
 
 
 def serializer(salt: str) -> itsdangerous.URLSafeTimedSerializer | None:
-    """Return a serializer that signs with Airflow's ``[api] secret_key``, or ``None`` if that is not set.
+    """Return a serializer that signs with ``[api] secret_key``, or ``None`` if that is not set.
 
-    All api-servers share that key. Links are signed with another one.
+    All API servers share this key. Links are signed with a different one.
 
-    :param salt: a text that is signed with one salt is invalid for another.
+    :param salt: Separates uses of the key. A value signed with one salt is invalid for another.
     """
     key = secrets.api_secret()
     options = {"digest_method": hashlib.sha256, "key_derivation": "hmac"}

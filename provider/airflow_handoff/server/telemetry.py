@@ -1,4 +1,4 @@
-"""Metrics of answers and of open requests: ids and numbers only."""
+"""Metrics for answers and pending requests. They contain only IDs and numbers."""
 
 from __future__ import annotations
 
@@ -11,58 +11,58 @@ from airflow_handoff.compat import answers, inbox, metrics, settings
 from airflow_handoff.hitl.question import APPROVE
 from airflow_handoff.hitl.state import Event, RequestState
 from airflow_handoff.hitl.verdict import Approved, Counted, Decision, Rejected, Revised
-from airflow_handoff.server.judgement import Given
+from airflow_handoff.server.judgement import Submission
 from airflow_handoff.server.request import OpenRequest
 
 log = logging.getLogger(__name__)
 
-#: Counts answers that were taken, by channel and outcome.
+#: Counts accepted answers, by channel and outcome.
 ANSWERS = "handoff.answers"
-#: How long a request waited for an answer that was taken, since it was last asked.
+#: The time from the creation of a request to an accepted answer.
 WAITED = "handoff.waited"
-#: Counts answers that were refused, by the code of the reason.
+#: Counts invalid or denied answers, by error code.
 REFUSED = "handoff.refused"
-#: Counts answers that came too early and were held, by what they had to wait for.
+#: Counts answers that were delayed, by cause.
 HELD = "handoff.held"
 
-#: How many requests wait, per Dag.
+#: The number of pending requests, per Dag.
 PENDING = "handoff.pending"
 #: The age of the oldest of them in seconds, per Dag.
 OLDEST = "handoff.oldest_pending"
-#: How many requests wait for people of whom nobody may log in any more, per Dag.
+#: The number of pending requests whose assignees are all deactivated, per Dag.
 ABANDONED = "handoff.abandoned"
 
 
-def taken(request: OpenRequest, given: Given, decided: Decision | None) -> None:
+def taken(request: OpenRequest, given: Submission, decided: Decision | None) -> None:
     """Count an answer that was written."""
     outcome = _outcome(request, given.chosen_options, decided)
     metrics.incr(ANSWERS, {"channel": given.channel, "outcome": outcome})
     state, row = request.state, request.record.row
-    # A vote writes the row again, but the wait goes on.
+    # Prefer asked_at, because each vote updates the row's created_at.
     if asked_at := (state and state.asked_at) or (row and row.created_at):
         waited = datetime.now(timezone.utc) - asked_at
         metrics.timing(WAITED, waited, {"kind": state.kind if state else "foreign"})
 
 
 def refused(code: str) -> None:
-    """Count a refusal by its code, never by its text."""
+    """Count an invalid or denied answer by its error code."""
     metrics.incr(REFUSED, {"reason": code})
 
 
 def held(why: str) -> None:
-    """Count an answer that has to wait."""
+    """Count a delayed answer."""
     metrics.incr(HELD, {"why": why})
 
 
 def note_refusal(request: OpenRequest, code: str) -> None:
-    """Add a refusal to the trace of the request; waits for the lock of its row."""
+    """Add an invalid or denied answer to the request's trace. Blocks on the row lock."""
     record, kwargs = request.record, request.record.next_kwargs
     event = Event(at=datetime.now(timezone.utc), name="refused", detail=code)
     try:
         # If the request has changed in between, only this event is lost.
         answers.replace_kwargs(record.ti_id, kwargs, RequestState.amended(kwargs, event=event))
     except Exception:
-        log.warning("The refusal is not in the trace of %s", record.task_id, exc_info=True)
+        log.warning("Could not add the invalid answer to the trace of %s", record.task_id, exc_info=True)
 
 
 def _outcome(request: OpenRequest, chosen: tuple[str, ...], decided: Decision | None) -> str:
@@ -91,14 +91,14 @@ def _gauge_for_ever(interval: float) -> None:
         try:
             known = gauge(known)
         except Exception:
-            log.warning("How many requests wait could not be read", exc_info=True)
+            log.warning("Could not update the pending request gauges", exc_info=True)
 
 
 def gauge(known: frozenset[str]) -> frozenset[str]:
-    """Set the gauges once; blocks on the database.
+    """Set the gauges once. Blocks on the database.
 
-    :param known: Dags from the last time: those without open requests are set to 0.
-    :returns: Dags with open requests.
+    :param known: The previous result. Dags that no longer have pending requests are reset to 0.
+    :returns: The Dags with pending requests.
     """
     now = datetime.now(timezone.utc)
     found = inbox.waiting_by_dag()

@@ -170,13 +170,13 @@ async def test_case_links_end_with_their_person_and_mails_do(api: Api, dag_id: s
     """
     from airflow_handoff.compat.accounts import STARTER
     from airflow_handoff.hitl.endings import key_of
-    from airflow_handoff.server.airflow.guard import Guard
+    from airflow_handoff.server.airflow.guard import HandoffMiddleware
 
     async def airflow(_: Request) -> JSONResponse:
         """Airflow's own route, once it has looked at the token."""
         return JSONResponse({"detail": {"reason": "not_found"}}, 404)
 
-    found = Guard(Starlette(routes=[Route("/execution/xcoms/{rest:path}", airflow)]))
+    found = HandoffMiddleware(Starlette(routes=[Route("/execution/xcoms/{rest:path}", airflow)]))
     attempt = rows.add_task(dag_id, "run", "ask")
     token = jwt.encode({"sub": attempt}, "a secret that Airflow has looked at, long enough")
     headers = {"authorization": f"Bearer {token}"}

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from airflow_handoff.hitl.endings import EndingsUnreadable, ended_at, with_one_more
+from airflow_handoff.hitl.endings import InvalidRevocationList, add_revocation, ended_at
 from airflow_handoff.hitl.question import Respondent
 
 NOW = datetime(2026, 12, 24, 9, tzinfo=timezone.utc)
@@ -16,7 +16,7 @@ CAROL = Respondent(id="4", name="carol")
 def test_links_end_by_each_name_and_later_ones_do_not() -> None:
     """A link that does not say when it was made ends, too; somebody else's does not."""
     for name in ("carol", "4"):
-        stored = with_one_more(None, name, NOW)
+        stored = add_revocation(None, name, NOW)
         for made_at in (None, NOW - timedelta(days=3), NOW):
             assert ended_at(stored, [CAROL], made_at) == NOW
         assert ended_at(stored, [CAROL], NOW + timedelta(seconds=1)) is None
@@ -26,7 +26,7 @@ def test_links_end_by_each_name_and_later_ones_do_not() -> None:
 
 def test_what_concerns_no_link_any_more_is_forgotten() -> None:
     """After a year no link from before can still be good."""
-    stored = with_one_more(with_one_more(None, "carol", NOW), "bob", NOW + timedelta(days=366))
+    stored = add_revocation(add_revocation(None, "carol", NOW), "bob", NOW + timedelta(days=366))
     assert "carol" not in stored
 
 
@@ -35,5 +35,5 @@ def test_what_concerns_no_link_any_more_is_forgotten() -> None:
 )
 def test_where_nobody_can_tell_no_link_answers(written: str) -> None:
     """The Variable is anybody's who may edit Variables."""
-    with pytest.raises(EndingsUnreadable, match="Repair or delete it"):
+    with pytest.raises(InvalidRevocationList, match="Repair or delete it"):
         ended_at(written, [CAROL], NOW)

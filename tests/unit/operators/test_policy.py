@@ -15,7 +15,7 @@ from airflow_handoff.decorators import Question
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import ApprovalPolicy, EscalationStep, Group
 from airflow_handoff.hitl.question import Answer
-from airflow_handoff.hitl.state import LOOK_UP, TELL
+from airflow_handoff.hitl.state import LOOK_UP, NOTIFY
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
     ApprovalSummaryOperator,
@@ -226,7 +226,7 @@ def test_who_is_given_a_place_is_told(driver: Driver, options: dict[str, Any]) -
     notifiers = [lambda context: told.append("asked")]
     task = ask(assigned_users=["1", "2"], notifiers=notifiers, response_timeout=9 * HOUR, **options)
     parked = driver.start(task)
-    parked = driver.resume_with(task, {"handoff": parked.handoff, "event": {**TIMEOUT, TELL: True}})
+    parked = driver.resume_with(task, {"handoff": parked.handoff, "event": {**TIMEOUT, NOTIFY: True}})
     assert (asked(parked)["reminders"], told) == (0, ["asked", "asked"])
 
 

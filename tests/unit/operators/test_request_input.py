@@ -23,7 +23,7 @@ def made(function: Any, decorator: Any) -> Any:
         return decorator(task_id="talk", retries=2)(function)().operator
 
 
-def go_on(driver: Driver, task: Any, parked: Outcome, event: Any) -> Outcome:
+def resume(driver: Driver, task: Any, parked: Outcome, event: Any) -> Outcome:
     """Resume either."""
     return driver.resume_with(task, {**parked.kwargs, "event": event}, method=parked.message.next_method)
 
@@ -53,10 +53,10 @@ def test_both_run_again_from_the_top(driver: Driver) -> None:
 
     for each in (made(talk_theirs, task), made(talk, task.asking)):
         first = driver.start(each)
-        second = go_on(driver, each, first, event("b", n=2))
+        second = resume(driver, each, first, event("b", n=2))
         assert (first.state, second.state) == (PARKED, PARKED)
         assert driver.supervisor.row.subject == "Sure?"
-        assert go_on(driver, each, second, event("yes")).state == "success"
+        assert resume(driver, each, second, event("yes")).state == "success"
         assert driver.supervisor.xcom("talk") == [["b"], {"n": 2}, ["yes"]]
     assert ran == ["theirs"] * 3 + ["ours"] * 3
 
@@ -66,7 +66,7 @@ def test_a_bad_answer_asks_again(driver: Driver) -> None:
     form = {"n": Param(5, type="integer", minimum=3)}
     there = made(lambda: theirs(subject="How many?", options=["OK"], params=form), task)
     here = made(lambda: ask("How many?", form=form).form, task.asking)
-    ends = [go_on(driver, each, driver.start(each), event("OK", n=1)).state for each in (there, here)]
+    ends = [resume(driver, each, driver.start(each), event("OK", n=1)).state for each in (there, here)]
     assert ends == ["up_for_retry", PARKED]
 
 
@@ -86,7 +86,7 @@ def test_a_question_may_be_asked_twice(driver: Driver) -> None:
     """Theirs wants a key for each."""
     there = made(lambda: [theirs(subject="More?", options=["no"]) for _ in range(2)], task)
     here = made(lambda: [ask("More?", options=["no"]).choice for _ in range(2)], task.asking)
-    ends = [go_on(driver, each, driver.start(each), event("no")).state for each in (there, here)]
+    ends = [resume(driver, each, driver.start(each), event("no")).state for each in (there, here)]
     assert ends == ["up_for_retry", PARKED]
 
 
@@ -106,7 +106,7 @@ def test_the_function_may_catch_a_timeout(driver: Driver) -> None:
             return "nobody"
 
     both = (made(talk_theirs, task), made(talk, task.asking))
-    ends = [go_on(driver, each, driver.start(each), TIMEOUT).state for each in both]
+    ends = [resume(driver, each, driver.start(each), TIMEOUT).state for each in both]
     assert ends == ["up_for_retry", "success"]
 
 

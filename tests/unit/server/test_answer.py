@@ -17,7 +17,7 @@ from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS
 from airflow_handoff.hitl.question import FormField
 from airflow_handoff.server import answer, audit
 from airflow_handoff.server.airflow import shown_question
-from airflow_handoff.server.airflow.guard import JUDGED
+from airflow_handoff.server.airflow.guard import VALIDATED
 
 pytestmark = pytest.mark.asyncio
 
@@ -282,7 +282,7 @@ async def test_an_api_server_without_us_takes_the_answer_of_a_page_that_was_read
     older = copy.copy(api)
 
     async def without_us(scope, receive, send):
-        await api.app({**scope, JUDGED: True}, receive, send)
+        await api.app({**scope, VALIDATED: True}, receive, send)
 
     older.app = without_us
     index = f"-1{shown_question.blanks('what was read')}"

@@ -19,10 +19,10 @@ from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server import audit
 from airflow_handoff.server.answer import AnswerService
-from airflow_handoff.server.errors import AnswerRefused
-from airflow_handoff.server.judgement import Given
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.judgement import Submission
 from airflow_handoff.server.request import Place
-from airflow_handoff.server.respondents import BoundPerson
+from airflow_handoff.server.respondents import SignedUser
 
 MONA = Respondent(id="7", name="mona")
 SERVICE = AnswerService(timedelta(seconds=0.3), running_wait=0.5)
@@ -31,7 +31,7 @@ SERVICE = AnswerService(timedelta(seconds=0.3), running_wait=0.5)
 async def answer(dag_id: str, *options: str, person: Respondent = MONA, **given: Any) -> Any:
     """Answer the task ``ask`` as somebody a link speaks for."""
     inputs = given.pop("inputs", {"n": 4})
-    asked = Given(BoundPerson(person), options or ("Approve",), inputs, "link", given)
+    asked = Submission(SignedUser(person), options or ("Approve",), inputs, "link", given)
     return await SERVICE.answer(Place(dag_id, "run", "ask"), asked)
 
 
@@ -54,7 +54,7 @@ async def test_a_bound_person_answers_once(api: Api, dag_id: str) -> None:
     assert state == ("scheduled" if HAS_AWAITING_INPUT else "deferred")
     (line,) = audited(dag_id)
     assert (line.who, json.loads(line.extra or "")["channel"]) == ("mona", "link")
-    with pytest.raises(AnswerRefused, match="already been answered by mona at 20") as late:
+    with pytest.raises(ApiError, match="already been answered by mona at 20") as late:
         await answer(dag_id, "Reject")
     assert (late.value.status, late.value.facts["answered_by"]) == (409, "mona")
     assert len(audited(dag_id)) == 1
@@ -66,7 +66,7 @@ async def test_of_fifty_at_once_one_is_taken(api: Api, dag_id: str) -> None:
     rows.add_task(dag_id, "run", "ask")
     people = [Respondent(id=str(n), name=f"person {n}") for n in range(50)]
     found = await asyncio.gather(*(answer(dag_id, person=p) for p in people), return_exceptions=True)
-    refused = [item for item in found if isinstance(item, AnswerRefused)]
+    refused = [item for item in found if isinstance(item, ApiError)]
     assert len(refused) == 49
     (line,) = audited(dag_id)
     assert {item.status for item in refused} == {409}
@@ -78,7 +78,7 @@ async def test_only_who_is_asked(api: Api, dag_id: str) -> None:
     """An assigned request takes a bound person who is assigned, by id or name."""
     asked = rows.question(assigned_users=(Respondent(id="7", name="mona"),))
     rows.add_task(dag_id, "run", "ask", asked=asked)
-    with pytest.raises(AnswerRefused) as refused:
+    with pytest.raises(ApiError) as refused:
         await answer(dag_id, person=Respondent(id="8", name="otto"))
     assert refused.value.status == 403
     assert (await answer(dag_id)).reply.status == 200
@@ -89,7 +89,7 @@ async def test_only_who_is_asked(api: Api, dag_id: str) -> None:
 async def test_another_question_is_not_answered(api: Api, dag_id: str, wrong: dict[str, str]) -> None:
     """A link of another attempt, or of another wording."""
     rows.add_task(dag_id, "run", "ask")
-    with pytest.raises(AnswerRefused) as refused:
+    with pytest.raises(ApiError) as refused:
         await answer(dag_id, **wrong)
     assert refused.value.status == 409
     assert rows.stored(dag_id, "run", "ask")[1].responded_at is None  # type: ignore[union-attr]
@@ -119,7 +119,7 @@ async def test_what_changes_at_the_last_moment_is_seen_under_the_lock(
     ]
     for change in changes:
         monkeypatch.setattr(answers, "write", late(change))
-        with pytest.raises(AnswerRefused) as refused:
+        with pytest.raises(ApiError) as refused:
             await answer(dag_id)
         assert refused.value.status == 409
         assert rows.stored(dag_id, "run", "ask")[1].responded_at is None  # type: ignore[union-attr]

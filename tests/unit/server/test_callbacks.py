@@ -23,7 +23,7 @@ from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.callback import Address
 from airflow_handoff.hitl.question import Question
-from airflow_handoff.hitl.state import RequestState, Terms
+from airflow_handoff.hitl.state import CallbackSettings, RequestState
 from airflow_handoff.hitl.token import LinkKeys
 from airflow_handoff.server import callbacks, plugin
 from airflow_handoff.server.pages.html import markdown
@@ -53,7 +53,7 @@ def waiting(**rest: Any) -> dict[str, Any]:
         subject="Paid?", body="A machine.", options=(callback.RECEIVED,), form=callback.form(),
         assigned_users=(callback.SYSTEM,),
     )  # fmt: skip
-    terms = Terms(schema_=SCHEMA, extends=600)
+    terms = CallbackSettings(schema_=SCHEMA, extends=600)
     given = {"deadline": rows.utcnow() + timedelta(seconds=60), **rest}
     return {"asked": asked, "kind": "callback", "callback": terms, **given}
 
@@ -271,8 +271,8 @@ async def test_what_comes_before_the_task_asks_is_kept(api: Api, dag_id: str) ->
 
 async def test_there_is_an_end_to_posts(api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Whoever may post cannot fill a Variable or the audit log."""
-    monkeypatch.setattr(callbacks, "MOST_EARLY", 2)
-    monkeypatch.setattr(callbacks, "MOST_POSTS", 4)
+    monkeypatch.setattr(callbacks, "MAX_EARLY", 2)
+    monkeypatch.setattr(callbacks, "MAX_POSTS", 4)
     rows.add_task(dag_id, "run", "paid", state="queued", row=False, ours=False)
     progress = {"status": "progress"}
     early = [(await post(api, dag_id, progress, once=f"e{number}")).status_code for number in range(3)]

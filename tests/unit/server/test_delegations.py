@@ -16,7 +16,7 @@ from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.delegation import HANDED_OVER, VARIABLE
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.state import Delegation, Untold
+from airflow_handoff.hitl.state import Delegation, Undelivered
 from airflow_handoff.operators.hitl import HITLOperator
 from airflow_handoff.server.airflow import xcoms
 
@@ -203,7 +203,7 @@ async def test_case_nobody_is_left(api, dag_id):
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(carol,)))
     rows.add_task(dag_id, "run", "fine", asked=rows.question(assigned_users=(carol, ALICE)))
     assert inbox.count(inbox.abandoned([dag_id])) == 1
-    rows.add_task(dag_id, "run", "untold", untold=Untold(reasons=("no connection",), nobody=True))
+    rows.add_task(dag_id, "run", "untold", untold=Undelivered(reasons=("no connection",), nobody=True))
     health = (await api.call("GET", "/handoff/v1/health")).json()["findings"]
     found = {one["check"]: one["subject"] for one in health if one["subject"].startswith(dag_id)}
     assert found == {"nobody-left": f"{dag_id}/run/gate", "nobody-told": f"{dag_id}/run/untold"}

@@ -11,7 +11,7 @@ from tests.unit.server import rows
 
 from airflow_handoff.server import answer
 from airflow_handoff.server.airflow.client import AirflowClient, run_apart
-from airflow_handoff.server.airflow.exchanges import Reply
+from airflow_handoff.server.airflow.exchanges import BufferedResponse
 
 pytestmark = pytest.mark.asyncio
 WHO = contextvars.ContextVar("who", default="nobody")
@@ -70,7 +70,7 @@ async def test_case_sqlite_an_answer_that_airflow_rolled_back_is_tried_again(api
         task_id = path[5]
         if failing[task_id]:
             failing[task_id] -= 1
-            return Reply(500, (), b"")
+            return BufferedResponse(500, (), b"")
         return await real(self, *path, **more)
 
     monkeypatch.setattr(AirflowClient, "call", locked)

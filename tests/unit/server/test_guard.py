@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from airflow_handoff.server.airflow import guard as guard_module
-from airflow_handoff.server.airflow.guard import JUDGED, Guard
+from airflow_handoff.server.airflow.guard import VALIDATED, HandoffMiddleware
 
 PATCH = "/api/v2/dags/d/dagRuns/r/taskInstances/t/-1/hitlDetails"
 
@@ -67,7 +67,7 @@ async def _run(app, scope) -> list[dict]:
 async def test_everything_else_passes_byte_for_byte(method, path):
     """The same scope, the same channels, the same messages."""
     bare, behind = Recorder(), Recorder()
-    guard = Guard(behind)
+    guard = HandoffMiddleware(behind)
     guard._on = True
     scope = _scope(method, path)
     kept = dict(scope)
@@ -82,7 +82,7 @@ async def test_websockets_and_lifespan_pass():
     """They have no method and no answer."""
     behind = Recorder()
     for kind in ("websocket", "lifespan"):
-        await Guard(behind)({"type": kind}, _receive, None)
+        await HandoffMiddleware(behind)({"type": kind}, _receive, None)
     assert [call[0]["type"] for call in behind.calls] == ["websocket", "lifespan"]
 
 
@@ -96,7 +96,7 @@ async def test_a_task_that_is_not_ours_passes_byte_for_byte(monkeypatch):
 
     monkeypatch.setattr(guard_module, "_is_ours", not_ours)
     behind = Recorder()
-    guard = Guard(behind)
+    guard = HandoffMiddleware(behind)
     guard._on = True
     scope = _scope("PATCH", PATCH)
     await _run(guard, scope)
@@ -114,9 +114,9 @@ async def test_a_judged_call_and_the_kill_switch_pass_without_a_look(monkeypatch
 
     monkeypatch.setattr(guard_module, "_is_ours", looked)
     behind = Recorder()
-    guard = Guard(behind)
+    guard = HandoffMiddleware(behind)
     guard._on = reason != "off"
-    await _run(guard, _scope("PATCH", PATCH, **({JUDGED: True} if reason == "judged" else {})))
+    await _run(guard, _scope("PATCH", PATCH, **({VALIDATED: True} if reason == "judged" else {})))
     assert len(behind.calls) == 1
 
 
@@ -125,7 +125,7 @@ async def test_a_judged_call_and_the_kill_switch_pass_without_a_look(monkeypatch
 async def test_no_access_log_sees_the_token_of_a_link(path):
     """It prints the query of the server's own copy of the request, however the address ends."""
     scope = _scope("GET", path, query_string=b"token=secret")
-    await _run(Guard(Recorder()), scope)
+    await _run(HandoffMiddleware(Recorder()), scope)
     assert scope["query_string"] == b""
 
 
@@ -139,9 +139,9 @@ async def test_a_header_does_not_open_the_guard(monkeypatch):
         return False
 
     monkeypatch.setattr(guard_module, "_is_ours", look)
-    guard = Guard(Recorder())
+    guard = HandoffMiddleware(Recorder())
     guard._on = True
-    await _run(guard, _scope("PATCH", PATCH) | {"headers": [(JUDGED.encode(), b"1")]})
+    await _run(guard, _scope("PATCH", PATCH) | {"headers": [(VALIDATED.encode(), b"1")]})
     assert looked
 
 
@@ -154,7 +154,7 @@ async def test_an_unreadable_request_is_refused_not_let_through(monkeypatch):
 
     monkeypatch.setattr(guard_module, "_is_ours", broken)
     behind = Recorder()
-    guard = Guard(behind)
+    guard = HandoffMiddleware(behind)
     guard._on = True
     sent = await _run(guard, _scope("PATCH", PATCH))
     assert sent[0]["status"] == 503
@@ -198,7 +198,7 @@ async def test_what_does_not_concern_the_middleware_costs_less_than_a_fifth_of_a
     async def nothing(scope=None, receive=None, send=None):
         pass
 
-    target = Guard(nothing)
+    target = HandoffMiddleware(nothing)
     scope = {"type": "http", "method": "GET", "path": "/api/v2/dags", "root_path": "", "headers": []}
     times = []
     for _ in range(2_000):

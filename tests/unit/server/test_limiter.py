@@ -12,15 +12,15 @@ from typing import Any
 import pytest
 
 from airflow_handoff.server import answer
-from airflow_handoff.server.judgement import Given
-from airflow_handoff.server.limits import Turn
+from airflow_handoff.server.judgement import Submission
+from airflow_handoff.server.limits import WriteLimiter
 from airflow_handoff.server.request import OpenRequest, Place
 
 
 @pytest.mark.parametrize("at_once", [1, 3])
 def test_so_many_at_a_time_in_one_loop_and_again_in_the_next(at_once: int) -> None:
     """A semaphore that was waited for belongs to its loop for good."""
-    turn, inside, most = Turn(at_once), 0, 0
+    turn, inside, most = WriteLimiter(at_once), 0, 0
 
     async def write() -> None:
         nonlocal inside, most
@@ -45,7 +45,7 @@ def test_a_process_hands_few_answers_to_airflow_at_once(
     """Each may hold a database connection while it waits for a lock: the pool has 15 by default."""
     monkeypatch.setattr(answer.answers, "is_sqlite", lambda: sqlite)
     service = answer.AnswerService.configured.__wrapped__(answer.AnswerService)
-    assert isinstance(service.turn, Turn)
+    assert isinstance(service.turn, WriteLimiter)
     assert (service.turn.at_once, service.one_writer) == (at_once, sqlite)
 
 
@@ -63,7 +63,7 @@ def test_refusals_of_a_traced_request_take_turns_too(monkeypatch: pytest.MonkeyP
             inside -= 1
 
     def refuse(*_: Any) -> Any:
-        raise answer.AnswerRefused(409, "No.", code="answered")
+        raise answer.ApiError(409, "No.", code="answered")
 
     def read(_place: Any) -> Any:
         state = SimpleNamespace(events=("asked",), votes=())
@@ -72,10 +72,10 @@ def test_refusals_of_a_traced_request_take_turns_too(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(answer.telemetry, "note_refusal", note)
     monkeypatch.setattr(OpenRequest, "at", read)
     monkeypatch.setattr(answer, "judge", refuse)
-    service = answer.AnswerService(timedelta(0), turn=Turn(2))
+    service = answer.AnswerService(timedelta(0), turn=WriteLimiter(2))
 
     async def many() -> list[Any]:
-        place, given = Place("d", "r", "t"), Given(object(), ("a",), {}, "handoff")
+        place, given = Place("d", "r", "t"), Submission(object(), ("a",), {}, "handoff")
         answers = (service.answer(place, given) for _ in range(12))
         return await asyncio.gather(*answers, return_exceptions=True)
 

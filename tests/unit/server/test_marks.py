@@ -18,7 +18,7 @@ from starlette.routing import Route
 from tests.unit.server import rows
 from tests.unit.server.conftest import Api
 
-from airflow_handoff.server.airflow.guard import Guard
+from airflow_handoff.server.airflow.guard import HandoffMiddleware
 
 pytestmark = pytest.mark.asyncio
 
@@ -48,7 +48,7 @@ async def marked(api: Api, dag_id: str, user: str, state: str = "success", **kno
     inner = Starlette(
         routes=[Route("/api/v2/dags/{dag_id}/dagRuns/{rest:path}", airflows_route, methods=["PATCH"])]
     )
-    async with httpx.AsyncClient(transport=httpx.ASGITransport(Guard(inner))) as client:
+    async with httpx.AsyncClient(transport=httpx.ASGITransport(HandoffMiddleware(inner))) as client:
         path = f"http://airflow.example/api/v2/dags/{dag_id}/dagRuns/run/taskInstances/ask"
         return await client.patch(path, json={"new_state": state}, headers=api.headers(user, **known))
 

@@ -13,7 +13,7 @@ from tests.unit.server import rows
 from airflow_handoff.compat import notes, records
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.server.airflow import xcoms
-from airflow_handoff.server.airflow.guard import Guard
+from airflow_handoff.server.airflow.guard import HandoffMiddleware
 
 pytestmark = pytest.mark.asyncio
 
@@ -41,7 +41,7 @@ async def push(dag_id: str, text: Any, status: int = 201, key: str = "note") -> 
         "path": path,
         "headers": [(b"authorization", b"Bearer " + token)],
     }
-    await Guard(app)(scope, body, ignore)
+    await HandoffMiddleware(app)(scope, body, ignore)
 
 
 async def test_a_text_follows_what_is_there(api, dag_id):

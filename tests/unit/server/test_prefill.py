@@ -14,7 +14,7 @@ import pytest
 
 from airflow_handoff.compat import settings
 from airflow_handoff.server.airflow import page, shown_question
-from airflow_handoff.server.airflow.guard import Guard
+from airflow_handoff.server.airflow.guard import HandoffMiddleware
 from airflow_handoff.server.request import RequestStatus
 
 ASKED_AT = datetime(2026, 1, 1, tzinfo=timezone.utc)
@@ -60,7 +60,7 @@ def ask(
     headers = [(b"accept-encoding", b"gzip")] + ([(b"referer", referer.encode())] if referer else [])
     headers += [(b"cookie", cookie.encode())] if cookie else []
     scope = {"type": "http", "method": "GET", "path": path, "headers": headers}
-    asyncio.run(Guard(airflow)(scope, receive, send))
+    asyncio.run(HandoffMiddleware(airflow)(scope, receive, send))
     whole = b"".join(message["body"] for message in sent[1:])
     if dict(sent[0]["headers"]).get(b"content-encoding") == b"gzip":
         whole = gzip.decompress(whole)

@@ -8,7 +8,7 @@ import pytest
 from tests.unit.server import rows
 
 from airflow_handoff.server.airflow import refresh
-from airflow_handoff.server.airflow.guard import Guard
+from airflow_handoff.server.airflow.guard import HandoffMiddleware
 
 pytestmark = pytest.mark.asyncio
 
@@ -56,7 +56,7 @@ async def _upsert(app, ti_id, question):
         "root_path": "/airflow/prod",
         "headers": [],
     }
-    await Guard(app)(scope, receive, send)
+    await HandoffMiddleware(app)(scope, receive, send)
     return sent
 
 

@@ -346,8 +346,12 @@ async def test_a_costly_form_does_not_stop_the_others(api, dag_id, monkeypatch):
 
     from airflow_handoff.server import answer
 
-    judge, threads = answer.judge, []
-    monkeypatch.setattr(answer, "judge", lambda *a: threads.append(threading.current_thread()) or judge(*a))
+    evaluate_answer, threads = answer.evaluate_answer, []
+    monkeypatch.setattr(
+        answer,
+        "evaluate_answer",
+        lambda *a: threads.append(threading.current_thread()) or evaluate_answer(*a),
+    )
     rows.add_task(dag_id, "run", "gate")
     assert (await api.approve(dag_id, "gate")).status_code == 200
     assert threads

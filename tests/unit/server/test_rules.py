@@ -12,10 +12,10 @@ from tests.unit.server import rows
 
 from airflow_handoff.hitl.verdict import Refused
 from airflow_handoff.server.answer import AnswerService
-from airflow_handoff.server.errors import AnswerRefused
-from airflow_handoff.server.judgement import STATUS, Given
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.judgement import STATUS, Submission
 from airflow_handoff.server.request import Place
-from airflow_handoff.server.respondents import BoundPerson
+from airflow_handoff.server.respondents import SignedUser
 
 SERVICE = AnswerService(timedelta())
 
@@ -33,13 +33,13 @@ async def test_rule(api: Any, dag_id: str, case: dict[str, Any]) -> None:
         rows.add_task(dag_id, "run", name, asked=turn.state.question)
         rows.change_task(dag_id, "run", name, next_kwargs=turn.state.to_kwargs())
         comment = {"comment": turn.answer.comment} if turn.answer.comment is not None else {}
-        person, inputs = BoundPerson(turn.answer.respondent), {**turn.answer.params_input, **comment}
-        given = Given(person, turn.answer.chosen_options, inputs, "link")
+        person, inputs = SignedUser(turn.answer.respondent), {**turn.answer.params_input, **comment}
+        given = Submission(person, turn.answer.chosen_options, inputs, "link")
         answering = SERVICE.answer(Place(dag_id, "run", name), given)
         if not isinstance(turn.decided, Refused):
             assert (await answering).reply.status == 200
             continue
-        with pytest.raises(AnswerRefused) as refused:
+        with pytest.raises(ApiError) as refused:
             await answering
         assert refused.value.status == STATUS[turn.decided.because]
         assert turn.step.expected["says"].lower() in refused.value.detail.lower()

@@ -11,7 +11,7 @@ from airflow_handoff.compat.records import RequestRecord, RequestRow
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Question
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.server.request import LOOK_AGAIN, OpenRequest, RequestStatus, UnreadableState
+from airflow_handoff.server.request import HEARTBEAT_POLL, OpenRequest, RequestStatus, UnreadableState
 
 NOW = datetime(2026, 1, 1, 12, tzinfo=timezone.utc)
 SETTLE = timedelta(seconds=8)
@@ -81,10 +81,10 @@ def test_a_park_settles_with_age():
 def test_a_park_settles_only_after_the_scheduler_came_by():
     """A scheduler that lags has not read the end of the first process yet, however old the park."""
     old = replace(PARKED, updated_at=ago(20))
-    assert OpenRequest.of(replace(old, scheduler_seen_at=ago(15))).settled_in(NOW, SETTLE) == LOOK_AGAIN
+    assert OpenRequest.of(replace(old, scheduler_seen_at=ago(15))).settled_in(NOW, SETTLE) == HEARTBEAT_POLL
     assert OpenRequest.of(replace(old, scheduler_seen_at=ago(12))).settled_in(NOW, SETTLE) == 0.0
     much = replace(old, updated_at=ago(40), scheduler_seen_at=ago(10))
-    assert OpenRequest.of(much).settled_in(NOW, timedelta(seconds=33)) == LOOK_AGAIN
+    assert OpenRequest.of(much).settled_in(NOW, timedelta(seconds=33)) == HEARTBEAT_POLL
 
 
 @pytest.mark.parametrize("seen", [None, ago(31)])

@@ -24,7 +24,7 @@ from airflow_handoff.hitl.question import Question, Respondent
 from airflow_handoff.hitl.state import LOOK_UP, RequestState, unwrapped
 from airflow_handoff.operators.hitl import HITLOperator
 from airflow_handoff.server.airflow import xcoms
-from airflow_handoff.server.airflow.guard import Guard
+from airflow_handoff.server.airflow.guard import HandoffMiddleware
 
 pytestmark = pytest.mark.asyncio
 
@@ -266,7 +266,7 @@ async def test_answers_are_told_to_their_own_task_only(api, dag_id, version):
     await api.approve(dag_id, "gate", user="alice", comment="fine")
     inner = execution.create_task_execution_api_app()
     path = f"/execution/xcoms/{dag_id}/run/gate/handoff_votes_after_try_0"
-    transport = httpx.ASGITransport(Guard(Starlette(routes=[Mount("/execution", inner)])))
+    transport = httpx.ASGITransport(HandoffMiddleware(Starlette(routes=[Mount("/execution", inner)])))
     own = records.read_request(dag_id, "run", "gate", -1)
     async with (
         inner.router.lifespan_context(inner),
@@ -304,7 +304,7 @@ async def test_votes_are_told_only_where_airflow_finds_no_xcom(monkeypatch, stat
     path = "/execution/xcoms/d/run/gate/handoff_votes_after_try_0"
     headers = [(b"authorization", b"Bearer " + token)]
     scope = {"type": "http", "method": "GET", "path": path, "headers": headers}
-    await Guard(app)(scope, None, keep)
+    await HandoffMiddleware(app)(scope, None, keep)
     assert sent[0]["status"] == expected
     body = {"key": "handoff_votes_after_try_0", "value": found or None}
     assert sent[1]["body"] == (json.dumps(body).encode() if expected == 200 else airflows)

@@ -1,1 +1,1 @@
-"""What stands around Airflow's own routes: its page and its tasks keep using them."""
+"""Middleware around the Airflow endpoints that the Airflow UI and running tasks use."""

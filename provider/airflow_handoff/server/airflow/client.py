@@ -1,4 +1,4 @@
-"""Call Airflow's own routes in process, with the caller's credentials."""
+"""Call Airflow's REST API in-process with the caller's credentials."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from urllib.parse import quote, urlencode
 
 from starlette.types import ASGIApp, Message, Scope
 
-from airflow_handoff.server.airflow.exchanges import Reply, hold
-from airflow_handoff.server.airflow.guard import JUDGED
+from airflow_handoff.server.airflow.exchanges import BufferedResponse, hold
+from airflow_handoff.server.airflow.guard import VALIDATED
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -24,7 +24,7 @@ _CREDENTIALS = frozenset({b"authorization", b"cookie", b"host", b"user-agent", b
 
 @dataclass(frozen=True)
 class AirflowClient:
-    """Calls Airflow's own routes with the credentials of one request, as it came to our middleware."""
+    """Calls Airflow's REST API with the credentials of an incoming HTTP request."""
 
     app: ASGIApp
     scope: Scope = field(repr=False)
@@ -40,10 +40,10 @@ class AirflowClient:
         query: Mapping[str, str] | Sequence[tuple[str, str]] = (),
         patch: Mapping[str, Any] | None = None,
         apart: bool = False,
-    ) -> Reply:
-        """Read from a route below ``/api/v2`` as the caller, or send it a *patch*: an answer that was judged.
+    ) -> BufferedResponse:
+        """Send a GET below ``/api/v2`` as the caller, or a PATCH that has already been validated.
 
-        :param apart: whether the call may stop the event loop that it runs in, and gets another.
+        :param apart: Whether to use a separate event loop, because the call may block its loop.
         """
         body = b"" if patch is None else json.dumps(patch).encode()
         headers = [(name, value) for name, value in self.scope["headers"] if name.lower() in _CREDENTIALS]
@@ -59,12 +59,12 @@ class AirflowClient:
             "raw_path": quote(whole, safe="/~:@!$&'()*+,;=").encode(),
             "query_string": urlencode(query).encode(),
             "headers": headers,
-            JUDGED: bool(body),
+            VALIDATED: bool(body),
         }
         return await (run_apart(self._reply(scope, body)) if apart else self._reply(scope, body))
 
-    async def _reply(self, scope: Scope, body: bytes) -> Reply:
-        requests, found = [{"type": "http.request", "body": body}], Reply(500, (), b"")
+    async def _reply(self, scope: Scope, body: bytes) -> BufferedResponse:
+        requests, found = [{"type": "http.request", "body": body}], BufferedResponse(500, (), b"")
         complete = asyncio.Event()
 
         async def receive() -> Message:
@@ -74,7 +74,7 @@ class AirflowClient:
             await complete.wait()
             return {"type": "http.disconnect"}
 
-        async def keep(reply: Reply) -> None:
+        async def keep(reply: BufferedResponse) -> None:
             nonlocal found
             found = reply
             complete.set()
@@ -82,8 +82,8 @@ class AirflowClient:
         try:
             await self.app(scope, receive, hold(keep))
         except Exception:
-            log.exception("Airflow's own route failed: %s %s", scope["method"], scope["path"])
-            return Reply(500, (), b"")
+            log.exception("Internal call to Airflow's API failed: %s %s", scope["method"], scope["path"])
+            return BufferedResponse(500, (), b"")
         return found
 
 
@@ -92,10 +92,10 @@ _loop: asyncio.AbstractEventLoop | None = None
 
 
 async def run_apart(call: Coroutine[Any, Any, T]) -> T:
-    """Run *call* in a second event loop of this process, with the caller's context variables.
+    """Run *call* in a second event loop, with the caller's context variables.
 
-    Up to Airflow 3.3 the audit line is committed on the event loop. On SQLite that waits for the transaction
-    of another request, a task's start for one, whose end needs the same loop: a deadlock until one times out.
+    Up to Airflow 3.3, audit log entries are committed on the event loop. On SQLite, the commit can wait for
+    another request's transaction that needs the same loop to finish, which deadlocks until one times out.
     """
     return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(call, _second_loop()))
 

@@ -1,4 +1,4 @@
-"""Hold a response of Airflow's routes until it is complete, to read it or to change it on its way."""
+"""Buffer responses from Airflow's endpoints in order to read or modify them."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _OF_THE_BODY = (b"content-type", b"content-length", b"content-encoding")
 
 
 @dataclass(frozen=True)
-class Reply:
+class BufferedResponse:
     """A complete HTTP response."""
 
     status: int
@@ -28,43 +28,43 @@ class Reply:
     body: bytes = field(repr=False)
 
     def json(self) -> Any:
-        """Return the body as JSON, ``None`` where it is none."""
+        """Parse the body as JSON. Return ``None`` if it is invalid."""
         packed = any(name.lower() == b"content-encoding" and value == b"gzip" for name, value in self.headers)
         try:
             return json.loads(gzip.decompress(self.body) if packed else self.body)
         except ValueError:
             return None
 
-    def saying(self, content: Any, status: int = 0) -> Reply:
-        """Return this response with another body and, if given, another status."""
+    def with_json(self, content: Any, status: int = 0) -> BufferedResponse:
+        """Return a copy with a new JSON body and, optionally, a new status."""
         body = json.dumps(content).encode()
         headers = [pair for pair in self.headers if pair[0].lower() not in _OF_THE_BODY]
         headers += [(b"content-type", b"application/json"), (b"content-length", str(len(body)).encode())]
-        return Reply(status or self.status, tuple(headers), body)
+        return BufferedResponse(status or self.status, tuple(headers), body)
 
 
 @dataclass(frozen=True)
 class Exchange:
-    """A request to one of Airflow's routes, with the response."""
+    """A request to an Airflow endpoint, and its response."""
 
     request: Request
     began: datetime
     sent: bytes
-    reply: Reply
+    reply: BufferedResponse
 
 
 async def change(
-    changed: Callable[[Exchange], Reply],
+    changed: Callable[[Exchange], BufferedResponse],
     statuses: Container[int],
     app: ASGIApp,
     scope: Scope,
     receive: Receive,
     send: Send,
 ) -> None:
-    """Let *app* respond, and send what *changed* returns; if that fails, send Airflow's own response.
+    """Transform *app*'s response with *changed*. If that raises, send the original response.
 
-    :param changed: runs in a thread, so it may block.
-    :param statuses: responses of other statuses are passed on as they come.
+    :param changed: Runs in a thread, so it may block.
+    :param statuses: The statuses to transform. Other responses pass through.
     """
     began, sent = datetime.now(timezone.utc), bytearray()
 
@@ -73,12 +73,14 @@ async def change(
         sent.extend(message.get("body", b""))
         return message
 
-    async def hand_on(reply: Reply) -> None:
+    async def hand_on(reply: BufferedResponse) -> None:
         try:
             exchange = Exchange(Request(scope), began, bytes(sent), reply)
             reply = await run_in_threadpool(changed, exchange)
         except Exception:
-            log.exception("The response to %s %s stays as it is", scope["method"], scope["path"])
+            log.exception(
+                "Could not modify the response to %s %s; sending it unchanged", scope["method"], scope["path"]
+            )
         await send({"type": "http.response.start", "status": reply.status, "headers": list(reply.headers)})
         await send({"type": "http.response.body", "body": reply.body})
 
@@ -86,7 +88,9 @@ async def change(
 
 
 def hold(
-    hand_on: Callable[[Reply], Awaitable[None]], statuses: Container[int] = ANY, send: Send | None = None
+    hand_on: Callable[[BufferedResponse], Awaitable[None]],
+    statuses: Container[int] = ANY,
+    send: Send | None = None,
 ) -> Send:
     """Return a replacement for *send* that passes complete responses of these *statuses* to *hand_on*."""
     start: Message | None = None
@@ -97,12 +101,12 @@ def hold(
         if message["type"] == "http.response.start" and message["status"] in statuses:
             start = message
         elif start is None:
-            assert send is not None  # noqa: S101 - only who holds all responses has none
+            assert send is not None  # noqa: S101 - send is omitted only if every status is buffered
             await send(message)
         else:
             body.extend(message.get("body", b""))
             if not message.get("more_body", False):
                 headers = tuple((bytes(name), bytes(value)) for name, value in start.get("headers", ()))
-                await hand_on(Reply(start["status"], headers, bytes(body)))
+                await hand_on(BufferedResponse(start["status"], headers, bytes(body)))
 
     return take

@@ -1,7 +1,6 @@
-"""The middleware around Airflow's api-server: answers to our tasks go through the answer service.
+"""Root middleware for the API server, which routes answers to Handoff tasks through the answer service.
 
-It is imported wherever Airflow loads plugins, so what is heavy is imported with the first request that needs
-it, in the api-server.
+Every Airflow process imports this module with the plugin, so expensive imports are deferred until needed.
 """
 
 from __future__ import annotations
@@ -16,20 +15,20 @@ if TYPE_CHECKING:
     from starlette.types import ASGIApp, Receive, Scope, Send
 
     from airflow_handoff.compat.records import Coordinates
-    from airflow_handoff.server.airflow.exchanges import Exchange, Reply
+    from airflow_handoff.server.airflow.exchanges import BufferedResponse, Exchange
 
-    Changed = Callable[[Exchange], Reply]
+    Changed = Callable[[Exchange], BufferedResponse]
 
 log = logging.getLogger(__name__)
 
-#: Scope key of calls that the answer service has judged, which the guard lets through.
-JUDGED = "airflow_handoff.judged"
-#: Scope key under which our own routes find a client of Airflow's.
+#: Scope key that marks an internal call as already validated, so that the middleware passes it through.
+VALIDATED = "airflow_handoff.judged"
+#: Scope key under which Handoff's endpoints find the Airflow API client.
 AIRFLOW = "airflow_handoff.airflow"
-#: Scope key of the query of a signed link, which is removed from the address.
+#: Scope key for a signed link's query string, which is removed from the URL.
 HELD_QUERY = "airflow_handoff.query"
 
-# Written as Starlette's router has it, whose "$" also lets a line break follow.
+# Must match exactly like Starlette's router, whose "$" also allows a trailing newline.
 _ANSWER = re.compile(r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)/taskInstances/([^/]+)/([^/]+)/hitlDetails$")
 _UPSERT = re.compile(r"/execution/hitlDetails/[^/]*\Z")
 _XCOMS, _ASKED = (
@@ -41,16 +40,16 @@ _XCOMS, _ASKED = (
 _KEPT = re.compile("/handoff_(note|once)$")
 
 
-class Guard:
-    """Root middleware: hands on every request unchanged but seven kinds.
+class HandoffMiddleware:
+    """Intercepts the following requests and passes all others through unchanged.
 
-    * ``PATCH /api/v2/.../hitlDetails`` of one of our tasks goes through the answer service.
-    * ``GET /api/v2/.../hitlDetails`` by a browser: see :mod:`.page`.
-    * ``PATCH /api/v2/.../dagRuns/...``: only somebody who may edit Variables marks our tasks a success.
-    * ``POST /execution/hitlDetails/{ti_id}``: the question of this park is written to the row.
-    * ``GET /execution/xcoms/...`` of what only the api-server can tell a task: see :mod:`.xcoms`.
-    * ``POST /execution/xcoms/...`` of what is to outlive the attempt: see :mod:`.xcoms`, too.
-    * Requests to our own routes get a client of Airflow's.
+    * ``PATCH /api/v2/.../hitlDetails`` for a Handoff task goes to the answer service.
+    * ``GET /api/v2/.../hitlDetails`` from a browser is extended; see :mod:`.page`.
+    * ``PATCH /api/v2/.../dagRuns/...`` is checked for Mark Success; see :mod:`.marks`.
+    * ``POST /execution/hitlDetails/{ti_id}`` updates the stored question.
+    * ``GET /execution/xcoms/...`` serves virtual XComs; see :mod:`.xcoms`.
+    * ``POST /execution/xcoms/...`` stores data that must outlive the attempt.
+    * Requests to Handoff's endpoints get an Airflow API client.
     """
 
     def __init__(self, app: ASGIApp) -> None:
@@ -58,7 +57,7 @@ class Guard:
         self._on: bool | None = None
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Take one connection."""
+        """Handle an ASGI connection."""
         if scope["type"] != "http":
             if scope["type"] == "lifespan":
                 from airflow_handoff.server.telemetry import start_gauges
@@ -75,9 +74,9 @@ class Guard:
 
             await self._change(fill, {200}, scope, receive, send)
         elif method == "PATCH" and "/dagRuns" in path and self._is_on():
-            from airflow_handoff.server.airflow.marks import judge
+            from airflow_handoff.server.airflow.marks import authorize_marks
 
-            await judge(self.app, scope, receive, send)
+            await authorize_marks(self.app, scope, receive, send)
         elif method == "POST" and _UPSERT.match(_inner_path(scope)):
             from airflow_handoff.server.airflow.refresh import refresh
 
@@ -92,7 +91,7 @@ class Guard:
             await self._change(keep, {201}, scope, receive, send)
         elif "/handoff/" in path and _inner_path(scope).startswith("/handoff/"):
             if _inner_path(scope).rstrip("/") == "/handoff/link":
-                # Access logs print the server's copy of the address: remove the token there.
+                # Modify the server's own scope, so that the token does not appear in access logs.
                 scope[HELD_QUERY], scope["query_string"] = scope.get("query_string", b""), b""
             await self.app(self._with_client(scope), receive, send)
         else:
@@ -104,15 +103,15 @@ class Guard:
         await change(changed, statuses, self.app, *request)
 
     async def _answer(self, scope: Scope, receive: Receive, send: Send) -> None:
-        place = None if scope.get(JUDGED) or not self._is_on() else _place(scope)
+        place = None if scope.get(VALIDATED) or not self._is_on() else _place(scope)
         try:
             ours = place is not None and await _is_ours(place)
         except Exception:
-            # It may be a task of ours, and an answer that nobody judged could fail it.
+            # This may be a Handoff task, which an unvalidated answer could fail.
             from airflow_handoff.server.errors import ProblemResponse
 
-            log.exception("The guard could not read the request of %s", place)
-            await ProblemResponse(503, "The request cannot be read now: try again.")(scope, receive, send)
+            log.exception("Could not load the request of %s", place)
+            await ProblemResponse(503, "The request could not be loaded. Try again.")(scope, receive, send)
             return
         if not ours:
             await self.app(scope, receive, send)
@@ -135,19 +134,19 @@ class Guard:
 
 
 def _is_browser(scope: Scope) -> bool:
-    """Say whether a browser may ask: it says from where, or keeps cookies."""
+    """Return whether the request has headers that are typical of a browser."""
     return any(name.lower() in (b"cookie", b"referer", b"sec-fetch-site") for name, _ in scope["headers"])
 
 
 def _inner_path(scope: Scope) -> str:
-    """Return the path behind the path of ``[api] base_url``, as Starlette's router sees it."""
+    """Return the path relative to ``[api] base_url``, as Starlette's router sees it."""
     path: str = scope["path"]
     root: str = scope.get("root_path", "")
     return path[len(root) :] if root and f"{path}/".startswith(f"{root}/") else path
 
 
 def _place(scope: Scope) -> Coordinates | None:
-    """Read which task instance an answer is for, just as Airflow does; ``None`` for what it would refuse."""
+    """Parse an answer's task instance exactly as Airflow does. Return ``None`` if the URL is invalid."""
     from pydantic import TypeAdapter
     from starlette.datastructures import QueryParams
 
@@ -161,7 +160,7 @@ def _place(scope: Scope) -> Coordinates | None:
         region = Region.of(QueryParams(scope.get("query_string", b"")))
     except ValueError:
         return None
-    # No task instance has a larger index, and the database would fail.
+    # A larger index would overflow the database column.
     return (found[1], found[2], found[3], map_index, region) if abs(map_index) < 2**31 else None
 
 
@@ -177,6 +176,6 @@ async def _is_ours(place: Coordinates) -> bool:
         try:
             return record is not None and is_ours(record)
         except HandoffError:
-            return True  # The answer service says what is wrong with it, to those who may answer.
+            return True  # The answer service reports the error to authorized users.
 
     return await run_in_threadpool(look)

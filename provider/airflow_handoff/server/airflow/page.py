@@ -1,11 +1,10 @@
-"""What Airflow's own page gets beside what Airflow says of an open question of ours.
+"""Extend the HITL details that the Airflow UI receives for a pending Handoff request.
 
-* A field that a link names is filled in. Airflow 3.3's page reads the options out of a link and ignores the
-  fields; 3.1's and 3.2's fill in only fields that have no default. The browser names the page's address,
-  query included, in the ``Referer`` of the page's own request for the question.
-* Its answer says which question was shown; see ``shown_question.py``.
-* Why this person's last answer was refused stands above it, since the page shows a refusal by the name of its
-  status only. The browser keeps the reason for some minutes, for the question's own address.
+* Prefill fields from a link. The UI of Airflow 3.3 ignores field values in links, and 3.1 and 3.2 apply them
+  only to fields without a default. The link's query is read from the ``Referer`` header.
+* Mark which question was displayed; see ``shown_question.py``.
+* Show why the user's last answer was not accepted, because the UI displays only the HTTP status. The reason
+  is stored for a few minutes in a cookie scoped to the request's URL.
 """
 
 from __future__ import annotations
@@ -27,23 +26,23 @@ from airflow_handoff.hitl.links import prefilled
 from airflow_handoff.hitl.text import escaped
 from airflow_handoff.server import signing
 from airflow_handoff.server.airflow import shown_question
-from airflow_handoff.server.airflow.exchanges import Exchange, Reply
-from airflow_handoff.server.errors import AnswerRefused
+from airflow_handoff.server.airflow.exchanges import BufferedResponse, Exchange
+from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.request import OpenRequest, Place, is_ours
 
 log = logging.getLogger(__name__)
 
-#: Event of a refusal in Airflow's audit log.
+#: The audit log event for an answer that was not accepted.
 REFUSED = "handoff_refused"
-#: Cookie with the reason of the last refusal.
+#: The cookie that stores the last error message.
 COOKIE = "handoff-refused"
 #: Its lifetime in seconds, and its size in bytes.
 KEPT, MOST = 600, 2000
 _SALT = "airflow-handoff.refusal"
 
 
-def fill(exchange: Exchange) -> Reply:
-    """Add to Airflow's description of one question, or of a list, what a browser needs."""
+def fill(exchange: Exchange) -> BufferedResponse:
+    """Extend a HITL detail response, or a list of them, for a browser."""
     request, reply = exchange.request, exchange.reply
     from_a_page = shown_question.from_a_page(request.headers)
     content: Any = reply.json() if from_a_page or request.cookies else None
@@ -52,7 +51,7 @@ def fill(exchange: Exchange) -> Reply:
     if not ours:
         return reply
     is_one = details == [content]
-    # Without the guard, answers go to Airflow's route, which does not know the marks.
+    # If this setting is off, answers go directly to Airflow's endpoint, which ignores the markers.
     guarded = settings.switch("guard_airflow_api")
     if not from_a_page:
         path = shown_question.answer_path(request.scope) if guarded and is_one else ""
@@ -60,21 +59,21 @@ def fill(exchange: Exchange) -> Reply:
         header = () if cookie is None else ((b"set-cookie", cookie.encode("latin-1")),)
         return replace(reply, headers=(*reply.headers, *header))
     if is_one and (place := shown_question.place_of(content)):
-        # Links and refusals are about one question, not about a list.
+        # Prefilled values and errors apply to a single request, not to a list.
         if isinstance(content.get("params"), dict):
             content["params"] = prefilled(content["params"], _query_of_the_page(request, place))
         if reason := _last_refusal(request):
-            told = f"> **Your last answer was not taken.** {escaped(' '.join(reason.split()))}"
+            told = f"> **Your last answer was not accepted.** {escaped(' '.join(reason.split()))}"
             content["body"] = f"{told}\n\n{content.get('body') or ''}".rstrip()
     if guarded:
         shown_question.add(details, ours)
-    return reply.saying(content)
+    return reply.with_json(content)
 
 
 def _query_of_the_page(request: Request, place: Coordinates) -> str:
     """Return the query of the page that sent the request, if it is the page of the task at *place*."""
     task: tuple[str, ...] = ()
-    with contextlib.suppress(ValueError):  # no address, or none of a task
+    with contextlib.suppress(ValueError):  # The Referer is not a valid URL.
         address = urlsplit(request.headers.get("referer", ""))
         match [unquote(part) for part in address.path.rpartition("/dags/")[2].split("/")]:
             case [dag_id, "runs", run_id, "tasks", task_id, "required_actions"]:
@@ -85,21 +84,21 @@ def _query_of_the_page(request: Request, place: Coordinates) -> str:
 
 
 def _ours(details: list[Any]) -> dict[Any, OpenRequest]:
-    """Return the requests of ours among Airflow's descriptions, read after Airflow read them."""
+    """Load the Handoff requests among *details*. They may have changed since Airflow read them."""
     places = [place for place in map(shown_question.place_of, details) if place is not None]
     found = {}
     for record in records.read_requests(places):
-        with contextlib.suppress(HandoffError):  # which its task and the answer service will tell
+        with contextlib.suppress(HandoffError):  # Reported by the task and the answer service.
             if is_ours(record):
                 found[record.coordinates] = OpenRequest.of(record)
     return found
 
 
-# -- refusals
+# -- Error messages
 
 
 def refusal_cookie(reason: str, path: str) -> str:
-    """Return the ``Set-Cookie`` that keeps a reason for the question at *path*; an empty one clears it."""
+    """Return the ``Set-Cookie`` value that stores *reason* for *path*. An empty reason clears it."""
     signer = signing.serializer(_SALT) if reason else None
     value, age = "", 0
     if signer is not None:
@@ -108,9 +107,9 @@ def refusal_cookie(reason: str, path: str) -> str:
 
 
 def _last_refusal(request: Request) -> str:
-    """Return the reason that this browser keeps, or an empty text.
+    """Return the error message in the cookie, or an empty string.
 
-    Another program on the same host can set a cookie, too, so the reason is signed.
+    The cookie is signed, because other applications on the same host can set cookies too.
     """
     value = request.cookies.get(COOKIE)
     signer = signing.serializer(_SALT) if value else None
@@ -120,10 +119,12 @@ def _last_refusal(request: Request) -> str:
         return ""
 
 
-def note_refusal(place: Place, who: str, refused: AnswerRefused) -> None:
-    """Write the reason to Airflow's audit log, beside the task; blocks on the database."""
+def note_refusal(place: Place, who: str, refused: ApiError) -> None:
+    """Write the error to the task's audit log. Blocks on the database."""
     extra = json.dumps({"channel": "airflow", "code": refused.code, "reason": refused.detail})
     try:
         records.write_audit_at(REFUSED, *place[:4], who, extra, try_number=None)
     except Exception:
-        log.warning("The refusal of an answer to %s is not in the audit log", place.task_id, exc_info=True)
+        log.warning(
+            "Could not write the audit log entry for an invalid answer to %s", place.task_id, exc_info=True
+        )

@@ -1,12 +1,11 @@
-"""An answer carries which question its reader saw, so that it cannot answer a later one.
+"""Tie an answer to the question that was displayed, so that a stale tab cannot answer a newer one.
 
-Airflow's page sends an answer to the address of the task instance that the question's description names. So
-in its copy of one of our open questions blanks follow the map index, and say which question it is. Nobody
-sees them, and ``-1`` with blanks is -1 to the page, to Airflow and to an api-server of any version of this
-package. They belong to the question on the screen: two tabs of one browser have their own.
+The Airflow UI builds the answer URL from the task instance in the HITL detail. Handoff appends Unicode spaces
+that identify the question to its map index. They are invisible, and the UI, Airflow and every version of
+Handoff still parse the index as a number. Each browser tab therefore has its own marker.
 
-A browser that does not say that a page asks gets a cookie for the question's own address instead, which says
-what it has read last. Others say the same in a header.
+A browser that does not identify the originating page gets a cookie scoped to the request's URL instead. Other
+clients send the marker in a header.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from airflow_handoff.compat.records import Coordinates
 from airflow_handoff.hitl.question import SEEN
 from airflow_handoff.server.request import OpenRequest, RequestStatus
 
-#: Hidden form field with the mark in 0.1, whose pages may still be open.
+#: The hidden form field that carried the marker in 0.1, whose pages may still be open.
 FIELD = SEEN
 #: U+2000 to U+2007, one for each digit: Python, JavaScript and Airflow's validation strip them from a number.
 _BLANKS = [chr(code) for code in range(0x2000, 0x2008)]
@@ -30,54 +29,54 @@ _BLANKS = [chr(code) for code in range(0x2000, 0x2008)]
 _DIGITS = 11
 #: Header for clients other than browsers.
 HEADER = "handoff-seen"
-#: Cookie for browsers that do not say whether a page sent the request.
+#: Cookie for browsers that do not identify the originating page.
 COOKIE = "handoff-seen"
-#: Mark of a question that is not open any more.
+#: The marker of a question that is no longer pending.
 NOTHING = "not open"
 _API = ("/api/", "/handoff/", "/execution/")
 
 
 def mark(request: OpenRequest) -> str:
-    """Identify the open question: by its attempt, and by the question's digest once it is parked.
+    """Identify the pending question by its attempt and, once the task is suspended, its digest.
 
-    A vote does not change the mark; a clear, a retry and another question do.
+    A vote does not change the marker. A clear, a retry or a new question does.
     """
     row = request.record.row
     if request.state is not None or row is None:
         return f"{request.record.ti_id}:{request.digest if request.state is not None else ''}"
-    # A program in another language may ask twice in one attempt: the time tells its questions apart.
+    # A non-Python task may ask twice in one attempt, so the timestamp distinguishes its questions.
     return f"{request.record.ti_id}:@{row.created_at.isoformat()}"
 
 
 def blanks(text: str) -> str:
-    """Encode a mark as blanks: the first bits of its hash."""
+    """Encode a truncated hash of a marker as Unicode spaces."""
     number = int.from_bytes(hashlib.sha256(text.encode()).digest()[:8], "big") % 8**_DIGITS
     return "".join(_BLANKS[int(digit)] for digit in f"{number:0{_DIGITS}o}")
 
 
 def blanks_after(map_index: str) -> str | None:
-    """Return the blanks that a page's answer has in its address, if any."""
+    """Return the marker spaces at the end of a map index, if any."""
     return map_index[len(map_index.rstrip("".join(_BLANKS))) :] or None
 
 
 def shows(request: OpenRequest, found: str) -> bool:
-    """Check whether blanks stand for the open question, whether it was read before the park or after."""
+    """Return whether *found* marks the pending question, as read before or after suspension."""
     record = request.record
     asked = f"{record.ti_id}:@{record.row.created_at.isoformat()}" if record.row else ""
     return found in (blanks(f"{record.ti_id}:{request.digest}"), blanks(asked))
 
 
 def answer_path(scope: Mapping[str, Any]) -> str:
-    """Return the path of the question's answer route as the browser wrote it, or an empty text."""
+    """Return the answer endpoint's path as the browser sent it, or an empty string."""
     path = scope.get("raw_path", b"").decode("latin-1").partition("?")[0]
     root = scope.get("root_path", "")
-    whole = path if path.startswith(root) else root + path  # a proxy may have taken the root off
+    whole = path if path.startswith(root) else root + path  # A proxy may have stripped the prefix.
     one = path.endswith("/hitlDetails") and "/taskInstances/" in path
     return re.sub("(%E2%80%8[0-7])+", "", whole, flags=re.IGNORECASE) if one else ""
 
 
 def expectation(text: object) -> dict[str, Any]:
-    """Turn a mark into facts that the open question must have; an unreadable mark matches nothing."""
+    """Parse a marker into the expected request attributes. An invalid marker matches nothing."""
     ti_id, colon, digest = str(text).partition(":")
     if digest.startswith("@"):
         return {"ti_id": ti_id, "created_at": digest[1:]}
@@ -96,7 +95,7 @@ def from_a_page(headers: Mapping[str, str]) -> bool:
 
 
 def add(details: Iterable[Any], requests: Mapping[Coordinates, OpenRequest]) -> None:
-    """Put the marks of our open *requests* into Airflow's descriptions, which were read before them."""
+    """Add the markers of *requests* to *details*, which Airflow loaded earlier."""
     for detail in details:
         if (shown := _shown(detail, requests)) is None:
             continue
@@ -108,7 +107,7 @@ def add(details: Iterable[Any], requests: Mapping[Coordinates, OpenRequest]) -> 
 
 
 def cookie(detail: Any, requests: Mapping[Coordinates, OpenRequest], path: str) -> str | None:
-    """Return the ``Set-Cookie`` for the answer route at *path*, if an open question of ours is shown."""
+    """Return the marker cookie for *path*, if *detail* is a pending Handoff request."""
     shown = None if ";" in path else _shown(detail, requests)
     return (
         None if shown is None else f"{COOKIE}={shown or 'not-open:'}; Path={path}; HttpOnly; SameSite=Strict"
@@ -116,7 +115,7 @@ def cookie(detail: Any, requests: Mapping[Coordinates, OpenRequest], path: str) 
 
 
 def place_of(detail: Any) -> Coordinates | None:
-    """Return the coordinates in Airflow's description of a question."""
+    """Return the task instance key in a HITL detail."""
     task = detail.get("task_instance") if isinstance(detail, Mapping) else None
     if not isinstance(task, Mapping):
         return None
@@ -125,7 +124,7 @@ def place_of(detail: Any) -> Coordinates | None:
 
 
 def _shown(detail: Any, requests: Mapping[Coordinates, OpenRequest]) -> str | None:
-    """Return the mark of an open question of ours; an empty one if it was asked again in between."""
+    """Return a pending request's marker, or an empty string if *detail* is already outdated."""
     place = place_of(detail)
     request = requests.get(place) if place else None
     if request is None or detail.get("response_received"):
@@ -133,7 +132,7 @@ def _shown(detail: Any, requests: Mapping[Coordinates, OpenRequest]) -> str | No
     if request.status not in (RequestStatus.OPEN, RequestStatus.BUSY):
         return None
     task, record = detail["task_instance"], request.record
-    # Airflow's route for one try returns no id.
+    # Airflow's endpoint for a specific try returns no ID.
     same = str(task["id"]) == record.ti_id if "id" in task else task.get("try_number") == record.try_number
     # Python 3.10 cannot parse the Z.
     asked_at = datetime.fromisoformat(detail["created_at"].replace("Z", "+00:00"))

@@ -1,9 +1,8 @@
-"""XComs that only the api-server can serve: a task asks for them, or pushes them, like any other.
+"""Virtual XComs, through which tasks exchange data with the API server plugin.
 
-Answers outlive the worker that was to hear them: Airflow clears the resume kwargs of a task that failed or
-was put off, and a worker cannot read the audit log. Nor does it know who has left. The task asks for an XCom
-that does not exist; where Airflow says so, having checked its token, the response is ours. A program's
-worker learns like that how long its task may take.
+Workers cannot read the audit log or user accounts. To recover answers after a failure or reschedule, find
+deactivated users, or get a non-Python task's timeout, a task pulls an XCom that does not exist. Once Airflow
+has verified the task's token and returned 404, the middleware replaces the response.
 """
 
 from __future__ import annotations
@@ -23,41 +22,40 @@ from airflow_handoff.hitl.endings import LEFT_AMONG, people_of
 from airflow_handoff.hitl.question import COMMENT, SEEN, Respondent
 from airflow_handoff.hitl.state import THREADS, RequestState
 from airflow_handoff.server import audit
-from airflow_handoff.server.airflow.exchanges import Exchange, Reply
+from airflow_handoff.server.airflow.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.request import Place
 
 log = logging.getLogger(__name__)
 
-#: Prefixes of the keys for earlier answers, and for what was done once; the number of the last try that does
-#: not count follows.
+#: Key prefixes for earlier answers and ``once()`` results, followed by the last try number to ignore.
 KEY, DONE = "handoff_votes_after_try_", "handoff_done_after_try_"
-#: Event in the audit log, and key of the XCom: something that a function did once.
+#: The audit log event and XCom key for a ``once()`` result.
 ONCE = "handoff_once"
 XCOMS = "/execution/xcoms/"
-#: Answers that are read at most.
+#: The maximum number of audit log entries to read.
 MOST = 1_000
 
 
-def restore(exchange: Exchange) -> Reply:
-    """Respond to a task that reads one of our XComs.
+def restore(exchange: Exchange) -> BufferedResponse:
+    """Serve a virtual XCom.
 
-    A stored XCom of that name is ignored: whoever may write XComs may not vote for others.
+    A stored XCom with the same key is ignored, so that users who can write XComs cannot forge votes.
     """
     reply, path, found = exchange.reply, exchange.request.scope["path"], []
     try:
         if reply.status == 200 or _misses_the_xcom(reply):
-            found = _told(path, attempt_of(exchange.request))
+            found = _virtual_xcom(path, attempt_of(exchange.request))
     except Exception:
-        log.exception("What a task asks for with %s could not be read", path)
+        log.exception("Could not serve the virtual XCom %s", path)
     if not found and reply.status == 404:
         return reply
-    return reply.saying({"key": path.rpartition("/")[2], "value": found or None}, 200)
+    return reply.with_json({"key": path.rpartition("/")[2], "value": found or None}, 200)
 
 
-def _misses_the_xcom(reply: Reply) -> bool:
-    """Check that the XCom is missing, not the route: only the route checks the task's token.
+def _misses_the_xcom(reply: BufferedResponse) -> bool:
+    """Return whether the 404 came from the XCom endpoint, which has verified the task's token.
 
-    For an ``Airflow-API-Version`` before its first, Airflow has no route.
+    Airflow also returns 404, without authentication, for an ``Airflow-API-Version`` that is too old.
     """
     detail = (reply.json() or {}).get("detail")
     return isinstance(detail, dict) and detail.get("reason") == "not_found"
@@ -69,7 +67,7 @@ def attempt_of(request: Request) -> str:
     return str(jwt.decode(token, options={"verify_signature": False})["sub"])
 
 
-def _told(path: str, attempt: str) -> list[Any]:
+def _virtual_xcom(path: str, attempt: str) -> list[Any]:
     key = path.rpartition("/")[2]
     if key == limits.KEY:
         return limits.read_limit(attempt)
@@ -85,14 +83,14 @@ def _told(path: str, attempt: str) -> list[Any]:
 
 
 def threads(attempt: str) -> list[Any]:
-    """Return what messages about the request of the attempt before answer, if it was open to its end."""
+    """Return the notification threads of the previous attempt, if its request was still pending."""
     record = records.read_attempt(attempt)
     left = RequestState.from_kwargs(records.read_left_kwargs(record)) if record else None
     return list(left.threads.items()) if left else []
 
 
 def done(key: str, attempt: str) -> list[Any]:
-    """Return what a function did once in earlier attempts, each with its name and value."""
+    """Return the names and values of the ``once()`` results from earlier attempts."""
     record, number = records.read_attempt(attempt), key.removeprefix(DONE)
     if record is None or not number.isdecimal():
         return []
@@ -101,27 +99,27 @@ def done(key: str, attempt: str) -> list[Any]:
 
 
 def handed_over(attempt: str) -> list[Any]:
-    """Return whose place in the requests of a task was given to whom, the latest last."""
+    """Return a task's reassignments as ``[from, to]`` pairs, oldest first."""
     record = records.read_attempt(attempt)
     lines = audit.lines_of(Place(*record.coordinates), HANDED_OVER, limit=MOST) if record else ()
     return [[facts["from"], facts["to"]] for facts in map(audit.facts_of, lines) if "to" in facts]
 
 
 def _left(people: Iterable[Respondent]) -> list[str]:
-    """Return the ids of people without an active account, as far as the auth manager can tell."""
+    """Return the IDs of the users who are known to have no active account."""
     found = []
     for person in people:
         try:
             accounts.account(person.id, person.name)
-        except accounts.NoAccount as nobody:
-            found += [person.id] if nobody.certain else []
+        except accounts.NoAccount as error:
+            found += [person.id] if error.certain else []
     return found
 
 
 def votes(path: str, attempt: str) -> list[dict[str, Any]]:
-    """Return the answers to a task instance in the form that operators read, oldest first.
+    """Return a task instance's answers in the format that operators read, oldest first.
 
-    :param attempt: the id of the attempt that asks. Unlike XComs, a task reads its own answers only.
+    :param attempt: The ID of the calling attempt. A task can read only its own answers.
     """
     dag_id, _, rest = path.partition(XCOMS)[2].partition("/")
     place, _, key = rest.rpartition("/")
@@ -137,22 +135,22 @@ def votes(path: str, attempt: str) -> list[dict[str, Any]]:
     found = [vote for line in lines if (vote := _vote(line)) is not None]
     row = record.row
     if row is None or row.responded_at is None or row.responded_by is None:
-        return found  # The latest answer was counted or refused, if there was one.
+        return found  # The task has already processed the latest answer, if any.
     # The row also has the payload of a callback, which the audit log does not keep.
     inputs = {name: value for name, value in row.params_input.items() if name not in (COMMENT, SEEN)}
-    standing = {"stands": True, "params_input": inputs, "responded_at": row.responded_at.isoformat()}
+    current = {"stands": True, "params_input": inputs, "responded_at": row.responded_at.isoformat()}
     who, chosen = Respondent.of(row.responded_by), list(row.chosen_options)
     if found and (found[-1]["respondent"]["id"], found[-1]["chosen_options"]) == (who.id, chosen):
-        found[-1].update(standing)
+        found[-1].update(current)
         return found
-    # Without a line of ours, the plugin was off. After a clear the row may still have the earlier answer, and
-    # Airflow 3.1 does not say when the attempts after it began.
+    # There is no audit log entry, so the plugin was disabled. After a clear the row may still have the old
+    # answer, and Airflow 3.1 does not record when later attempts started.
     begun = int(number) and of_task("running", limit=1)
     if begun == 0 or (begun and begun[0].when < row.responded_at):
         asked = {"subject": row.subject, "body": row.body, "options": list(row.options)}
         comment = row.params_input.get(COMMENT)
         more = {"respondent": who.model_dump(), "chosen_options": chosen, "comment": comment, "asked": asked}
-        found.append({**standing, **more})
+        found.append({**current, **more})
     return found
 
 
@@ -175,15 +173,14 @@ def _vote(line: records.AuditLine) -> dict[str, Any] | None:
         return None
 
 
-def keep(exchange: Exchange) -> Reply:
-    """Keep what a task pushed for longer than its attempt.
+def keep(exchange: Exchange) -> BufferedResponse:
+    """Store a pushed value that must outlive the attempt: a ``once()`` result or a Dag run note.
 
-    That is a text for the note of its run: from version 3.4 on Airflow lets a task replace the note, but not
-    read it, so that notes by people would be lost. Or it is what a function did that no retry may repeat.
+    Since Airflow 3.4 a task can replace the note but not read it, which would overwrite users' notes.
     """
     task, sent = records.read_attempt(attempt_of(exchange.request)), json.loads(exchange.sent)
     if task is not None and exchange.request.scope["path"].endswith(ONCE):
         records.write_audit(ONCE, task, task.task_id, json.dumps(sent))
     elif task is not None and not notes.add_to_note(task.dag_id, task.run_id, str(sent)):
-        log.warning("The note of %s, run %s, has no room for %r", task.dag_id, task.run_id, sent)
+        log.warning("The note of %s, run %s, is too long to append %r", task.dag_id, task.run_id, sent)
     return exchange.reply

@@ -22,7 +22,7 @@ from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.server import delegations, withdrawal
 from airflow_handoff.server.answer import AnswerService
 from airflow_handoff.server.caller import Client, InLoop, User
-from airflow_handoff.server.errors import AnswerRefused
+from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms, link, lists, view
 from airflow_handoff.server.pages.html import Sealed, home, page_of, render
 from airflow_handoff.server.request import OpenRequest, Place
@@ -53,7 +53,7 @@ async def _place(
     try:
         return Place(dag_id, run_id, task_id, map_index, iteration or records.Region.of(request.query_params))
     except ValueError:
-        raise AnswerRefused(400, "region_id and region_index do not name a task instance.") from None
+        raise ApiError(400, "region_id and region_index do not name a task instance.") from None
 
 
 ThePlace = Annotated[Place, Depends(_place)]
@@ -62,7 +62,7 @@ ThePlace = Annotated[Place, Depends(_place)]
 def _found(place: Place, user: Any) -> OpenRequest:
     """Return the request at *place*, if *user* may read it."""
     if not apiserver.may_access(user, "GET", "HITL_DETAIL", place.dag_id):
-        raise AnswerRefused(403, f"You may not read requests of the Dag {place.dag_id}.")
+        raise ApiError(403, f"You may not read requests of the Dag {place.dag_id}.")
     return OpenRequest.at(place)
 
 
@@ -93,7 +93,7 @@ async def send_withdrawal(request: Request, place: ThePlace, user: User, airflow
     asked = await run_in_threadpool(_found, place, user)
     try:
         await withdrawal.withdraw(asked, sent.get("ti_id", ""), sent.get("note", ""), user, airflow)
-    except AnswerRefused as refused:
+    except ApiError as refused:
         return await run_in_threadpool(_page, request, asked, user, refused.status, refused=refused)
     return RedirectResponse(f"{page_of(request, asked.record)}&sent=withdrawn", 303)
 
@@ -107,14 +107,14 @@ async def send_hand_over(request: Request, place: ThePlace, user: User) -> Respo
     whom = sent.get("to", "").strip()
     try:
         if not whom:
-            raise AnswerRefused(409, "Say who is to answer.")
+            raise ApiError(409, "Say who is to answer.")
         await run_in_threadpool(
             delegations.hand_over, asked, user, sent.get("from"), whom, sent.get("note", "")
         )
-    except AnswerRefused as refused:
-        told = AnswerRefused(409, refused.detail)
+    except ApiError as refused:
+        told = ApiError(409, refused.detail)
         return await run_in_threadpool(_page, request, asked, user, refused.status, refused=told)
-    done = "handed" if await run_in_threadpool(delegations.can_tell, whom) else "unsure"
+    done = "handed" if await run_in_threadpool(delegations.can_verify_user, whom) else "unsure"
     return RedirectResponse(f"{page_of(request, asked.record)}&sent={done}", 303)
 
 
@@ -126,25 +126,23 @@ async def send_answer(request: Request, place: ThePlace, user: User, airflow: Cl
     asked = await run_in_threadpool(_found, place, user)
     try:
         if not await run_in_threadpool(apiserver.may_access, user, "PUT", "HITL_DETAIL", place.dag_id):
-            raise AnswerRefused(403, f"You may not answer requests of the Dag {place.dag_id}.")
+            raise ApiError(403, f"You may not answer requests of the Dag {place.dag_id}.")
         await AnswerService.configured().answer(place, forms.given(user, sent, asked, "page"), airflow)
-    except AnswerRefused as refused:
+    except ApiError as refused:
         return await run_in_threadpool(_refused_page, request, place, user, sent, refused)
     way = lists.way_on(request).get("list")
     there = f"{home(request)}/next?{way}" if way else page_of(request, asked.record)
     return RedirectResponse(f"{there}&sent=1", 303)
 
 
-def _refused_page(
-    request: Request, place: Place, user: Any, sent: forms.Sent, refused: AnswerRefused
-) -> Response:
+def _refused_page(request: Request, place: Place, user: Any, sent: forms.Sent, refused: ApiError) -> Response:
     """Show the page again: with the input if the question is still the same, else with the open one."""
     asked = _found(place, user)
     if sent.get("digest") == asked.digest and sent.get("ti_id") == asked.record.ti_id:
         return _page(request, asked, user, refused.status, sent=sent, refused=refused)
     if refused.code == "asked_again":
         said = "This request has been asked again since you opened it, and your answer was not taken."
-        refused = AnswerRefused(409, f"{said} What you see here is the open question.")
+        refused = ApiError(409, f"{said} What you see here is the open question.")
     return _page(request, asked, user, refused.status, refused=refused)
 
 
@@ -153,7 +151,7 @@ async def go_back(request: Request, packed: str, _user: User) -> Response:
     """Return to one of our pages after a login."""
     path = unpacked(packed)
     if path is None:
-        raise AnswerRefused(404, "There is no such page.")
+        raise ApiError(404, "There is no such page.")
     return RedirectResponse(f"{home(request)}{path}", 302)
 
 
@@ -218,7 +216,7 @@ async def _unreadable(request: Request, error: Any) -> Response:
 def build() -> ASGIApp:
     """Build the pages."""
     app = FastAPI(openapi_url=None, docs_url=None, redoc_url=None)
-    app.add_exception_handler(AnswerRefused, _refused)
+    app.add_exception_handler(ApiError, _refused)
     app.add_exception_handler(HTTPException, _http)
     app.add_exception_handler(HandoffError, _unreadable)
     app.add_exception_handler(RequestValidationError, _malformed)

@@ -13,8 +13,8 @@ from starlette.requests import Request
 
 from airflow_handoff.hitl.question import COMMENT, Question
 from airflow_handoff.server import signing
-from airflow_handoff.server.errors import AnswerRefused
-from airflow_handoff.server.judgement import Given
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.judgement import Submission
 from airflow_handoff.server.pages.widgets import read
 from airflow_handoff.server.request import OpenRequest
 
@@ -30,15 +30,15 @@ async def sent_by(request: Request) -> Sent:
     """Read the form that a browser sent."""
     # For browsers without this header the mark of the form has to do.
     if request.headers.get("sec-fetch-site", "same-origin") not in ("same-origin", "none"):
-        raise AnswerRefused(403, "This form was sent by another site: nothing was done.")
+        raise ApiError(403, "This form was sent by another site: nothing was done.")
     kind = request.headers.get("content-type", "").partition(";")[0].strip().lower()
     if kind != "application/x-www-form-urlencoded":
-        raise AnswerRefused(415, "Send the form as application/x-www-form-urlencoded.")
+        raise ApiError(415, "Send the form as application/x-www-form-urlencoded.")
     try:
         text = (await request.body()).decode()
         return Sent(parse_qsl(text, keep_blank_values=True, max_num_fields=_MAX_FIELDS, errors="strict"))
     except ValueError:
-        raise AnswerRefused(400, "The form cannot be read: no UTF-8, or too many fields.") from None
+        raise ApiError(400, "The form cannot be read: no UTF-8, or too many fields.") from None
 
 
 def control(index: int) -> str:
@@ -59,11 +59,11 @@ def inputs(sent: Sent, question: Question) -> dict[str, Any]:
     return found
 
 
-def given(user: Any, sent: Sent, asked: OpenRequest, channel: str) -> Given:
-    """Turn a form into an answer to the question that its reader saw."""
+def given(user: Any, sent: Sent, asked: OpenRequest, channel: str) -> Submission:
+    """WriteLimiter a form into an answer to the question that its reader saw."""
     expected = {"ti_id": sent.get("ti_id", ""), "digest": sent.get("digest", "")}
     filled = inputs(sent, asked.question) if asked.record.row is not None else {}
-    return Given(user, tuple(sent.getlist("option")), filled, channel, expected)
+    return Submission(user, tuple(sent.getlist("option")), filled, channel, expected)
 
 
 def mark(who: str) -> str:
@@ -90,11 +90,11 @@ def check_mark(sent: Sent, who: str) -> None:
     try:
         found = _serializer().loads(sent.get("mark", ""), max_age=MAX_AGE)
     except itsdangerous.SignatureExpired:
-        raise AnswerRefused(403, "This page has been open for too long: load it again.") from None
+        raise ApiError(403, "This page has been open for too long: load it again.") from None
     except itsdangerous.BadData:
         found = None
     if found != _digest(who):
-        raise AnswerRefused(403, "This form is of no page that was made for you: nothing was done.")
+        raise ApiError(403, "This form is of no page that was made for you: nothing was done.")
 
 
 def _digest(who: str) -> str:
@@ -104,5 +104,5 @@ def _digest(who: str) -> str:
 def _serializer() -> itsdangerous.URLSafeTimedSerializer:
     found = signing.serializer(_SALT)
     if found is None:
-        raise AnswerRefused(503, "This page needs [api] secret_key: set it, the same for all api-servers.")
+        raise ApiError(503, "This page needs [api] secret_key: set it, the same for all api-servers.")
     return found

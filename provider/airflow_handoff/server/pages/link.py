@@ -21,13 +21,13 @@ from airflow_handoff.compat import records
 from airflow_handoff.hitl.token import LinkClaim, LinkRefused
 from airflow_handoff.server import audit, signing
 from airflow_handoff.server.airflow.guard import HELD_QUERY
-from airflow_handoff.server.answer import MOST_VOTERS, AnswerService
-from airflow_handoff.server.errors import AnswerRefused
+from airflow_handoff.server.answer import MAX_VOTE_ATTEMPTS, AnswerService
+from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import Rate
 from airflow_handoff.server.pages import forms, view
 from airflow_handoff.server.pages.html import home, render
 from airflow_handoff.server.request import OpenRequest, Place, RequestStatus
-from airflow_handoff.server.respondents import BoundPerson, barred
+from airflow_handoff.server.respondents import SignedUser, barred
 
 router = APIRouter()
 _OFF = "This Airflow takes no answers by link: log in and answer from the list of requests."
@@ -37,7 +37,7 @@ _GONE = (
 )
 
 
-#: Cached: the key may come from a command, which strangers must not be able to start.
+#: Cached: the key may come from a command, which unknown must not be able to start.
 _keys = functools.cache(signing.link_keys)
 #: Invalid links by caller, and answers by link.
 _STRANGERS, _ANSWERS = Rate(), Rate()
@@ -45,7 +45,7 @@ _STRANGERS, _ANSWERS = Rate(), Rate()
 
 def _slow_down(rate: Rate, caller: str) -> None:
     if wait := rate.wait(caller):
-        raise AnswerRefused(429, "Too many tries: wait a little.", retry_after=math.ceil(wait))
+        raise ApiError(429, "Too many tries: wait a little.", retry_after=math.ceil(wait))
 
 
 @dataclass(frozen=True)
@@ -54,7 +54,7 @@ class Opened:
 
     token: str
     claim: LinkClaim
-    person: BoundPerson
+    person: SignedUser
 
     @property
     def digest(self) -> str:
@@ -65,19 +65,19 @@ class Opened:
 def _open(request: Request, token: str, *, reads: bool = False) -> Opened:
     """Verify a link; one whose time is over still *reads* what has become of its request."""
     if not (keys := _keys()):
-        raise AnswerRefused(404, _OFF)
+        raise ApiError(404, _OFF)
     try:
         claim = keys.read(token, datetime.now(timezone.utc))
     except LinkRefused as refused:
         if refused.expired and reads:
             claim = keys.read(token, datetime.min.replace(tzinfo=timezone.utc))
-            late = Opened(token, claim, BoundPerson.of(claim))
+            late = Opened(token, claim, SignedUser.of(claim))
             if _asked(late).status in (RequestStatus.ANSWERED, RequestStatus.OVER):
                 return late
         # Only invalid links count: behind a proxy many people share an address.
         _slow_down(_STRANGERS, request.client.host if request.client else "")
-        raise AnswerRefused(410 if refused.expired else 403, str(refused)) from None
-    return Opened(token, claim, BoundPerson.of(claim))
+        raise ApiError(410 if refused.expired else 403, str(refused)) from None
+    return Opened(token, claim, SignedUser.of(claim))
 
 
 def _asked(link: Opened) -> OpenRequest:
@@ -87,22 +87,22 @@ def _asked(link: Opened) -> OpenRequest:
     """
     record = records.read_attempt(link.claim.ti_id)
     if record is None:
-        raise AnswerRefused(410, _GONE)
+        raise ApiError(410, _GONE)
     if reason := barred(link.person, record.dag_id):
-        raise AnswerRefused(403, reason, code="barred")
+        raise ApiError(403, reason, code="barred")
     asked = OpenRequest.of(record)
     if asked.state is not None:
         if not asked.state.signed_links:
-            raise AnswerRefused(403, "This request takes no answers by link: log in to answer it.")
+            raise ApiError(403, "This request takes no answers by link: log in to answer it.")
         is_meant = asked.digest == link.claim.digest
     else:
         # Before a task has parked there is nothing to answer.
         is_over = asked.status in (RequestStatus.ANSWERED, RequestStatus.OVER)
         is_meant = is_over and _was_answered(record, link.claim)
     if not is_meant and asked.status is RequestStatus.OVER and record.row and not record.row.responded_at:
-        raise AnswerRefused(410, view.end_of(asked))
+        raise ApiError(410, view.end_of(asked))
     if not is_meant:
-        raise AnswerRefused(410, _GONE)
+        raise ApiError(410, _GONE)
     return asked
 
 
@@ -114,7 +114,7 @@ def _was_answered(record: records.RequestRecord, claim: LinkClaim) -> bool:
     if record.row is None:
         return False
     place = Place(*record.coordinates)
-    lines = audit.lines_of(place, audit.ANSWER, limit=MOST_VOTERS, since=record.row.created_at)
+    lines = audit.lines_of(place, audit.ANSWER, limit=MAX_VOTE_ATTEMPTS, since=record.row.created_at)
     facts = map(audit.facts_of, lines)
     return any((one.get("ti_id"), one.get("digest")) == (claim.ti_id, claim.digest) for one in facts)
 
@@ -145,7 +145,7 @@ async def answer_link(request: Request) -> Response:
     """Take the answer of the link's person from the page's form, once."""
     if request.scope.get(HELD_QUERY):
         # Our page sends the token in the form: addresses end up in logs.
-        raise AnswerRefused(400, "Open the link, then answer on its page.")
+        raise ApiError(400, "Open the link, then answer on its page.")
     sent = await forms.sent_by(request)
     link = await run_in_threadpool(_open, request, sent.get("token", ""))
     forms.check_mark(sent, f"link:{link.digest}")
@@ -154,12 +154,12 @@ async def answer_link(request: Request) -> Response:
     only = link.claim.option
     try:
         if only is not None and sent.getlist("option") != [only]:
-            raise AnswerRefused(403, f"This link is for {only!r} only.")
+            raise ApiError(403, f"This link is for {only!r} only.")
         # The link, not the form, says which question it answers.
         expected = {"ti_id": link.claim.ti_id, "digest": link.claim.digest}
         given = replace(forms.given(link.person, sent, asked, "link"), expected=expected)
         await AnswerService.configured().answer(asked.place, given)
-    except AnswerRefused as refused:
+    except ApiError as refused:
         again, shown = await run_in_threadpool(_asked, link), {"sent": sent, "refused": refused}
         return await run_in_threadpool(_page, request, again, link, refused.status, **shown)
     return await run_in_threadpool(_taken, request, link, asked)

@@ -34,8 +34,8 @@ from airflow_handoff.hitl.votes import progress
 from airflow_handoff.server import inbox
 from airflow_handoff.server.answer import AnswerService
 from airflow_handoff.server.caller import Client, User
-from airflow_handoff.server.errors import AnswerRefused
-from airflow_handoff.server.judgement import Given, obstacle
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.judgement import Submission, obstacle
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.html import drawn, home, page_of, render
 from airflow_handoff.server.pages.view import followed_by, stands
@@ -296,7 +296,7 @@ def unpack(text: str) -> tuple[Place, dict[str, Any]]:
         facts = _TICKED.validate_json(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)), strict=True)
         UUID(facts.ti_id)
     except ValueError:
-        raise AnswerRefused(400, "The list of what is to be answered cannot be read.") from None
+        raise ApiError(400, "The list of what is to be answered cannot be read.") from None
     return Place(*facts[:4], facts.iteration), {"ti_id": facts.ti_id, "digest": facts.digest}
 
 
@@ -309,7 +309,7 @@ def _ticked(
     """
     seen = {}
     for packed in ticked:
-        with contextlib.suppress(AnswerRefused):
+        with contextlib.suppress(ApiError):
             seen[packed] = unpack(packed)
     # By attempt: to look for many places in a large mapped task takes seconds.
     read = {place: records.read_attempt(said["ti_id"]) for place, said in seen.values()}
@@ -329,15 +329,15 @@ async def answer_many(request: Request, user: User, airflow: Client) -> Response
     ticked = list(dict.fromkeys(sent.getlist("request")))
     option, comment = sent.get("option", ""), sent.get("comment", "").strip()
     if not ticked or not option:
-        raise AnswerRefused(400, "Tick at least one request and choose an answer.")
+        raise ApiError(400, "Tick at least one request and choose an answer.")
     if len(ticked) > MAX_BATCH:
-        raise AnswerRefused(400, f"{len(ticked)} requests are ticked: answer at most {MAX_BATCH} at once.")
+        raise ApiError(400, f"{len(ticked)} requests are ticked: answer at most {MAX_BATCH} at once.")
     asked, may = await run_in_threadpool(_ticked, ticked, user)
     asked_list, service = _read(request.query_params), AnswerService.configured()
     at_once = asyncio.Semaphore(AT_ONCE)
 
-    def given(expected: Mapping[str, Any]) -> Given:
-        return Given(user, (option,), {COMMENT: comment} if comment else {}, "inbox", expected)
+    def given(expected: Mapping[str, Any]) -> Submission:
+        return Submission(user, (option,), {COMMENT: comment} if comment else {}, "inbox", expected)
 
     together = {
         packed: (known, given(expected))
@@ -353,7 +353,7 @@ async def answer_many(request: Request, user: User, airflow: Client) -> Response
         try:
             place, expected = unpack(packed)
             if not may[place.dag_id]:
-                raise AnswerRefused(403, f"You may not answer requests of the Dag {place.dag_id}.")
+                raise ApiError(403, f"You may not answer requests of the Dag {place.dag_id}.")
             known, _ = asked.get(packed, (None, None))
             name = f"{known.record.row.subject if known and known.record.row else ''} ({place})"
             if known and (needs := needed(known, option)):

@@ -21,7 +21,7 @@ from airflow_handoff.hitl.verdict import field_reasons
 from airflow_handoff.hitl.votes import corrections, progress
 from airflow_handoff.server import approval_keys, audit, delegations, withdrawal
 from airflow_handoff.server.answer import AnswerService
-from airflow_handoff.server.errors import AnswerRefused
+from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.judgement import obstacle, over, sentence
 from airflow_handoff.server.models import AuditEntry
 from airflow_handoff.server.pages import forms
@@ -42,7 +42,7 @@ def build(
     *,
     only: str | None = None,
     sent: forms.Sent | None = None,
-    refused: AnswerRefused | None = None,
+    refused: ApiError | None = None,
     **page: Any,
 ) -> dict[str, Any]:
     """Collect what the template shows of *request* to *user*; blocks on the database.
@@ -121,9 +121,7 @@ def _progress(state: RequestState, now: datetime) -> list[tuple[str, str]]:
     return facts + [("Refused by the task", str(refusal)) for refusal in state.refused]
 
 
-def _fields(
-    question: Question, sent: forms.Sent | None, refused: AnswerRefused | None
-) -> list[dict[str, Any]]:
+def _fields(question: Question, sent: forms.Sent | None, refused: ApiError | None) -> list[dict[str, Any]]:
     """List the fields of the form, with the reader's input and its errors."""
     errors: Mapping[str, Sequence[str]] = {}
     if sent is not None and refused is not None and refused.status == 400:
@@ -149,7 +147,7 @@ def _beside(name: str, reason: str) -> str:
     return "This is required." if said.startswith("is required") else sentence(said)
 
 
-def _notice(refused: AnswerRefused, fields: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+def _notice(refused: ApiError, fields: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     """Return the message above the question; lines about a field link to it."""
     if refused.status != 400:
         return {"kind": "bad", "title": refused.detail}
@@ -252,7 +250,7 @@ def with_history(page: dict[str, Any], user: Any) -> dict[str, Any]:
     )
     try:
         found = audit.read(user, query)
-    except AnswerRefused:
+    except ApiError:
         return page
     entries = [entry for entry in found.entries if entry.map_index == record.map_index]
     last = ((record.row.responded_by or {}).get("name"), list(record.row.chosen_options)) if answered else ()
