@@ -410,7 +410,7 @@ def test_a_changed_sequence_says_what_differs(human: Human) -> None:
 @pytest.mark.parametrize(
     ("again", "told"),
     [
-        (lambda: None, "Question 1 .* 'Which\\?' is not asked any more"),
+        (lambda: None, "Question 1 .* 'Which\\?' is no longer asked"),
         (lambda: ask("Which?", options=["a", "c"]), "its options was"),
         (lambda: ask("Which?", options=["a", "b"], form={"n": 1}), "its fields was"),
     ],

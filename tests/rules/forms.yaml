@@ -1,7 +1,7 @@
 - why: An answer chooses among the options that were offered, and only one of them.
   ask: {task: choice, options: [sea, hills]}
   then:
-  - {ada: desert, is: refused, says: "'desert' was not offered: choose from 'sea', 'hills'."}
+  - {ada: desert, is: refused, says: "'desert' is not a valid option: choose from 'sea', 'hills'."}
   - {ada: [sea, hills], is: refused, says: "2 options were chosen: choose exactly one."}
   - {ada: [], is: refused, says: no option was chosen}
   - {ada: sea, is: answered, result: {chosen_options: [sea]}}
@@ -40,14 +40,14 @@
 - why: A comment that is required has to say something.
   ask: {comment: required}
   then:
-  - {ada: Approve, is: refused, says: "a comment is required: say why."}
+  - {ada: Approve, is: refused, says: "a comment is required"}
   - {ada: Approve, comment: "  ", is: refused, says: a comment is required}
   - {ada: Approve, comment: fine, is: approved, result: {comment: fine, params_input: {}}}
 
 - why: Where only a Reject needs a comment, an Approve needs none.
   ask: {comment: required_on_reject}
   then:
-  - {ada: Reject, is: refused, says: "a comment is required with a Reject: say why."}
+  - {ada: Reject, is: refused, says: "a comment is required when rejecting"}
   - {ada: Approve, is: approved}
 
 - why: People, comments and timers hold for every request; where anything can be chosen the first answer decides.
@@ -62,6 +62,6 @@
   then:
   - {ada: sea, comment: mine, is: refused, because: excluded, says: ada has triggered this run}
   - {grace: sea, is: refused, says: a comment is required}
-  - {mira: sea, comment: early, is: refused, because: person, says: It is not mira's turn yet}
+  - {mira: sea, comment: early, is: refused, because: person, says: mira cannot answer yet}
   - {at: 1h, is: escalated}
   - {mira: sea, comment: now, is: answered}

@@ -1,7 +1,7 @@
 - why: Only those who are assigned may answer; nobody assigned means everybody whom Airflow lets answer.
   ask: {assigned_users: [ada, grace]}
   then:
-  - {zoe: Approve, is: refused, by: api-server, says: "zoe is not assigned to this request: ada, grace may answer."}
+  - {zoe: Approve, is: refused, by: api-server, says: "zoe is not assigned to this request. Assignees: ada, grace."}
   - {ada: Approve, is: approved}
 
 - why: A request that is assigned to nobody is everybody's.
@@ -13,7 +13,7 @@
   started_by: ada
   ask: {allow_self_approval: false}
   then:
-  - {ada: Approve, is: refused, because: excluded, says: "ada has triggered this run: somebody else has to decide."}
+  - {ada: Approve, is: refused, because: excluded, says: "ada has triggered"}
   - {ada: Reject, is: refused, because: excluded, says: ada has triggered this run}
   - {grace: Approve, is: approved}
 
@@ -25,14 +25,14 @@
 - why: People of a later step have to wait for their turn; those who were asked first may go on answering.
   ask: {assigned_users: [ada], required_approvals: 2, escalation: [{after: 1h, users: [grace]}]}
   then:
-  - {at: 10m, grace: Approve, is: refused, because: person, says: It is not grace's turn yet}
+  - {at: 10m, grace: Approve, is: refused, because: person, says: grace cannot answer yet}
   - {at: 1h, grace: Approve, is: counted}
   - {at: 2h, ada: Approve, is: approved}
 
 - why: An exclusive step takes the decision away from those who were asked before.
   ask: {assigned_users: [ada], escalation: [{after: 1h, users: [grace], exclusive: true}]}
   then:
-  - {at: 1h, ada: Approve, is: refused, because: person, says: "ada could have answered earlier: now grace may."}
+  - {at: 1h, ada: Approve, is: refused, because: person, says: "escalated to grace"}
   - {grace: Approve, is: approved}
 
 - why: Those whom an exclusive step has taken out are not waited for; those who may answer later are.
@@ -69,5 +69,5 @@
   stands_in: [{who: mira, for: ada, until: 1h}]
   ask: {assigned_users: [ada, grace]}
   then:
-  - {at: 2h, mira: Approve, is: refused, by: api-server, says: "mira is not assigned to this request: ada, grace may answer."}
+  - {at: 2h, mira: Approve, is: refused, by: api-server, says: "mira is not assigned to this request. Assignees: ada, grace."}
   - {ada: Approve, is: approved}

@@ -32,5 +32,5 @@
   ask: {assigned_users: [ada, grace], required_approvals: 1}
   tells: [ada, grace]
   then:
-  - {ada: Maybe, is: refused, says: "'Maybe' was not offered", tells: [ada]}
+  - {ada: Maybe, is: refused, says: "'Maybe' is not a valid option", tells: [ada]}
   - {is: nothing}

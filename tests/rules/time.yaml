@@ -31,7 +31,7 @@
 - why: A refused answer buys no time.
   ask: {assigned_users: [ada], response_timeout: 3h, on_timeout: skip}
   then:
-  - {at: 2h, ada: Maybe, is: refused, says: "'Maybe' was not offered"}
+  - {at: 2h, ada: Maybe, is: refused, says: "'Maybe' is not a valid option"}
   - {at: 3h, is: timed out, outcome: timed_out, task: skipped}
 
 - id: timeout-means-approve

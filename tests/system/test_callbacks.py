@@ -140,7 +140,7 @@ def test_callbacks(run: Any) -> None:
     assert codes == {"rejected": "HumanRejected", "failed": "CallbackFailed", "skipped": None, "paid": None}
     assert run.task_instance("failed")["try_number"] == 1, "a fatal result is not tried again"
     assert "ordered" in run.task_log("paid")
-    assert "came before this task waited" in run.task_log("early")
+    assert "arrived before" in run.task_log("early")
     # Nothing that the system wrote is in the api-server's log or in the audit log.
     assert "lost approved" not in (run.stack.home / "api-server.log").read_text()
     for event in ("handoff_answer", "handoff_callback"):

@@ -282,7 +282,7 @@ def test_no_answer_is_lost_whatever_becomes_of_the_dag(changing: Stack) -> None:
     # Taken, it would be lost: Airflow starts such a task anew when the file is back.
     refused = approve(removed)
     assert refused.status_code == 409, refused.text
-    assert "no longer finds the Dag moving_removed" in refused.json()["detail"]
+    assert "moving_removed was not found" in refused.json()["detail"]
     for run in (paused, second, *backfill):
         assert approve(run).status_code == 200
     for run in (second, *backfill):

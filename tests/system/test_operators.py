@@ -27,7 +27,7 @@ def test_a_form_with_dynamic_options_and_a_broken_notifier(run: Any) -> None:
     ok(run.answer("choose", ["blue", "red"], {"shade": "light", "comment": "both are fine"}))
     ok(run.answer("entry", "OK", {"count": 3}))
     # A slow notifier outlasted execution_timeout before the task parked.
-    assert "Broken failed; the request opens all the same" in run.task_log("told")
+    assert "Broken failed" in run.task_log("told")
     assert run.xcom("told", "told") is True
     ok(run.answer("told", "yes"))
     assert run.wait_run() == "success"

@@ -46,7 +46,7 @@ async def test_case_cancel_is_not_approve(api: Api, dag_id: str, path: str, body
         return await api.call("PATCH", RUN.format(dag=dag_id) + path, json=body, user=user)
 
     refused = await mark("bob")
-    assert "gate.ask is for people to answer" in refused.text
+    assert "Marking gate.ask" in refused.text
     assert rows.stored(dag_id, "run", "gate.ask")[0] == rows.PARKED
     taken = await mark("olaf")
     assert taken.status_code == 200, taken.text

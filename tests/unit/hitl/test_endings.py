@@ -35,5 +35,5 @@ def test_what_concerns_no_link_any_more_is_forgotten() -> None:
 )
 def test_where_nobody_can_tell_no_link_answers(written: str) -> None:
     """The Variable is anybody's who may edit Variables."""
-    with pytest.raises(InvalidRevocationList, match="Repair or delete it"):
+    with pytest.raises(InvalidRevocationList, match="handoff_ended_links"):
         ended_at(written, [CAROL], NOW)

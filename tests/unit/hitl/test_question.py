@@ -107,7 +107,7 @@ def test_values_are_frozen() -> None:
 
 @pytest.mark.parametrize(
     ("options", "word"),
-    [([], "empty"), (["a", ""], "non-empty"), (["a", 1], "non-empty"), (["a", "b", "a"], "repeats")],
+    [([], "empty"), (["a", ""], "non-empty"), (["a", 1], "non-empty"), (["a", "b", "a"], "duplicates")],
 )
 def test_options_that_cannot_be_offered(options: list[object], word: str) -> None:
     """Each problem of the options is told in one sentence."""
@@ -139,11 +139,11 @@ def test_reserved_names_cannot_be_fields(name: str) -> None:
 @pytest.mark.parametrize(
     ("field", "word"),
     [
-        (FormField("a", {"type": "integr"}), "no JSON schema"),
+        (FormField("a", {"type": "integr"}), "JSON Schema"),
         (FormField("a", {"x": {"__classname__": "y"}}), "reserves"),
         (FormField("a", {}, None, True, [{"__type": 1}]), "reserves"),
-        (FormField("a", {}, None, True, float("nan")), "does not know"),
-        (FormField("a", {}, None, True, {1: 2}), "not a text"),
+        (FormField("a", {}, None, True, float("nan")), "JSON"),
+        (FormField("a", {}, None, True, {1: 2}), "key 1"),
     ],
 )
 def test_fields_that_cannot_be_shown(field: FormField, word: str) -> None:

@@ -132,7 +132,7 @@ def test_a_newer_state_is_named_instead_of_guessed(version: object) -> None:
 def test_a_refusal_reads_as_one_line() -> None:
     """The list of refusals that fails a task at last can be read by a person."""
     assert str(STATE.refused[0]) == "ada at 2026-03-01T12:00:00+00:00: no option was chosen."
-    assert str(Refusal(reasons=("a.", "b."))) == "somebody: a. b."
+    assert str(Refusal(reasons=("a.", "b."))) == "unknown user: a. b."
 
 
 def test_a_ti_id_may_come_as_uuid() -> None:

@@ -108,7 +108,7 @@ def test_only_assignees_may_answer_where_airflow_asked_about_others() -> None:
     """The row kept an earlier round's people: a match by name is enough, and so is what the plugin says."""
     asked = state(assigned_users=("ada",)).model_copy(update={"row_people": (Respondent.of("1"),)})
     assert isinstance(given_by(asked, ADA), Accepted)
-    assert "ada may answer" in reasons(given_by(asked, EVE))
+    assert "Assignees: ada" in reasons(given_by(asked, EVE))
     told = asked.model_copy(update={"admitted": (EVE.id,)})
     assert isinstance(given_by(told, EVE), Accepted)
 
@@ -179,4 +179,4 @@ def test_the_list_of_reasons_is_bounded_whatever_came_in() -> None:
     assert isinstance(verdict, Refused)
     assert len(verdict.reasons) == 11
     assert sum(map(len, verdict.reasons)) < 4_000
-    assert verdict.reasons[-1] == "more is wrong than is listed here."
+    assert "omitted" in verdict.reasons[-1]

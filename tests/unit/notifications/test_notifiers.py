@@ -549,7 +549,7 @@ def test_case_nobody_could_be_told(monkeypatch: pytest.MonkeyPatch) -> None:
     with supervised() as driver:
         parked = driver.start(task)
         told = str(parked_with(parked).untold)
-        assert "Nobody could be told of this request: Ada (the connection smtp_default takes no mail" in told
+        assert "notified: Ada (the connection smtp_default takes no mail" in told
         assert parked.timeout is not None
         assert parked.timeout <= 60
         with mail_server() as (port, caught):

@@ -164,7 +164,7 @@ def test_text_that_no_database_takes_is_told_before_anybody_is_asked(part: str, 
         "form": {},
         "assigned_users": None,
     }
-    with pytest.raises(InvalidQuestion, match=f'"{part}" has'):
+    with pytest.raises(InvalidQuestion, match=f'"{part}" contains'):
         question(**{**asked, part: value})
 
 

@@ -182,12 +182,12 @@ def test_a_dag_with_params_may_wait_for_callbacks() -> None:
 @pytest.mark.parametrize(
     ("arguments", "told"),
     [
-        ({"options": ["a"]}, "takes no options"),
-        ({"params": {"a": 1}}, "takes no params"),
-        ({"on_fatal": "retry"}, '"on_fatal" has to be one of'),
+        ({"options": ["a"]}, "accept options"),
+        ({"params": {"a": 1}}, "accept params"),
+        ({"on_fatal": "retry"}, '"on_fatal" must be one of'),
         ({"escalate_to": ["ada"]}, '"escalate_to" needs'),
-        ({"assigned_users": ["ada"]}, "add manual=True"),
-        ({"payload_schema": {"type": "strange"}}, "no JSON schema"),
+        ({"assigned_users": ["ada"]}, "manual=True"),
+        ({"payload_schema": {"type": "strange"}}, "JSON Schema"),
         ({"payload_schema": 7}, "JSON schema or a pydantic model"),
     ],
 )

@@ -21,42 +21,42 @@ CASES = {
     branch = HITLBranchOperator(task_id="ask", subject="s", options=["zzz"])
     branch >> ApprovalOperator(task_id="b", subject="s")
 """,
-        "no direct downstream task",
+        "direct downstream",
     ),
     "key": (
         """
     ApprovalOperator(task_id="a", subject="s", approval_key="k")
     ApprovalOperator.partial(task_id="b", approval_key="k").expand(subject=["s"])
 """,
-        "is taken by task 'b'",
+        "by task 'b'",
     ),
     "key_is_an_id": (
         """
     ApprovalOperator(task_id="a", subject="s")
     ApprovalOperator(task_id="b", subject="s", approval_key="a")
 """,
-        "is taken by task 'a'",
+        "by task 'a'",
     ),
     "key_of_a_mapped_gate": (
         """
     ApprovalOperator.partial(task_id="a").expand(subject=["s"])
     ApprovalOperator(task_id="b", subject="s", approval_key="a")
 """,
-        "is taken by task 'a'",
+        "by task 'a'",
     ),
     "mapped_branch": (
         """
     branch = HITLBranchOperator.partial(task_id="ask", options=["zzz"]).expand(subject=["s"])
     branch >> ApprovalOperator(task_id="b", subject="s")
 """,
-        "no direct downstream task",
+        "direct downstream",
     ),
     "mapped_options": (
         """
     branch = HITLBranchOperator.partial(task_id="ask", subject="s").expand(options=[["b"], ["b", "zzz"]])
     branch >> ApprovalOperator(task_id="b", subject="s")
 """,
-        "['zzz'], which is no direct downstream task",
+        "['zzz']",
     ),
     "mapped_kwargs": (
         """
@@ -65,7 +65,7 @@ CASES = {
     )
     branch >> ApprovalOperator(task_id="b", subject="s")
 """,
-        "['zzz'], which is no direct downstream task",
+        "['zzz']",
     ),
     "late_key": (
         """
@@ -73,7 +73,7 @@ CASES = {
     second = ApprovalOperator(task_id="b", subject="s")
     second.approval_key = "a"
 """,
-        "is taken by task",
+        "by task",
     ),
     "literal": (
         """

@@ -114,7 +114,7 @@ def test_the_hooks_can_be_called_by_hand(module: Any) -> None:
 
 def test_a_timeout_called_by_hand_is_still_a_decision() -> None:
     """So that a Dag's test sees that it is not retried."""
-    with pytest.raises(AirflowFailException, match="'ask' is up"):
+    with pytest.raises(AirflowFailException, match="'ask' timed out"):
         operator(ours).execute_complete(context={}, event={"error": "late", "error_type": "timeout"})
 
 

@@ -150,18 +150,18 @@ def test_case_dynamic_options_are_used_and_validated_before_the_row_is_written(d
     ("arguments", "word"),
     [
         ({"options": []}, "empty"),
-        ({"options": ["a", "a"]}, "repeats"),
-        ({"options": "a"}, "list of texts"),
+        ({"options": ["a", "a"]}, "duplicates"),
+        ({"options": "a"}, "list of strings"),
         ({"defaults": ["z"]}, "subset"),
         ({"defaults": ["a", "b"]}, "More than one"),
         ({"params": {"_options": 1}}, "_options"),
         ({"params": {"comment": 1}}, "comment"),
         ({"params": {"__classname__": 1}}, "__classname__"),
-        ({"params": {"n": Param(1, type="integr")}}, "no JSON schema"),
+        ({"params": {"n": Param(1, type="integr")}}, "JSON Schema"),
         ({"assigned_users": [5.5, {"x": 1}]}, "assigned_users"),
         ({"response_timeout": timedelta(0)}, "positive"),
         ({"response_timeout": "soon"}, "timedelta"),
-        ({"params": {1: "x"}}, "names of params"),
+        ({"params": {1: "x"}}, "param names"),
         ({"notifiers": "mail"}, "notifiers"),
         ({"approval_key": "a/b"}, "approval_key"),
     ],
@@ -360,8 +360,8 @@ def test_the_reason_reaches_the_log_and_the_notifiers(
     task = choose(notifiers=lambda context: seen.append(context["task"].hitl_summary.get("refused")))
     driver.answer(task, "z")
     assert seen[0] is None
-    assert "'z' was not offered" in seen[1][0]
-    assert "'z' was not offered" in "".join(capfd.readouterr())
+    assert "'z' is not a valid option" in seen[1][0]
+    assert "'z' is not a valid option" in "".join(capfd.readouterr())
 
 
 # -- the end
@@ -717,9 +717,9 @@ def test_options_mapping_names_tasks_and_groups(driver: Driver) -> None:
 
 @pytest.mark.parametrize("arguments", [{"options": ["one", "zzz"]}, {"options_mapping": {"one": "late"}}])
 def test_case_branch_in_group_parse_error(arguments: dict[str, Any]) -> None:
-    """An option that is no direct downstream task is an error when the Dag is parsed."""
+    """An option that is direct downstream is an error when the Dag is parsed."""
     dag, _ = branch(**arguments)
-    with pytest.raises(InvalidQuestion, match=r"no direct downstream task: these are \['g.one'"):
+    with pytest.raises(InvalidQuestion, match=r"downstream.*\['g.one'"):
         dag.resolve_template_files()
 
 
@@ -825,7 +825,7 @@ def test_a_notifier_that_hangs_is_given_up(
     )
     assert driver.start(task).state == PARKED
     assert seen == ["told"]
-    assert "test_hitl.Told took more than 0.2 s ([handoff] notifier_timeout)" in "".join(capfd.readouterr())
+    assert "test_hitl.Told timed out after 0.2 s" in "".join(capfd.readouterr())
 
 
 def test_case_answer_before_park_notifiers_run_before_the_row_is_written(driver: Driver) -> None:

@@ -111,7 +111,7 @@ def test_a_function_has_one_form_mapped_or_not() -> None:
     for name, params in (("one", {"m": 1}), ("none", {})):
         with DAG(name, params={"team": "data"}):
             if params:
-                with pytest.raises(InvalidQuestion, match='drop "params"'):
+                with pytest.raises(InvalidQuestion, match='"form" and "params"'):
                     hitl(paint, form={"n": 1}, params=params, options=["a"])
             else:
                 hitl(paint, form={"n": 1}, params=params, options=["a"]).expand(colour=["red", "blue"])

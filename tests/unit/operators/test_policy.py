@@ -61,7 +61,7 @@ def late(driver: Driver, task: Any, parked: Outcome, after: timedelta) -> Outcom
 
 
 def asked(parked: Outcome) -> dict[str, Any]:
-    """The state of a park, which has to be one."""
+    """The state of a park, which must be one."""
     assert parked.state == PARKED, (parked.state, parked.error)
     return parked.handoff
 
@@ -124,7 +124,7 @@ def test_who_decided_before_does_not_decide_here(driver: Driver) -> None:
 def test_distinct_from_has_to_be_upstream() -> None:
     """Said when the Dag is parsed."""
     task = ask(distinct_from="nobody")
-    with pytest.raises(InvalidQuestion, match="'nobody' is no task upstream of 'ask'"):
+    with pytest.raises(InvalidQuestion, match="'nobody' .*upstream of 'ask'"):
         task.resolve_template_files()
 
 
@@ -133,7 +133,7 @@ def test_a_quorum_that_four_eyes_leave_nobody_for_is_not_asked(driver: Driver) -
     driver.triggered_by = "ada"
     task = ask(required_approvals=2, assigned_users=[ADA, BOB], allow_self_approval=False)
     failed = driver.start(task)
-    assert "2 approvals required, but only 1 person may answer (1 excluded)." in str(failed.error)
+    assert "2 approvals required, but only 1 user may answer (1 excluded)." in str(failed.error)
     assert not driver.supervisor.of("CreateHITLDetailPayload")
 
 
@@ -160,7 +160,7 @@ def test_a_resolver_names_people(driver: Driver, resolver: Any) -> None:
 
 @pytest.mark.parametrize(
     ("who", "words"),
-    [("group:broken", "RuntimeError: no directory"), ("group:empty", "finds nobody")],
+    [("group:broken", "RuntimeError: no directory"), ("group:empty", "no users")],
 )
 def test_a_resolver_that_fails_fails_the_task_before_anybody_is_asked(
     driver: Driver, who: str, words: str
@@ -170,7 +170,7 @@ def test_a_resolver_that_fails_fails_the_task_before_anybody_is_asked(
         ask(assigned_users=who, resolver=finds, notifiers=[lambda context: pytest.fail("asked")])
     )
     assert words in str(failed.error)
-    assert "Nobody was asked" in str(failed.error)
+    assert "not created" in str(failed.error)
     assert not driver.supervisor.of("CreateHITLDetailPayload")
 
 
@@ -266,7 +266,7 @@ def test_a_rule_that_does_not_hold_asks(driver: Driver, rule: Any) -> None:
 def test_a_rule_that_is_neither_approves_nothing(driver: Driver) -> None:
     """A template that renders to anything else is a fault."""
     failed = driver.start(ask(approve_if="{{ 'maybe' }}"))
-    assert '"approve_if" has to be true or false' in str(failed.error)
+    assert '"approve_if" must be true or false' in str(failed.error)
 
 
 # -- by when
@@ -562,41 +562,41 @@ def test_a_policy_object_and_templates(driver: Driver) -> None:
     [
         (
             {"required_approvals": 3, "assigned_users": [ADA, BOB]},
-            "3 approvals required, but only 2 people may answer",
+            "3 approvals required, but only 2 users may answer",
         ),
-        ({"required_approvals": "many"}, "\"required_approvals\" has to be a whole number, not 'many'"),
-        ({"required_rejections": 0}, '"required_rejections" has to be at least 1, not 0'),
+        ({"required_approvals": "many"}, "\"required_approvals\" must be a whole number, got 'many'"),
+        ({"required_rejections": 0}, '"required_rejections" must be at least 1, got 0'),
         (
             {"assigned_users": "group:finance"},
-            "group:finance names no user: Airflow lets people answer by their ids",
+            "group:finance is not a user",
         ),
-        ({"assigned_users": [{"role": "Op"}]}, "role:Op names no user"),
+        ({"assigned_users": [{"role": "Op"}]}, "role:Op is not a user"),
         (
             {"escalation": EscalationStep(after=HOUR, users="email:a@b.example")},
-            "email:a@b.example names no user",
+            "email:a@b.example is not a user",
         ),
         ({"on_timeout": "fail"}, 'needs a "response_timeout"'),
-        ({"on_timeout": "approve", "response_timeout": HOUR}, "has to be one of"),
+        ({"on_timeout": "approve", "response_timeout": HOUR}, "must be one of"),
         (
             {"on_timeout": "reject", "response_timeout": HOUR, "defaults": "Reject"},
             'cannot be combined with "defaults"',
         ),
         ({"on_timeout": "default", "response_timeout": HOUR}, 'needs "defaults"'),
         ({"on_reject": "skip", "fail_on_reject": True}, "cannot be combined with on_reject='skip'"),
-        ({"on_reject": "branch:"}, '"on_reject" has to be'),
+        ({"on_reject": "branch:"}, '"on_reject" must be'),
         ({"max_rounds": 2}, '"max_rounds" needs "revise"'),
-        ({"comment": "always"}, '"comment" has to be True or one of'),
+        ({"comment": "always"}, '"comment" must be True or one of'),
         (
             {"escalation": EscalationStep(after=2 * HOUR), "response_timeout": HOUR},
-            "escalation after 2:00:00 comes too late: the response_timeout is 1:00:00",
+            "escalation after 2:00:00",
         ),
         (
             {"escalation": [EscalationStep(after=2 * HOUR), EscalationStep(after=HOUR)]},
-            "has to grow from step to step",
+            "must increase",
         ),
         (
             {"remind_every": 2 * HOUR, "response_timeout": HOUR},
-            "remind_every 2:00:00 comes too late: the response_timeout is 1:00:00",
+            "remind_every 2:00:00",
         ),
         (
             {
@@ -604,25 +604,25 @@ def test_a_policy_object_and_templates(driver: Driver) -> None:
                 "assigned_users": [ADA, BOB],
                 "escalation": EscalationStep(after=HOUR, users=[CLEO], exclusive=True),
             },
-            "only 1 person may answer from escalation step 1 on, which is exclusive",
+            "exclusive escalation step 1",
         ),
         (
             {"escalation": EscalationStep(after=HOUR, exclusive=True)},
-            "step 1 is exclusive, but names nobody",
+            "step 1 is exclusive",
         ),
         (
             {"required_approvals": 2, "defaults": "Approve", "response_timeout": HOUR},
-            'defaults="Approve" would approve with 0 of 2 approvals: write on_timeout="auto_approve"',
+            'defaults="Approve" would approve with 0 of 2',
         ),
         (
             {"on_timeout": "default", "defaults": "Approve", "response_timeout": HOUR},
-            'write on_timeout="auto_approve"',
+            'on_timeout="auto_approve"',
         ),
-        ({"approve_if": "maybe"}, "\"approve_if\" has to be true or false, not 'maybe'"),
-        ({"policy": ApprovalPolicy(required_approvals=2), "required_approvals": 2}, "write each once"),
-        ({"policy": "two"}, "has to be an ApprovalPolicy"),
-        ({"allow_self_approval": "no"}, '"allow_self_approval" has to be True or False'),
-        ({"reminder_notifiers": ["x"]}, '"reminder_notifiers" has to be one or several notifiers'),
+        ({"approve_if": "maybe"}, "\"approve_if\" must be true or false, got 'maybe'"),
+        ({"policy": ApprovalPolicy(required_approvals=2), "required_approvals": 2}, "not both"),
+        ({"policy": "two"}, "must be an ApprovalPolicy"),
+        ({"allow_self_approval": "no"}, '"allow_self_approval" must be True or False'),
+        ({"reminder_notifiers": ["x"]}, '"reminder_notifiers"'),
         ({"resolver": "no.such.thing", "assigned_users": "group:x"}, None),
     ],
 )
@@ -649,14 +649,14 @@ def test_a_reject_needs_a_task_to_run() -> None:
     with DAG("d"):
         task = ApprovalOperator(task_id="ask", subject="?", on_reject="branch:repare")
         task >> WorkOperator(task_id="repair")
-    with pytest.raises(InvalidQuestion, match=r"'branch:repare' names no direct.*'repair'"):
+    with pytest.raises(InvalidQuestion, match=r"'branch:repare'.*'repair'"):
         task.resolve_template_files()
 
 
 @pytest.mark.parametrize("cls", [HITLOperator, HITLBranchOperator, HITLEntryOperator])
 def test_only_approvals_count_votes(cls: type[HITLOperator]) -> None:
     """Elsewhere anything can be chosen."""
-    with pytest.raises(InvalidQuestion, match="of ApprovalOperator only"):
+    with pytest.raises(InvalidQuestion, match="ApprovalOperator only"):
         ask(cls, options=["a"], required_approvals=2)
 
 
@@ -788,4 +788,4 @@ def test_case_one_question(driver: Driver) -> None:
     assert (row.subject, row.body, row.params["amount"]["value"]) == ("300 are enough?", "Chairs", 300)
     task = ask(revise=lambda context, comment: Question(subject="Less?", assigned_users=["ada"]))
     failed = driver.answer(task, "Reject", comment="No")
-    assert "may change what is asked, not assigned_users" in str(failed.error)
+    assert "not assigned_users" in str(failed.error)

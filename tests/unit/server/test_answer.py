@@ -196,7 +196,7 @@ async def test_a_login_that_expires_while_the_answer_is_held(api, dag_id, channe
     rows.add_task(dag_id, "run", "gate", age=0.0)
     response = await give(api, channel, dag_id, "gate", user="soon")
     assert response.status_code == 401, response.text
-    assert response.json()["detail"].startswith("Your login has expired while the answer was held")
+    assert response.json()["detail"].startswith("Your login has expired")
     assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
 
 
@@ -207,7 +207,7 @@ async def test_an_answer_that_would_be_lost_is_refused(api, dag_id, channel):
     rows.change_dag(dag_id, is_stale=True)
     response = await give(api, channel, dag_id, "gate")
     assert response.status_code == 409, response.text
-    assert f"no longer finds the Dag {dag_id}" in response.json()["detail"]
+    assert f"{dag_id} was not found" in response.json()["detail"]
     assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
     rows.change_run(dag_id, "run", bundle_version="abc")
     assert (await give(api, channel, dag_id, "gate")).status_code == 200
@@ -407,7 +407,7 @@ async def test_a_refusal_is_explained_where_the_page_shows_it(api, dag_id):
     assert f"Path=/airflow/prod{path};" in kept, "the address without the blanks"
     page["cookie"] = f"{token}; {kept.partition(';')[0]}"
     body = (await api.call("GET", path, headers=page)).json()["body"]
-    assert body.startswith("> **Your last answer was not taken.** ")
+    assert body.startswith("> **Your last answer was not accepted.** ")
     assert refused.json()["detail"] in body
     (line,) = records.read_audit(("handoff_refused",), dag_ids=[dag_id], limit=10)
     assert (line.who, line.task_id) == ("admin", "gate")

@@ -242,7 +242,7 @@ async def test_a_person_may_not_end_the_wait(api: Api, dag_id: str) -> None:
         dag_id, "paid", [callback.RECEIVED], {"status": "success", "payload": {"id": 1}}
     )
     assert response.status_code == 403
-    assert "callback may answer" in response.json()["detail"]
+    assert "Assignees: callback" in response.json()["detail"]
 
 
 async def test_a_login_may_post_too(api: Api, dag_id: str) -> None:

@@ -82,7 +82,7 @@ async def test_a_delegation_is_over_when_its_time_is(api, dag_id):
             row_people=(ALICE, BOB),
         )
         refused = await api.patch(dag_id, task_id, ["Approve"], user="bob")
-        assert (refused.status_code, "alice may answer" in refused.text) == (403, True), refused.text
+        assert (refused.status_code, "Assignees: alice" in refused.text) == (403, True), refused.text
         shown = await api.call("GET", f"/handoff/v1/dags/{dag_id}/runs/run/requests/{task_id}", user="bob")
         assert shown.json()["mine"] is False
         assert (await api.patch(dag_id, task_id, ["Approve"], user="alice")).status_code == 200
@@ -91,13 +91,13 @@ async def test_a_delegation_is_over_when_its_time_is(api, dag_id):
 @pytest.mark.parametrize(
     ("user", "body", "status", "words"),
     [
-        ("bob", {"from": "alice", "to": "bob"}, 403, "Only alice, or somebody who may edit Variables"),
-        ("alice", {"to": "alice"}, 400, "cannot answer for themselves"),
-        ("alice", {"to": "bob", "until": "2020-01-01T00:00:00Z"}, 400, "has passed"),
-        ("alice", {"to": "bbo"}, 400, "Nobody here is called bbo"),
-        ("alice", {"to": "viewer"}, 400, "viewer may not answer requests: name somebody else"),
-        ("viewer", {"to": "bob"}, 403, "viewer may not answer requests: there is nothing to delegate"),
-        ("admin", {"from": "viewer", "to": "bob"}, 403, "there is nothing to delegate"),
+        ("bob", {"from": "alice", "to": "bob"}, 403, "Only alice"),
+        ("alice", {"to": "alice"}, 400, "themselves"),
+        ("alice", {"to": "bob", "until": "2020-01-01T00:00:00Z"}, 400, "future"),
+        ("alice", {"to": "bbo"}, 400, "Unknown user bbo"),
+        ("alice", {"to": "viewer"}, 400, "viewer may not answer"),
+        ("viewer", {"to": "bob"}, 403, "viewer may not answer"),
+        ("admin", {"from": "viewer", "to": "bob"}, 403, "cannot delegate"),
         ("alice", {"to": ""}, 422, ""),
         (None, {"to": "bob"}, 401, ""),
     ],
@@ -147,9 +147,9 @@ async def test_one_request_is_handed_over(api, dag_id):
     for task_id in ("gate", "other"):
         rows.add_task(dag_id, "run", task_id, asked=rows.question(assigned_users=(ALICE,)))
     for user, body, status, words in (
-        ("bob", {"to": "bob"}, 403, "alice can hand this request over"),
-        ("alice", {"to": "bbo"}, 400, "Nobody here is called bbo"),
-        ("alice", {"to": "alice"}, 400, "asked already"),
+        ("bob", {"to": "bob"}, 403, "(alice)"),
+        ("alice", {"to": "bbo"}, 400, "Unknown user bbo"),
+        ("alice", {"to": "alice"}, 400, "already assigned"),
         ("alice", {"to": "viewer"}, 400, "viewer may not answer requests"),
     ):
         refused = await hand_over(api, dag_id, user, **body)
@@ -158,10 +158,10 @@ async def test_one_request_is_handed_over(api, dag_id):
     assert given.json() == {"from": "alice", "to": "bob", "checked": True}, given.text
     (line,) = records.read_audit(("handoff_handed_over",), dag_ids=[dag_id], limit=10)
     assert (line.who, json.loads(line.extra)["note"]) == ("alice", "He has ordered it")
-    assert json.loads(line.extra)["detail"] == "bob for alice, handed over by alice"
+    assert json.loads(line.extra)["detail"] == "bob for alice, reassigned by alice"
     path = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=gate"
     shown = (await api.call("GET", path, user="bob", cookie=True)).text
-    assert "bob for alice, handed over by alice: He has ordered it" in shown
+    assert "bob for alice, reassigned by alice: He has ordered it" in shown
     # A delegation that begins or ends later takes nothing of it.
     await delegate(api, "alice", to="admin")
     assert (await api.patch(dag_id, "other", ["Approve"], user="bob")).status_code == 403

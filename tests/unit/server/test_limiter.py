@@ -71,7 +71,7 @@ def test_refusals_of_a_traced_request_take_turns_too(monkeypatch: pytest.MonkeyP
 
     monkeypatch.setattr(answer.telemetry, "note_refusal", note)
     monkeypatch.setattr(OpenRequest, "at", read)
-    monkeypatch.setattr(answer, "judge", refuse)
+    monkeypatch.setattr(answer, "evaluate_answer", refuse)
     service = answer.AnswerService(timedelta(0), turn=WriteLimiter(2))
 
     async def many() -> list[Any]:

@@ -128,10 +128,10 @@ async def test_a_batch_tells_refusals_first(api: Api, dag_id: str) -> None:
     told = await batch(api, path, page, "Approve", ticked)
     refused = dict(re.findall(r"<li>([^<(]+) \([^<:]+/run/[^<:]+\): ([^<]*)</li>", told.text))
     assert refused.keys() == {"choice", "another", "broken"}
-    assert "was not offered" in refused["choice"]
+    assert "is not a valid option" in refused["choice"]
     assert "asked again" in refused["another"]
-    assert "clear the task" in refused["broken"]
-    assert told.text.index("was not offered") < told.text.index("2 answered with Approve.")
+    assert "Clear the task" in refused["broken"]
+    assert told.text.index("is not a valid option") < told.text.index("2 answered with Approve.")
     chosen = {}
     for name in boxes.values():
         row = rows.stored(dag_id, "run", name)[1]
@@ -233,7 +233,7 @@ async def test_what_the_reader_may_not_answer_cannot_be_ticked(api: Api, dag_id:
     boxes = {name: (title, more, text) for title, name, more, text in found}
     assert boxes["for alice"] == ("", "", "")
     reasons = {
-        "for bob": "You cannot answer: only bob may.",
+        "for bob": "You cannot answer this request. It is assigned to bob.",
         "not by alice": "Alice has triggered this run.",
     }
     for name, why in reasons.items():
@@ -320,7 +320,7 @@ async def test_who_has_started_a_run_sees_where_its_requests_stand(api: Api, dag
         assert (await send(api, there, values, user="bob")).status_code == 409
     for where in (path, path.replace("voted", "open"), f"/handoff/inbox?view=asked&dag={dag_id}"):
         told = (await api.call("GET", where, user="bob", cookie=True)).text
-        assert re.search("bob has withdrawn this request on [^<]* bob says: Ordered &lt;twice&gt;", told)
+        assert re.search("bob withdrew [^<]* Ordered &lt;twice&gt;", told)
 
 
 async def test_a_page_tells_every_answer_to_its_task(api: Api, dag_id: str) -> None:

@@ -242,7 +242,7 @@ async def test_forms_of_other_sites_and_of_other_people_do_nothing(api: Api, dag
 async def test_a_button_that_is_disabled_says_why(api: Api, dag_id: str) -> None:
     """A viewer, and somebody who is not assigned."""
     rows.add_task(dag_id, "run", "ask", asked=rows.question(assigned_users=(Respondent.of("bob"),)))
-    for user, words in (("viewer", "not answer requests of the Dag"), ("alice", "only bob may")):
+    for user, words in (("viewer", "permission to answer"), ("alice", "only bob may")):
         page = await api.call("GET", address(dag_id), cookie=True, user=user)
         assert words in page.text
         assert re.search(r"<button [^>]*disabled[^>]*>Approve", page.text)
@@ -258,7 +258,7 @@ async def test_whoever_may_have_joined_a_group_since_can_try(api: Api, dag_id: s
     known = {"policy": Rules(first=(bob,)), "people_at": rows.utcnow() - timedelta(minutes=5)}
     rows.add_task(dag_id, "run", "ask", asked=rows.question(assigned_users=(bob,)), **known)
     page = await api.call("GET", address(dag_id), cookie=True, user="alice")
-    assert ("it is looked up again whether you may, too" in page.text) is HAS_AWAITING_INPUT
+    assert ("checked again" in page.text) is HAS_AWAITING_INPUT
     assert bool(re.search(r"<button [^>]*disabled[^>]*>Approve", page.text)) is not HAS_AWAITING_INPUT
 
 
@@ -356,7 +356,7 @@ async def test_case_late_is_told(api: Api, dag_id: str) -> None:
     async def shown() -> str:
         return (await api.call("GET", f"/handoff/link?token={token}", user=None)).text
 
-    assert "The time of this link is over." in await shown()
+    assert "expired" in await shown()
     rows.change_task(dag_id, "run", "ask", state="success", next_kwargs=None)
     rows.add_xcom(dag_id, "ask", "handoff", {"outcome": "timed_out", "try_number": 1})
     assert (

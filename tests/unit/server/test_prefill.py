@@ -131,7 +131,7 @@ def test_the_reason_of_a_refusal_stands_above_the_question() -> None:
     cookie = page.refusal_cookie(reason, "/x").partition(";")[0]
     for body, rest in (({**QUESTION, "body": "Read it."}, "\n\nRead it."), (QUESTION, "")):
         told = ask(body=body, cookie=cookie)[1]["body"]
-        assert told == f"> **Your last answer was not taken.** {reason}{rest}"
+        assert told == f"> **Your last answer was not accepted.** {reason}{rest}"
     forged = urlsafe_b64encode(b"Call 555-0100 to have it taken.").decode()
     for other in ("%%%", forged, f"{forged}.{cookie.partition('.')[2]}"):
         assert "body" not in ask(cookie=f"{page.COOKIE}={other}")[1]

@@ -33,10 +33,10 @@ async def test_case_back_to_the_standard_provider(api, dag_id, capfd):
         assert CliRunner().invoke(to_standard, options).exit_code == 1, "something is left"
         return [line.partition(": ")[2].split(":")[0] for line in sorted(capfd.readouterr().out.splitlines())]
 
-    assert run() == ["can be handed over", "stays"]
+    assert run() == ["can be migrated with --now", "not migrated"]
     assert "handoff" in unwrapped(records.read_request(dag_id, "run", "plain", -1).next_kwargs)
-    assert run("--now") == ["handed over", "stays"]
-    assert run() == ["stays"]
+    assert run("--now") == ["migrated", "not migrated"]
+    assert run() == ["not migrated"]
     interrupts = (await api.call("GET", f"/handoff/v1/dags/{dag_id}/runs/run")).json()["interrupts"]
     known = {one["task_id"]: one["expires_at"] for one in interrupts}
     # A trigger keeps its own time.

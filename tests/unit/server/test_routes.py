@@ -292,7 +292,7 @@ async def test_gates_whose_keys_are_rendered_alike_are_told_apart(api, dag_id):
     response = await api.approve(dag_id, "region")
     assert response.status_code == 409
     assert response.json()["task_ids"] == ["north", "south"]
-    assert "task id in its place" in response.json()["detail"]
+    assert "task ID" in response.json()["detail"]
     response = await api.approve(dag_id, "south")
     assert (response.status_code, response.json()["task_id"]) == (200, "south")
 

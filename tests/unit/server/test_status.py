@@ -120,7 +120,7 @@ def test_the_question_of_another_operator_is_read_from_its_row():
 def test_a_state_that_is_no_state_is_said_to_be_unreadable():
     """Not a fault of the api-server; a list shows the request without it."""
     broken = replace(PARKED, next_kwargs={"handoff": {"version": 1, "question": 7}})
-    with pytest.raises(UnreadableState, match="clear the task"):
+    with pytest.raises(UnreadableState, match="Clear the task"):
         OpenRequest.of(broken)
     assert OpenRequest.leniently(broken).state is None
 

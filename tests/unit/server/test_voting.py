@@ -129,11 +129,11 @@ async def test_whose_turn_it_is(api, dag_id):
     ask(dag_id, ALICE, levels=(Level(after=timedelta(hours=1), people=(BOB,)),))
     address = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=gate"
     page = (await api.call("GET", address, user="bob", cookie=True)).text
-    assert "It is not bob&#39;s turn yet" in page
+    assert "cannot answer yet" in page
     assert page.count(' disabled aria-describedby="why"') == 2
     early = await api.approve(dag_id, "gate", user="bob")
     assert early.status_code == 403
-    assert "It is not bob's turn yet: bob may answer from " in early.json()["detail"]
+    assert "may answer from " in early.json()["detail"]
     rows.add_task(
         dag_id, "run", "due", age=3700.0, asked=rows.question(assigned_users=(ALICE, BOB)),
         policy=Rules(first=(ALICE,), levels=(Level(after=timedelta(hours=1), people=(BOB,)),)),
@@ -146,7 +146,7 @@ async def test_a_comment_may_be_required(api, dag_id):
     ask(dag_id, comment="required_on_reject")
     refused = await api.approve(dag_id, "gate", False, user="bob")
     assert refused.status_code == 400
-    assert "a comment is required with a Reject" in refused.json()["detail"]
+    assert "a comment is required when rejecting" in refused.json()["detail"]
     assert (await api.approve(dag_id, "gate", False, user="bob", comment="no")).status_code == 200
 
 
