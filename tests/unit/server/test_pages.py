@@ -242,7 +242,7 @@ async def test_forms_of_other_sites_and_of_other_people_do_nothing(api: Api, dag
 async def test_a_button_that_is_disabled_says_why(api: Api, dag_id: str) -> None:
     """A viewer, and somebody who is not assigned."""
     rows.add_task(dag_id, "run", "ask", asked=rows.question(assigned_users=(Respondent.of("bob"),)))
-    for user, words in (("viewer", "permission to answer"), ("alice", "only bob may")):
+    for user, words in (("viewer", "permission to answer"), ("alice", "assigned to bob")):
         page = await api.call("GET", address(dag_id), cookie=True, user=user)
         assert words in page.text
         assert re.search(r"<button [^>]*disabled[^>]*>Approve", page.text)
