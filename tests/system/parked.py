@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import base64
+import html
 import json
 import os
+import re
 import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
+import httpx
 import sqlalchemy
 
 from tests.system.services import Postgres
-from tests.system.stack import ROOT
+from tests.system.stack import ROOT, Stack
 
 PARKED = ROOT / "tests" / "parked"
 
@@ -63,3 +66,12 @@ def load(parked: dict[str, Any], url: str) -> None:
                 of = f"pg_get_serial_sequence('{table}', 'id')"
                 connection.exec_driver_sql(f'SELECT setval({of}, (SELECT max(id) FROM "{table}"))')
     engine.dispose()
+
+
+def answer_by_link(stack: Stack, link: str, option: str) -> httpx.Response:
+    """Open a recorded signed link on the given Airflow and submit its form."""
+    url, token = f"{stack.url}/handoff/link", link.partition("token=")[2]
+    page = httpx.get(url, params={"token": token}, trust_env=False, timeout=60)
+    hidden = re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)"', page.text)
+    form = {**{name: html.unescape(value) for name, value in hidden}, "option": option}
+    return httpx.post(url, data=form, trust_env=False, timeout=120)

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import html
 import json
-import re
 from pathlib import Path
 from typing import Any
 
-import httpx
 import pytest
 
-from tests.system.parked import PARKED, database
+from tests.system.parked import PARKED, answer_by_link, database
 from tests.system.stack import Stack
 
 KEY = "throwaway-key-of-the-parked-data"
@@ -57,12 +54,8 @@ def give(stack: Stack, dag_id: str, run_id: str, task: str, facts: dict[str, Any
         assert stack.client().post(address, json=facts["post"]).status_code == 200
         return
     if facts.get("by") == "link":
-        _, _, token = stack.xcom(dag_id, run_id, task_id, "link").partition("token=")
-        page = httpx.get(f"{stack.url}/handoff/link", params={"token": token}, trust_env=False, timeout=60)
-        hidden = re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)"', page.text)
-        form = {**{name: html.unescape(value) for name, value in hidden}, "option": facts["options"][0]}
-        sent = httpx.post(f"{stack.url}/handoff/link", data=form, trust_env=False, timeout=120)
-        assert "Your answer was taken" in sent.text, sent.text
+        sent = answer_by_link(stack, stack.xcom(dag_id, run_id, task_id, "link"), facts["options"][0])
+        assert sent.status_code == 200, sent.text
         return
     if refused := facts.get("refused"):
         answer = stack.answer(dag_id, run_id, task_id, facts["options"], user=refused["who"])

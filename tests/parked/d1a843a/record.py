@@ -1,0 +1,93 @@
+"""Record ``3.4.json``. Run it with the Python of a checkout of d1a843a, and that checkout as PYTHONPATH."""
+
+from __future__ import annotations
+
+import base64
+import json
+import socket
+import sqlite3
+import tempfile
+from pathlib import Path
+
+from deployment import HERE, build_dags, deployment
+from tests.system.stack import ROOT, Stack
+
+RUN = "/handoff/v1/dags/upgrade/runs/may"
+#: Filled by ``airflow db migrate``.
+SEEDED = {"alembic_version", "slot_pool", "log_template", "sqlite_sequence"}
+ANSWERS = [
+    ("ada", "corrected", "Approve", {}),
+    ("ada", "charged", "post", {}),
+    ("ada", "retried", "post", {}),
+    ("ada", "hosted", "blue", {}),
+    ("ada", "stub", "blue", {}),
+]
+
+
+def wait_pending(stack: Stack) -> None:
+    """Wait until all ten requests of the Python Dag can be answered."""
+
+    def pending() -> bool:
+        found = stack.hitl("upgrade", "may", response_received=False)
+        return sum(row["task_instance"]["state"] == "awaiting_input" for row in found) == 10
+
+    stack.until("ten pending requests", pending, timeout=400)
+
+
+def prepare(stack: Stack) -> None:
+    """Start the runs and answer some of their questions."""
+
+    def post(user: str, path: str, **body: object) -> None:
+        response = stack.client(user).post(path, json=body)
+        assert response.is_success, response.text
+
+    stack.trigger("upgrade", run_id="may")
+    stack.trigger("release", run_id="approved")
+    stack.trigger("release", run_id="rejected")
+    wait_pending(stack)
+    for user, task_id, option, form in ANSWERS:
+        stack.answer("upgrade", "may", task_id, option, form, user=user).raise_for_status()
+    post("ada", f"{RUN}/answer/revise.review", options=["Revise"])
+    wait_pending(stack)
+    post("grace", f"{RUN}/approve/corrected", approved=True, data={"amount": 400})
+    post("ada", f"{RUN}/requests/reassigned/hand-over", to="mira", note="On leave")
+    post("olaf", "/handoff/v1/links/end", person="olaf")
+    post("admin", f"{RUN}/callbacks/early", status="success", payload={"id": 8})
+    wait_pending(stack)
+    for run_id in ("approved", "rejected"):
+        stack.wait_tasks("release", run_id, {"approve": "awaiting_input"})
+
+
+def dump(file: Path) -> str:
+    """Return the database as JSON with one row per line, omitting null columns."""
+    database = sqlite3.connect(file)
+    database.row_factory = sqlite3.Row
+    tables = []
+    for (name,) in database.execute("SELECT name FROM sqlite_master WHERE type = 'table'"):
+        rows = [
+            json.dumps(
+                {column: value for column, value in dict(row).items() if value is not None},
+                default=lambda binary: {"base64": base64.b64encode(binary).decode()},
+            )
+            for row in database.execute(f'SELECT * FROM "{name}"')
+        ]
+        if rows and name not in SEEDED:
+            tables.append(f'"{name}": [\n' + ",\n".join(rows) + "\n]")
+    (revision,) = database.execute("SELECT version_num FROM alembic_version").fetchone()
+    head = json.dumps({"airflow": "3.4.0", "database": "sqlite", "revision": revision, "handoff": "d1a843a"})
+    return head[:-1] + ', "tables": {\n' + ",\n".join(tables) + "\n}}\n"
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as temporary:
+        folder = Path(temporary)
+        build_dags(folder)
+        with deployment(folder, f"sqlite:///{folder}/airflow.db?timeout=120", PARKING="1") as stack:
+            prepare(stack)
+        text = dump(folder / "airflow.db").replace(stack.url, "http://airflow.example.org")
+        for local in (folder, stack.home, HERE, ROOT):
+            text = text.replace(str(local), "/opt/airflow")
+        for host in (socket.getfqdn(), socket.gethostname()):
+            for quote in ('"', '\\"'):
+                text = text.replace(f"{quote}{host}{quote}", f"{quote}worker.example.org{quote}")
+        (HERE.parent / "3.4.json").write_text(text)
