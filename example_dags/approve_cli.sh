@@ -1,12 +1,12 @@
 #!/bin/sh
-# Run the example Dag expense_approval from start to end with curl alone.
+# Trigger and answer the example Dag expense_approval, using only curl.
 #
 #   AIRFLOW_URL=https://airflow.example.org TOKEN=... ./approve_cli.sh yes|no ["comment"]
 #
 # Exit status: 0 the run completed, 1 it failed, 2 something else went wrong.
 set -eu
 
-: "${AIRFLOW_URL:?the address of Airflow, for example https://airflow.example.org}"
+: "${AIRFLOW_URL:?the Airflow URL, for example https://airflow.example.org}"
 : "${TOKEN:?a token, for example from POST /auth/token}"
 case "${1:-}" in
   yes) approved=true ;;
@@ -23,11 +23,11 @@ call() {
     -H "Content-Type: application/json" "$@" || exit 2
 }
 
-# Prints the status once the run is in one of the given ones.
+# Wait until the run has one of the given statuses, then print the response.
 wait_for() {
   while :; do
     answer=$(call "/handoff/v1/runs/$run")
-    # The first one: the result of the run may have a status of its own.
+    # Use the first "status" key, because the run's result can contain another.
     status=$(printf '%s' "$answer" | sed -n 's/"status":"\([A-Za-z]*\)".*/\1/; s/.*[^A-Za-z]//p')
     case " $* " in *" $status "*) printf '%s\n' "$answer"; return ;; esac
     sleep 1

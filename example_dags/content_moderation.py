@@ -1,4 +1,4 @@
-"""Content moderation: a filter sorts out the obvious, a person decides on the rest, one branch runs."""
+"""Flag suspicious posts, and let a moderator choose a branch for each one."""
 
 from __future__ import annotations
 
@@ -29,14 +29,14 @@ def content_moderation() -> None:
     # [START content_moderation]
     @task_group
     def moderate(post: str) -> None:
-        """Each post is decided on by itself: its branch touches no other post."""
+        """Review one post. The decision affects only this map index."""
         decision = HITLBranchOperator(
             task_id="decision",
-            subject="What shall happen to this post?",
+            subject="What should happen to this post?",
             body=post,
             options=["Publish", "Hide", "Block the author"],
             options_mapping={"Publish": "publish", "Hide": "hide", "Block the author": "block"},
-            # Nobody decided: what is doubtful stays hidden. That is written here, not assumed.
+            # Hide the post if the request times out.
             defaults="Hide",
             response_timeout=timedelta(hours=12),
             comment=True,

@@ -1,4 +1,4 @@
-"""A language model drafts an answer, a person corrects it, and only the corrected text is sent."""
+"""Have a reviewer correct a language model's draft before it is sent."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator
 
 # [START prefilled_link]
 def log_the_prefilled_link(context: Context) -> None:
-    """Writes a link that opens the form with the draft filled in to the task log; a real one sends it."""
+    """Log a link to the form, prefilled with the draft. A real notifier would send it."""
     draft = context["ti"].xcom_pull("draft")["text"]
     link = HITLEntryOperator.generate_link_to_ui_from_context(
         context=context, base_url="http://localhost:8080", options="OK", params_input={"text": draft}
@@ -31,7 +31,7 @@ def log_the_prefilled_link(context: Context) -> None:
 def draft_review() -> None:
     @task
     def draft(params: dict[str, Any]) -> dict[str, Any]:
-        """Stands for the call of a model: the text, and how sure it is."""
+        """Simulate a model that returns a draft and a confidence score."""
         return {"text": f"Thank you for asking: {params['question']} It arrives tomorrow.", "score": 0.62}
 
     # [START draft_review]
@@ -41,7 +41,7 @@ def draft_review() -> None:
         body="""
 The customer asked: *{{ params.question }}*
 
-The draft, of which the model is {{ (ti.xcom_pull('draft')['score'] * 100) | int }} % sure:
+Draft ({{ (ti.xcom_pull('draft')['score'] * 100) | int }}% confidence):
 
 > {{ ti.xcom_pull('draft')['text'] }}
 """,
@@ -51,8 +51,7 @@ The draft, of which the model is {{ (ti.xcom_pull('draft')['score'] * 100) | int
                 minLength=10,
                 format="multiline",
                 title="Answer",
-                description="Write the text that is to be sent. There is no default: a draft that nobody has "
-                "read is never sent.",
+                description="Enter the text to send.",
             ),
             "tone": Param("friendly", type="string", enum=["friendly", "formal"]),
         },
@@ -71,7 +70,7 @@ The draft, of which the model is {{ (ti.xcom_pull('draft')['score'] * 100) | int
 
     @task
     def learn(first: dict[str, Any], corrected: dict[str, Any]) -> dict[str, str]:
-        """Keeps draft and correction side by side: what the next model is trained with."""
+        """Store the draft and its correction as training data."""
         return {"draft": first["text"], "correction": corrected["params_input"]["text"]}
 
     first = draft()

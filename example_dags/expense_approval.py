@@ -1,4 +1,4 @@
-"""An expense claim: somebody submits it, a manager decides, accounting posts what was approved."""
+"""Require a manager's approval before an expense claim is posted."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from airflow_handoff.operators.hitl import ApprovalOperator
     schedule=None,
     tags=["handoff", "example"],
     params={
-        "employee": Param("Mira Holm", type="string", description="Who claims the expense."),
+        "employee": Param("Mira Holm", type="string", description="The employee who submits the claim."),
         "purpose": Param("Train to the customer", type="string"),
         "amount": Param(128.5, type="number", exclusiveMinimum=0),
         "currency": Param("EUR", type="string", enum=["EUR", "SEK", "USD"]),
@@ -46,7 +46,7 @@ def expense_approval() -> None:
             "cost_center": Param("4711", type="string", pattern="^[0-9]{4}$", description="Four digits."),
         },
         comment=True,
-        # A rejected claim is a failed run: nothing may be posted, and everybody can see it.
+        # Fail the run on rejection, so that it is visible in the Airflow UI.
         fail_on_reject=True,
         signed_links=True,
         response_timeout=timedelta(days=7),

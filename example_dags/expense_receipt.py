@@ -1,7 +1,7 @@
-"""An expense claim in two languages: a manager decides in between, and Node writes the receipt.
+"""Approve an expense claim, then generate its receipt in Node.js.
 
-The same program runs twice: for a stub, where the queue ``node`` leads to a coordinator (Airflow 3.3), and
-from a Python task, where ``node`` names a runtime (every version). ``make demo`` shows both.
+The program runs twice: as a stub task on the ``node`` queue (Airflow 3.3 and later), and through
+``ExternalRuntimeOperator``.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def expense_receipt() -> None:
     @task
     def post(receipt: str, copy: str) -> str:
         if receipt != copy:
-            raise ValueError(f"the copy says {copy!r}, the receipt {receipt!r}")
+            raise ValueError(f"The copy {copy!r} does not match the receipt {receipt!r}.")
         return f"posted: {receipt}"
 
     manager_approval = ApprovalOperator(
@@ -48,7 +48,7 @@ def expense_receipt() -> None:
         response_timeout=timedelta(days=7),
     )
     written = receipt()
-    # What the employee gets: the same program, hosted by a Python task.
+    # Run the same program from a Python task to create the employee's copy.
     copied = ExternalRuntimeOperator(task_id="copy", runtime="node")
     submit() >> manager_approval >> [written, copied]
     post.override(task_id="accounting_post")(written, copied.output)

@@ -1,4 +1,4 @@
-"""An expense in TaskFlow: handed in as a form, sorted, corrected and approved, paid now or later, closed."""
+"""Submit, categorize, approve and pay an expense, using all five HITL decorators."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from airflow_handoff.decorators import Question, ask
 
 # [START expenses_taskflow]
 class Expense(BaseModel):
-    """What an employee hands in."""
+    """An expense claim."""
 
     employee: str = "Mira Holm"
     purpose: str = Field("Train to the customer", min_length=3)
@@ -21,12 +21,12 @@ class Expense(BaseModel):
 def expenses_taskflow() -> None:
     @task.hitl_entry(form=Expense)
     def hand_in() -> str:
-        """Hand in an expense"""
-        return "Receipts stay with you; somebody may ask for them."
+        """Submit an expense"""
+        return "Keep your receipts in case of an audit."
 
     @task.hitl(options=["travel", "office", "other"])
     def sort(expense: Expense) -> Question:
-        return Question(subject=f"What is it: {expense.purpose}?", body=f"{expense.amount} EUR")
+        return Question(subject=f"Choose a category: {expense.purpose}", body=f"{expense.amount} EUR")
 
     @task.approval(edit=["amount"])
     def check(expense: Expense, kind: dict) -> Expense:

@@ -1,7 +1,7 @@
-"""A task in another Python and one in Rust, between tasks of Airflow's own Python.
+"""Combine regular tasks with tasks that use the Rust and Python SDKs (Airflow 3.3 and later).
 
-The bodies of the stubs are in ``sdks/python/README.md`` and ``sdks/rust/README.md``; the queues lead to a
-``PythonCoordinator`` and an ``ExecutableCoordinator`` (Airflow 3.3 and later).
+The stubs are implemented in ``sdks/python/README.md`` and ``sdks/rust/README.md``. Their queues must be
+mapped to a ``PythonCoordinator`` and an ``ExecutableCoordinator``.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ def handoff_sdks():
     def values() -> list[int]:
         return [1, 2, 3]
 
-    # A list from another language can be expanded over like any other.
+    # Downstream tasks can be mapped over the list that this task returns.
     @task.stub(queue="rust", retries=2, retry_delay=timedelta(seconds=30))
     def double(): ...
 
@@ -27,7 +27,7 @@ def handoff_sdks():
     def halve(number: int) -> float:
         return number / 2
 
-    # Asks a person from inside its function, and makes the asset event.
+    # This task requests human input and emits an asset event.
     @task.stub(queue="legacy", outlets=[report])
     def publish(): ...
 

@@ -1,4 +1,4 @@
-"""Every way to ask a person: fill in, choose one, choose several, let time decide, approve, branch, tell."""
+"""Demonstrate each HITL operator: forms, choices, timeouts, approval, branching and notifications."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from airflow_handoff.operators.hitl import (
 
 # [START notifier]
 class LogTheLink(BaseNotifier):
-    """Writes where to answer to the task log; a real one would send it."""
+    """Log a link to the request. A real notifier would send it."""
 
     template_fields = ("message",)
 
@@ -44,7 +44,7 @@ def hitl_all_forms() -> None:
         task_id="trip",
         subject="Where do you want to go?",
         params={
-            "city": Param(type="string", minLength=2, description="No default: it has to be filled in."),
+            "city": Param(type="string", minLength=2, description="Your destination."),
             "nights": Param(2, type="integer", minimum=1, maximum=14),
         },
     )
@@ -75,7 +75,7 @@ def hitl_all_forms() -> None:
     # [START defaults]
     insurance = HITLOperator(
         task_id="insurance",
-        subject="Do you want an insurance?",
+        subject="Do you want travel insurance?",
         options=["Yes", "No"],
         defaults="No",
         response_timeout=timedelta(minutes=5),
@@ -87,14 +87,14 @@ def hitl_all_forms() -> None:
         task_id="approval",
         subject="Book it?",
         body="""
-| what | chosen |
+| Item | Choice |
 |------|--------|
 | city | {{ ti.xcom_pull('trip')['params_input']['city'] }} |
 | hotel | {{ ti.xcom_pull('hotel')['chosen_options'][0] }} |
 | extras | {{ ti.xcom_pull('extras')['chosen_options'] | join(', ') }} |
 """,
         assigned_users=[{"id": "admin", "name": "admin"}, {"id": "reviewer", "name": "reviewer"}],
-        notifiers=LogTheLink("A trip in run {{ run_id }} waits for you:"),
+        notifiers=LogTheLink("A trip in run {{ run_id }} needs your approval:"),
         approval_key="book",
     )
     # [END approval]
@@ -102,7 +102,7 @@ def hitl_all_forms() -> None:
     # [START branch]
     payment = HITLBranchOperator(
         task_id="payment",
-        subject="How do you pay?",
+        subject="How do you want to pay?",
         options=["Card", "Invoice"],
         options_mapping={"Card": "charge_card", "Invoice": "send_invoice"},
     )

@@ -1,4 +1,4 @@
-"""A payment at another system: the run waits for its callback, and a person decides about a fatal one."""
+"""Wait for a payment service's callback, and request a review if the payment fails."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def payment_callback() -> None:
 
     @task
     def book(payment: dict) -> str:
-        """The payload of the callback is the task's value."""
+        """Book the payment from the callback's payload."""
         return f"booked {payment.get('id', 'nothing')}"
 
     book(paid.output)

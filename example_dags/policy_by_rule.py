@@ -1,4 +1,4 @@
-"""Small amounts need nobody."""
+"""Approve small amounts automatically."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def policy_by_rule() -> None:
 
     @task
     def pay(result: dict) -> str:
-        """Approved by rule or by somebody: the result says which."""
+        """Return whether the approval was automatic or manual."""
         return result["outcome"]
 
     pay(approve.output)

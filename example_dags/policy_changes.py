@@ -1,4 +1,4 @@
-"""A Reject asks for changes: the next draft is shown in the same task."""
+"""Treat a rejection as a request for changes, and review the next draft in the same task."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from airflow_handoff.operators.hitl import ApprovalOperator, Question
 
 # [START revise]
 def next_draft(context: Any, comment: str | None) -> Question:
-    """Stands for the call of a model with what the reviewer has written."""
+    """Build a new draft from the reviewer's comment, for example with a language model."""
     return Question(
         subject="Send the new draft?",
         body=f"Dear customer, it arrives tomorrow. (Changed: {comment})",
@@ -37,7 +37,7 @@ def policy_changes() -> None:
 
     @task
     def send() -> None:
-        """Send what was approved."""
+        """Send the approved draft."""
 
     review >> send()
 

@@ -1,4 +1,4 @@
-"""Remind, then ask the next people, and give up in the end."""
+"""Send reminders, escalate to other approvers, and reject the request after a day."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from airflow.sdk import dag, task
 from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep
 
 
-def tell(context: Any) -> None:
-    """Stands for a message to somebody: what has happened is under ``handoff``."""
-    told = context.get("handoff", {"event": "asked"})
-    logging.getLogger(__name__).info("%s: %s", told["event"], context["task"].subject)
+def notifier(context: Any) -> None:
+    """Log the event. A real notifier would send a message."""
+    event = context.get("handoff", {"event": "asked"})["event"]
+    logging.getLogger(__name__).info("%s: %s", event, context["task"].subject)
 
 
 @dag(schedule=None, tags=["handoff", "example"])
@@ -24,7 +24,7 @@ def policy_escalation() -> None:
         task_id="decide",
         subject="Restart the warehouse?",
         assigned_users=["ada"],
-        notifiers=tell,
+        notifiers=notifier,
         remind_after=timedelta(hours=1),
         remind_every=timedelta(hours=2),
         escalation=[
@@ -33,14 +33,14 @@ def policy_escalation() -> None:
         ],
         response_timeout=timedelta(days=1),
         on_timeout="reject",
-        answered_notifiers=tell,
-        timeout_notifiers=tell,
+        answered_notifiers=notifier,
+        timeout_notifiers=notifier,
     )
     # [END policy_escalation]
 
     @task
     def restart() -> None:
-        """Somebody said yes."""
+        """Run only after an approval."""
 
     decide >> restart()
 

@@ -1,4 +1,4 @@
-"""Neither who started the run nor who reviewed it releases it."""
+"""Require different users to trigger, review and release a change."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def policy_four_eyes() -> None:
 
     @task
     def deploy() -> None:
-        """Two people other than the author have looked at it."""
+        """Run after two users other than the requester have approved."""
 
     review >> release >> deploy()
 

@@ -1,4 +1,4 @@
-"""Two of finance and one of security release a payment; whoever rejects stops it."""
+"""Require two approvals from finance and one from security. Any rejection stops the payment."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ def policy_quorum() -> None:
     release = ApprovalOperator(
         task_id="release",
         subject="Release the payment run {{ run_id }}?",
-        body="312 payments, 48,210.00 in all",
+        body="312 payments, totaling 48,210.00 EUR",
         groups=[
             Group(name="finance", users=["ada", "bob", "cleo"], required=2),
             Group(name="security", users=["dan", "eve"]),
@@ -23,7 +23,7 @@ def policy_quorum() -> None:
 
     @task
     def pay(result: dict) -> list[str]:
-        """Say who has released it."""
+        """Return the names of the approvers."""
         return [vote["respondent"]["name"] for vote in result["votes"]]
 
     pay(release.output)

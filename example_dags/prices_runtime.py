@@ -1,4 +1,4 @@
-"""A task whose body is a program, hosted by a Python task: on all Airflow versions, and in ``dag.test()``."""
+"""Run an SDK program from a Python task. This works on every Airflow version and in ``dag.test()``."""
 
 from __future__ import annotations
 
@@ -16,17 +16,17 @@ PROGRAM = Path(__file__).with_name("programs") / "prices.py"
     schedule=None,
     tags=["handoff", "example"],
     params={"percent": Param(10, type="integer")},
-    # So that the percent stays a number.
+    # Render the percentage as a number, not a string.
     render_template_as_native_obj=True,
 )
 def prices_runtime() -> None:
     @task
     def prices() -> list[float]:
-        """What the program gets."""
+        """Return the program's input."""
         return [12.5, 40.0, 99.99]
 
     # [START prices_runtime]
-    # A real deployment names its runtimes once, in [handoff] runtimes, and packs its programs.
+    # In production, package the program and define the runtime in [handoff] runtimes.
     discounted = ExternalRuntimeOperator(
         task_id="discount",
         runtime="airflow_handoff.coordinators.PythonCoordinator",
@@ -37,7 +37,7 @@ def prices_runtime() -> None:
 
     @task
     def total(values: list[float]) -> float:
-        """What came back."""
+        """Sum the program's output."""
         return round(sum(values), 2)
 
     total(discounted.output)

@@ -1,4 +1,4 @@
-"""A draft is written anew until somebody accepts it: a loop with a person in it (Airflow 3.4 and later)."""
+"""Revise a draft in a loop until a reviewer accepts it (Airflow 3.4 and later)."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from airflow_handoff.decorators import Question
 def revise() -> None:
     @task
     def draft(*, loop: Any) -> str:
-        """Stands for the work of a model, a build or a designer: an hour, a machine, files of its own."""
-        wishes = loop.previous.get("comment") if loop.previous else "nothing yet"
-        return f"Draft {loop.index}. Changed: {wishes}"
+        """Produce a draft from the previous iteration's feedback."""
+        feedback = loop.previous.get("comment") if loop.previous else "nothing yet"
+        return f"Draft {loop.index}. Changed: {feedback}"
 
     @task.hitl(options=["Accept", "Revise"], comment=True, note_on_run=True)
     def review(text: str) -> Question:
@@ -33,7 +33,7 @@ def accepted(*, loop: Any) -> bool:
 def revise_until_accepted() -> None:
     @task
     def publish() -> None:
-        """Runs once a draft is accepted; five that were not fail the run."""
+        """Publish the accepted draft."""
 
     revise.loop(max_iterations=5, until=accepted) >> publish()
 
@@ -41,5 +41,5 @@ def revise_until_accepted() -> None:
 # [END revise_until_accepted]
 
 
-if hasattr(revise, "loop"):  # older versions of Airflow have no loops, and find no Dag here
+if hasattr(revise, "loop"):  # Define no Dag on Airflow versions without loops.
     revise_until_accepted()

@@ -3,7 +3,7 @@ mappings:
   - {match: "airflow.handoff.oldest_pending.*", name: airflow_handoff_oldest_pending, labels: {dag_id: "$1"}}
   - {match: "airflow.handoff.abandoned.*", name: airflow_handoff_abandoned, labels: {dag_id: "$1"}}
   - {match: "airflow.handoff.answers.*.*", name: airflow_handoff_answers_total, labels: {channel: "$1", outcome: "$2"}}
-  # The exporter turns milliseconds into seconds; scaled, they are milliseconds as OpenTelemetry has them. People take
+  # The exporter converts milliseconds to seconds. Scale them back to match OpenTelemetry. The buckets range
   # from a minute to a month.
   - match: "airflow.handoff.waited.*"
     name: airflow_handoff_waited_milliseconds

@@ -1,6 +1,6 @@
 //# airflowMetadata=YWlyZmxvd19idW5kbGVfbWV0YWRhdGFfdmVyc2lvbjogIjEuMCIKc2RrOgogIGxhbmd1YWdlOiBub2RlCiAgdmVyc2lvbjogIjAiCiAgc3VwZXJ2aXNvcl9zY2hlbWFfdmVyc2lvbjogIjIwMjYtMDYtMTYiCnNvdXJjZTogcmVjZWlwdC5tanMKZGFnczoKICBleHBlbnNlX3JlY2VpcHQ6CiAgICB0YXNrczogW3JlY2VpcHQsIGNvcHldCg==
-// Writes the receipt of an approved expense, in Node without any package: two sockets and a little MessagePack.
-// A real project takes an SDK for this; see docs/language-sdks/coordinators.md.
+// Generates the receipt for an approved expense. It implements the wire protocol directly to avoid dependencies.
+// Use an SDK in a real project; see docs/language-sdks/coordinators.md.
 import { createConnection } from "node:net";
 
 const address = (name) => {

@@ -1,4 +1,4 @@
-"""The program of the Dag ``prices_runtime``: a task's body in a process of its own, which speaks the wire."""
+"""The ``discount`` task of the Dag ``prices_runtime``, implemented with the Python SDK."""
 
 import logging
 

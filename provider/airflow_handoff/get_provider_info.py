@@ -64,8 +64,8 @@ def get_provider_info() -> dict[str, Any]:
                 "options": {
                     "poke_interval": {
                         "description": (
-                            "Seconds between two looks of the triggerer for the answer to a request that was "
-                            "asked just now (Airflow 3.1 and 3.2; later versions need no triggerer)."
+                            "How often, in seconds, the triggerer polls for the answer to a new request. "
+                            "Applies only to Airflow 3.1 and 3.2."
                         ),
                         "version_added": "0.1.0",
                         "type": "float",
@@ -74,8 +74,8 @@ def get_provider_info() -> dict[str, Any]:
                     },
                     "poke_interval_max": {
                         "description": (
-                            "Seconds between two looks for the answer to a request that has waited long; in "
-                            "between, a fifteenth of its age."
+                            "The maximum polling interval, in seconds. The interval grows to one fifteenth "
+                            "of the request's age, up to this value."
                         ),
                         "version_added": "0.1.0",
                         "type": "float",
@@ -84,8 +84,8 @@ def get_provider_info() -> dict[str, Any]:
                     },
                     "poke_rate": {
                         "description": (
-                            "How many times a second one triggerer looks for answers, for all its waiting "
-                            "requests together; fewer where that would take over a twelfth of its time."
+                            "The maximum number of polls per second for one triggerer, across all requests. "
+                            "The rate is reduced if polling takes more than one twelfth of its time."
                         ),
                         "version_added": "0.1.0",
                         "type": "float",
@@ -94,9 +94,9 @@ def get_provider_info() -> dict[str, Any]:
                     },
                     "settle_seconds": {
                         "description": (
-                            "Seconds for which an answer is held after its task has parked. Up to Airflow "
-                            "3.3 one that resumes a task earlier can make the scheduler fail it; from 3.4 on "
-                            "the default holds nothing."
+                            "The minimum time, in seconds, between suspending a task and accepting an "
+                            "answer. On Airflow 3.3 and earlier, the scheduler can fail a task that resumes "
+                            "sooner. On 3.4 and later, the default value causes no delay."
                         ),
                         "version_added": "0.1.0",
                         "type": "float",
@@ -105,8 +105,8 @@ def get_provider_info() -> dict[str, Any]:
                     },
                     "notifier_timeout": {
                         "description": (
-                            "Seconds that one notifier of a request may take. It is given up then, with a "
-                            "line in the task log, and the request opens all the same."
+                            "The timeout for each notifier, in seconds. If it is exceeded, the task logs an "
+                            "error and the request still opens."
                         ),
                         "version_added": "0.1.0",
                         "type": "float",
@@ -115,8 +115,8 @@ def get_provider_info() -> dict[str, Any]:
                     },
                     "metrics_interval": {
                         "description": (
-                            "Seconds between two readings of how many requests wait and for how long, which "
-                            "each api-server sends to Airflow's metrics. 0 sends none."
+                            "How often, in seconds, each API server reports the number and age of pending "
+                            "requests. Set it to 0 to disable these metrics."
                         ),
                         "version_added": "0.1.0",
                         "type": "float",
@@ -125,9 +125,9 @@ def get_provider_info() -> dict[str, Any]:
                     },
                     "runtimes": {
                         "description": (
-                            "Runtimes of programs in other languages that run from Python tasks: JSON, name "
-                            "to classpath and kwargs of a coordinator, in the form of [sdk] coordinators, "
-                            "whose names can be used as well."
+                            "Named runtimes for @task.runtime, as a JSON object that maps each name to the "
+                            "classpath and kwargs of a coordinator. Entries in [sdk] coordinators have the "
+                            "same format and can also be used as runtimes."
                         ),
                         "version_added": "0.2.0",
                         "type": "string",
@@ -139,10 +139,10 @@ def get_provider_info() -> dict[str, Any]:
                     },
                     "secret_key": {
                         "description": (
-                            "Keys of the links that answer without a login, at least 16 characters each, "
-                            "separated by commas: the first signs, all verify, so that a key can be "
-                            "replaced. Whoever holds one can make links that answer for anybody: keep it "
-                            "apart from Airflow's own keys. Workers that send links and api-servers need it."
+                            "Comma-separated keys for signed links and callbacks, each at least 16 "
+                            "characters long. The first key signs, and all keys verify. Set it on workers "
+                            "and API servers. Anyone with a key can answer as any user, so do not reuse "
+                            "Airflow's other keys."
                         ),
                         "version_added": "0.2.0",
                         "type": "string",
@@ -151,9 +151,7 @@ def get_provider_info() -> dict[str, Any]:
                         "default": "",
                     },
                     "link_lifetime": {
-                        "description": (
-                            "Seconds for which a signed link answers; its request may end before."
-                        ),
+                        "description": ("The maximum time, in seconds, for which a signed link is valid."),
                         "version_added": "0.2.0",
                         "type": "float",
                         "example": "86400",
@@ -161,8 +159,9 @@ def get_provider_info() -> dict[str, Any]:
                     },
                     "guard_airflow_api": {
                         "description": (
-                            "Whether answers that come in through Airflow's own page and API are judged and "
-                            "held like all others. Turn it off to leave that route untouched."
+                            "Whether to validate and, if necessary, delay answers from the Airflow UI and "
+                            "REST API. Disabling this also lets any user who can edit task instances mark a "
+                            "pending approval as successful."
                         ),
                         "version_added": "0.1.0",
                         "type": "boolean",
