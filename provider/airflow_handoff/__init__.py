@@ -1,4 +1,4 @@
-"""Airflow tasks that leave Python and come back: to a person, or to another language.
+"""Human-in-the-loop approvals and non-Python tasks for Apache Airflow.
 
 This module imports nothing: Airflow discovers providers very early, and an import cycle here would
 break ``airflow`` itself.
@@ -8,14 +8,14 @@ __version__: str
 
 
 def __getattr__(name: str) -> str:
-    """Look up the version when somebody asks for it: it is that of what was installed."""
+    """Look up the installed version on first use."""
     if name != "__version__":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from importlib.metadata import PackageNotFoundError, version  # noqa: TID251 - our own
+    from importlib.metadata import PackageNotFoundError, version  # noqa: TID251 - Handoff's version
 
     try:
         found = version("airflow-provider-handoff")
-    except PackageNotFoundError:  # the folder was put on the path
+    except PackageNotFoundError:  # Imported from a source tree without being installed.
         found = "0.dev0"
     globals()[name] = found
     return found

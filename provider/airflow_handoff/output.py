@@ -1,8 +1,9 @@
-"""What a command prints, and how it ends."""
+"""Output and error handling shared by all commands."""
 
 from __future__ import annotations
 
 import contextlib
+import copy
 import errno
 import io
 import json
@@ -16,25 +17,31 @@ import click
 
 from airflow_handoff.exceptions import HandoffError
 
-#: Exit codes of a command whose output could not be written (EX_IOERR), and, as shells know them, of one that
-#: was interrupted or whose reader went away (``| head``).
+#: Exit codes for a write error (EX_IOERR), Ctrl-C and a closed pipe.
 UNWRITTEN, INTERRUPTED, UNREAD = 74, 130, 141
 _UNWRITABLE = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EFBIG})
 
 
 def _for_errors(context: click.Context, _: click.Parameter, chosen: bool) -> bool:
-    context.meta[__name__] = chosen  # shared with the groups above the command
+    context.meta[__name__] = chosen  # Parent groups share ``meta``.
     return chosen
 
 
-#: ``--json`` of the commands that tell an error as JSON, too.
+#: A ``--json`` option that also applies to errors.
 json_option = click.option(
     "--json", "as_json", is_flag=True, callback=_for_errors, help="Print JSON instead of text."
 )
 
 
+def hidden_alias(command: click.Command, name: str) -> click.Command:
+    """Return a copy of a command that has another name and is omitted from the help."""
+    alias = copy.copy(command)
+    alias.name, alias.hidden = name, True
+    return alias
+
+
 class Commands(click.Group):
-    """A group in which what stops a command is one line, and the exit code of its kind or else 2."""
+    """A group that prints expected errors on one line and exits with their ``exit_code``, by default 2."""
 
     def invoke(self, ctx: click.Context) -> Any:
         """Run a command."""
@@ -42,72 +49,72 @@ class Commands(click.Group):
             return super().invoke(ctx)
         except (KeyboardInterrupt, click.Abort) as end:
             if isinstance(end.__context__, EOFError):
-                click.echo("\nError: there is nobody to ask: the standard input has ended.", err=True)
+                click.echo("\nError: Cannot prompt because standard input is closed.", err=True)
                 ctx.exit(2)
             click.echo("\nAborted!", err=True)
             ctx.exit(INTERRUPTED)
         except BrokenPipeError:
-            _write_no_more()
+            _discard_output()
             ctx.exit(UNREAD)
         except Exception as error:
-            told = _told(error)
-            if not told:
+            message = _message(error)
+            if not message:
                 raise
             if ctx.meta.get(__name__):
-                click.echo(json.dumps({"error": told}))
-            click.echo(f"Error: {told}", err=True)
+                click.echo(json.dumps({"error": message}))
+            click.echo(f"Error: {message}", err=True)
             ctx.exit(getattr(error, "exit_code", 2))
 
     def main(self, *args: Any, **more: Any) -> Any:
         """Run the command line."""
-        if isinstance(sys.stdout, io.TextIOWrapper):  # a terminal or a pipe of Windows knows few signs
+        if isinstance(sys.stdout, io.TextIOWrapper):  # Windows code pages cannot encode every character.
             sys.stdout.reconfigure(errors="backslashreplace")
         try:
             return super().main(*args, **more)
         except OSError as error:
             if error.errno not in _UNWRITABLE:
                 raise
-            _write_no_more()
-            click.echo(f"Error: the output could not be written: {error.strerror}.", err=True)
+            _discard_output()
+            click.echo(f"Error: The output could not be written: {error.strerror}.", err=True)
             sys.exit(UNWRITTEN)
 
 
-def _told(error: Exception) -> str:
-    """Return what is wrong; nothing for click's exceptions, our faults, and output that cannot be written."""
+def _message(error: Exception) -> str:
+    """Return the message for an expected error, or an empty string if the error must propagate."""
     if isinstance(error, OSError) and error.strerror:
-        told = f"{error.filename}: {error.strerror}" if error.filename else error.strerror
-        return "" if error.errno in _UNWRITABLE else told
+        message = f"{error.filename}: {error.strerror}" if error.filename else error.strerror
+        return "" if error.errno in _UNWRITABLE else message
     if type(error).__module__ == "sqlalchemy.exc":
         why = getattr(error, "orig", None) or error
-        return f"Airflow's database cannot be read here ({why}): run it beside the api-server, as its user."
+        return f"Cannot read Airflow's database ({why}). Run this command in the API server's environment."
     return str(error) if isinstance(error, (HandoffError, OSError)) else ""
 
 
-def _write_no_more() -> None:
-    # What is still buffered would fail once more when the interpreter ends.
+def _discard_output() -> None:
+    # Otherwise, flushing the buffer at exit would fail again.
     os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
 
 
 @contextlib.contextmanager
 def own_output(quiet: bool = False) -> Iterator[TextIO]:
-    """Give us the standard output, which Airflow logs to as well, and Airflow the standard error or none."""
-    import logging  # which help does without
+    """Yield the real stdout, and redirect Airflow's logging to stderr or, if *quiet*, discard it."""
+    import logging  # Imported late to keep --help fast.
 
     if quiet:
         logging.disable(logging.CRITICAL)
         warnings.simplefilter("ignore")
     sys.stdout.flush()
-    ours = os.dup(1)
+    original = os.dup(1)
     target = os.open(os.devnull, os.O_WRONLY) if quiet else os.dup(2)
     os.dup2(target, 1)
     os.close(target)
     before = sys.stdout
     sys.stdout = sys.stderr if not quiet else open(os.devnull, "w", encoding="utf-8")  # noqa: SIM115
     try:
-        with os.fdopen(ours, "w", encoding="utf-8", closefd=False) as out:
+        with os.fdopen(original, "w", encoding="utf-8", closefd=False) as out:
             yield out
     finally:
-        os.dup2(ours, 1)
-        os.close(ours)
+        os.dup2(original, 1)
+        os.close(original)
         sys.stdout = before
         logging.disable(logging.NOTSET)

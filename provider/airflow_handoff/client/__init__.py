@@ -1,6 +1,6 @@
-"""What answers from anywhere: a Python client and the commands, no Airflow needed.
+"""The Python client and CLI for human-in-the-loop requests.
 
-``from airflow_handoff.client import HandoffClient`` needs the extra ``client`` (httpx, rich).
+They require the ``client`` extra (httpx and rich), but not Airflow.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ __all__ = ["AsyncHandoffClient", "HandoffClient", "RunInterrupted"]
 
 
 def __getattr__(name: str) -> Any:
-    # Lazily: `handoff --help` and the capabilities hooks import this package without httpx.
+    # Import lazily, because `handoff --help` and the pre-commit hooks must work without httpx.
     if name in ("AsyncHandoffClient", "HandoffClient"):
         from airflow_handoff.client import client
 

@@ -1,4 +1,4 @@
-"""The audit trail of answers, read page by page from the plugin's route."""
+"""Read answers from the audit endpoint and format them as CSV."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from airflow_handoff.client.calls import NO_ROUTES, Call, Operation, ask, part
 from airflow_handoff.client.errors import RequestNotFound
 from airflow_handoff.client.reference import RequestRef
 
-#: Entries of one page.
+#: Entries per page.
 PAGE = 500
 
 COLUMNS = (
     *("when", "who", "request", "dag_id", "run_id", "task_id", "map_index", "try_number", "approval_key"),
     *("chosen_options", "params_input", "comment", "channel", "digest", "for_whom"),
-    "door",  # an older name of the channel, for scripts that read it
+    "door",  # The former name of "channel", retained for existing scripts.
 )
 
 
@@ -28,15 +28,15 @@ def read(
     task_id: str | None = None,
     map_index: int | None = None,
     iteration: int | None = None,
-    tell: Callable[[str], object] = lambda sentence: None,
+    warn: Callable[[str], object] = lambda sentence: None,
 ) -> Operation[list[dict[str, Any]]]:
-    """Read every answer that the caller may see, oldest first.
+    """Return all answers that the caller can view, oldest first.
 
-    :param since: RFC 3339; without a zone it is UTC.
-    :param map_index: only answers to this instance of a mapped task.
-    :param iteration: only answers in this iteration of a loop.
-    :param tell: called with one sentence if there are answers that the caller may not read.
-    :raises RequestNotFound: where the plugin is not loaded, saying so.
+    :param since: An RFC 3339 timestamp. Defaults to UTC if it has no offset.
+    :param map_index: Filter by map index.
+    :param iteration: Filter by loop iteration.
+    :param warn: Called once if some answers are hidden from the caller.
+    :raises RequestNotFound: If the plugin is not loaded.
     """
     chosen = {
         "since": since, "dag_id": dag_id, "run_id": run_id, "task_id": task_id, "iteration": iteration
@@ -44,7 +44,7 @@ def read(
     filters = {name: value for name, value in chosen.items() if value is not None}
     entries: list[dict[str, Any]] = []
     offset: int | None = 0
-    told = False
+    warned = False
     while offset is not None:
         call = Call("GET", "/handoff/v1/audit", {**filters, "limit": PAGE, "offset": offset})
         try:
@@ -52,9 +52,9 @@ def read(
         except RequestNotFound:
             raise RequestNotFound(NO_ROUTES, status=404) from None
         entries += [_named(entry) for entry in part(page, "entries", list) if isinstance(entry, Mapping)]
-        if page.get("withheld") and not told:
-            tell(str(page["withheld"]))
-            told = True
+        if page.get("withheld") and not warned:
+            warn(str(page["withheld"]))
+            warned = True
         offset = page.get("next_offset")
     return [entry for entry in entries if map_index is None or entry.get("map_index") == map_index]
 
@@ -63,15 +63,14 @@ def _named(entry: Mapping[str, Any]) -> dict[str, Any]:
     dag_id, run_id, task_id = (str(entry.get(name) or "") for name in ("dag_id", "run_id", "task_id"))
     map_index, iteration = entry.get("map_index"), entry.get("iteration")
     ref = RequestRef(dag_id, run_id, task_id, map_index if isinstance(map_index, int) else -1, iteration)
-    # An older api-server has only "door", a later one may have only "channel".
+    # Depending on its version, the API server might send only one of "door" and "channel".
     return {"request": str(ref), "channel": entry.get("door"), "door": entry.get("channel"), **entry}
 
 
 def flat(entry: Mapping[str, Any]) -> dict[str, str]:
     """Return one entry as text cells for CSV.
 
-    A cell that a spreadsheet would run as a formula gets a leading apostrophe: comments and form values are
-    written by people.
+    Comments and form values are user input, so cells that look like formulas get a leading apostrophe.
     """
     return {name: _cell(entry.get(name)) for name in COLUMNS}
 

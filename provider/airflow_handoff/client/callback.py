@@ -1,4 +1,4 @@
-"""The command that posts what came of another system's work."""
+"""The ``handoff callback`` command."""
 
 from __future__ import annotations
 
@@ -8,17 +8,17 @@ from typing import Any
 
 import click
 
-from airflow_handoff.client.cli import client_of, help_end, json_option, locating, say
+from airflow_handoff.client.cli import client_of, epilog, json_option, print_result, server_options
 from airflow_handoff.client.errors import InvalidUse
 from airflow_handoff.client.posting import post
 from airflow_handoff.client.profile import URL_VARIABLE, Connection, resolve
 
-#: The secret of one callback, as the Dag hands it on; where it is set no login is needed.
-SECRET_VARIABLE = "HANDOFF_CALLBACK_SECRET"  # noqa: S105 - its name
+#: The environment variable for a callback's signing secret, which replaces a login.
+SECRET_VARIABLE = "HANDOFF_CALLBACK_SECRET"  # noqa: S105 - a variable name
 
 
 @click.command(
-    epilog=help_end(
+    epilog=epilog(
         """\
   handoff callback manual__1 payment --data result.json
   echo '{"id": 7}' | handoff callback manual__1 payment --data - --idempotency-key pay-7
@@ -29,23 +29,21 @@ SECRET_VARIABLE = "HANDOFF_CALLBACK_SECRET"  # noqa: S105 - its name
 )
 @click.argument("run_id", metavar="RUN")
 @click.argument("callback_key", metavar="KEY")
-@click.option(
-    "--data", type=click.File("rb"), help="A file with the payload as JSON; - reads standard input."
-)
+@click.option("--data", type=click.File("rb"), help="JSON payload file, or - for standard input.")
 @click.option(
     "--status",
     type=click.Choice(["success", "fatal", "progress"]),
     default="success",
     show_default=True,
-    help="progress keeps the wait alive; the others end it.",
+    help="progress extends the wait; success and fatal finish it.",
 )
-@click.option("--message", help="One line for the page and the task log.")
-@click.option("--dag-id", help="Needed only where several Dags have a run of this id.")
-@click.option("--map-index", type=click.IntRange(min=0), help="Which instance of a mapped task.")
-@click.option("--iteration", type=click.IntRange(min=1), help="Iteration of a loop; the latest by default.")
-@click.option("--idempotency-key", help="The same key and body act once, and get the same response.")
+@click.option("--message", help="One-line message for the request page and the task log.")
+@click.option("--dag-id", help="Dag ID. Required if several Dags have this run ID.")
+@click.option("--map-index", type=click.IntRange(min=0), help="Map index of a mapped task.")
+@click.option("--iteration", type=click.IntRange(min=1), help="Loop iteration. Defaults to the latest.")
+@click.option("--idempotency-key", help="Key that makes it safe to send the same callback again.")
 @json_option
-@locating
+@server_options
 def callback(
     *,
     url: str | None,
@@ -62,21 +60,21 @@ def callback(
     idempotency_key: str | None,
     as_json: bool,
 ) -> None:
-    """Post what came of another system's work to the task that waits for it.
+    """Send a callback to a waiting task.
 
-    With --url and the variable HANDOFF_CALLBACK_SECRET, which the Dag hands on, no login is needed.
+    To authenticate without logging in, pass --url and set HANDOFF_CALLBACK_SECRET to the task's secret.
     """
     payload = None
     if data is not None:
         try:
             payload = json.loads(data.read())
         except ValueError as error:
-            raise InvalidUse(f"--data has to be JSON: {error}") from None
+            raise InvalidUse(f"--data must be valid JSON: {error}") from None
     secret = os.environ.get(SECRET_VARIABLE)
     url = url or os.environ.get(URL_VARIABLE)
     signed = Connection(url.rstrip("/"), "") if secret and url else None
     with client_of(signed or resolve(url, token, profile)) as client:
-        taken = client.run(
+        result = client.run(
             post(
                 run_id,
                 callback_key,
@@ -90,6 +88,8 @@ def callback(
                 secret=secret,
             )
         )
-    later = ", kept until the task asks" if taken.get("held") else ""
-    told = f"{taken.get('status')} taken for {taken.get('dag_id')}/{run_id}/{callback_key}{later}"
-    say(taken, as_json, told)
+    later = " It is stored until the task starts waiting." if result.get("held") else ""
+    summary = (
+        f"Sent {result.get('status')} callback to {result.get('dag_id')}/{run_id}/{callback_key}.{later}"
+    )
+    print_result(result, as_json, summary)

@@ -1,8 +1,7 @@
-"""What a client says to the api-server, without saying it: each operation is a generator of calls.
+"""Sans-I/O API operations, shared by the synchronous and asynchronous clients.
 
-It yields a :class:`Call` and is sent the :class:`Reply` or why there is none, or yields a :class:`Pause` and
-is sent ``None``. The synchronous and the asynchronous client drive the same generators, so there is one
-account of every rule.
+Each operation is a generator. It yields a :class:`Call` and receives a :class:`Reply` or a connection error,
+or yields a :class:`Pause` and receives ``None``.
 """
 
 from __future__ import annotations
@@ -32,46 +31,46 @@ from airflow_handoff.client.request import Request
 
 T = TypeVar("T")
 
-#: Airflow returns at most so many entries a page.
+#: Airflow's maximum page size.
 PAGE = 100
-#: Header of an answer that says what its giver has read: attempt and digest.
+#: The header that identifies the attempt and digest that the respondent saw.
 SEEN = "Handoff-Seen"
-#: Where a name and a password become a token.
+#: The login endpoint.
 LOGIN = "/auth/token"
 #: The options of an approval.
 APPROVE, REJECT = "Approve", "Reject"
-#: How long an answer is sent again while its task has not finished asking, in seconds.
-SETTLE_PATIENCE = 60.0
-NO_ROUTES = (
-    "the server has no /handoff routes: install Handoff, from its repository, in the api-server's environment"
-)
+#: Seconds for which to retry an answer while its task is not ready.
+RETRY_TIMEOUT = 60.0
+NO_ROUTES = "The server has no /handoff endpoints. Install Handoff in the API server's environment."
+_CHECK_URL = "Check that the URL points to the API server and includes any path prefix."
+_CHECK_VERSION = "Check that the URL points to the API server and that its Handoff version is up to date."
 
 
 @dataclass(frozen=True)
 class Call:
-    """One HTTP request below the server's base URL."""
+    """An HTTP request, relative to the server's base URL."""
 
     method: str
     path: str
     params: Mapping[str, Any] = field(default_factory=dict)
     json: Any = None
     headers: Mapping[str, str] = field(default_factory=dict)
-    #: The body as it is signed, in place of *json*.
+    #: A raw body that replaces *json*, for signed requests.
     content: bytes | None = None
 
 
 @dataclass(frozen=True)
 class Pause:
-    """Nothing to say for so many seconds."""
+    """A delay before the next call."""
 
     seconds: float
 
 
 @dataclass(frozen=True)
 class Reply:
-    """What came back.
+    """An HTTP response.
 
-    :param body: decoded JSON, or the text where it is not JSON.
+    :param body: The decoded JSON, or the text if it is not JSON.
     """
 
     status: int
@@ -86,7 +85,7 @@ Operation = Generator["Call | Pause", "Reply | ServerUnreachable | None", T]
 def ask(call: Call) -> Operation[Any]:
     """Make one call and return its body, a JSON object.
 
-    :raises ClientError: the class that fits the status.
+    :raises ClientError: A subclass that corresponds to the HTTP status.
     """
     reply = yield call
     if isinstance(reply, ServerUnreachable):
@@ -95,26 +94,23 @@ def ask(call: Call) -> Operation[Any]:
         raise TypeError("the driver sent no reply")
     if 200 <= reply.status < 300 and isinstance(reply.body, Mapping):
         return reply.body
-    # Airflow serves its page for every address that it does not know, and only for GET.
+    # For an unknown path, Airflow serves its UI (GET) or returns 405 (other methods).
     if reply.status in (200, 405) and call.path.startswith("/handoff/"):
         raise RequestNotFound(NO_ROUTES, status=reply.status)
     if 300 <= reply.status < 400:
         raise ServerUnreachable(
-            f"{call.path} is redirected to {reply.location or 'another address'}: is the URL the "
-            "api-server's, with its path, and the token one of its API?",
+            f"{call.path} redirects to {reply.location or 'another URL'}. {_CHECK_URL} "
+            "Also check that the token is an Airflow API token.",
             status=reply.status,
         )
     if 200 <= reply.status < 300 or reply.status == 405:
-        raise ServerUnreachable(
-            f"{call.path} did not reply as Airflow does: is the URL the api-server's, with its path?",
-            status=reply.status,
-        )
+        raise ServerUnreachable(f"Unexpected response from {call.path}. {_CHECK_URL}", status=reply.status)
     raise error_of(reply, call)
 
 
 def error_of(reply: Reply, call: Call) -> ClientError:
-    """Turn an unsuccessful reply into the error of its kind."""
-    detail = _detail(reply.body) or f"{call.method} {call.path} got HTTP {reply.status}"
+    """Convert an error response to an exception."""
+    detail = _detail(reply.body) or f"{call.method} {call.path} returned HTTP {reply.status}"
     if reply.status in (425, 429):
         return NotSettled(
             detail,
@@ -127,7 +123,7 @@ def error_of(reply: Reply, call: Call) -> ClientError:
     ]
     if reply.status == 409 and choices:
         return InvalidUse(f"{detail} (on the command line: {choices[0]})", status=409, body=reply.body)
-    if reply.status in (400, 422) and (call.method == "GET" or _is_of_the_address(reply.body)):
+    if reply.status in (400, 422) and (call.method == "GET" or _is_url_error(reply.body)):
         return InvalidUse(detail, status=reply.status, body=reply.body)
     kinds: dict[int, type[ClientError]] = {
         400: AnswerRejected,
@@ -140,18 +136,18 @@ def error_of(reply: Reply, call: Call) -> ClientError:
         422: AnswerRejected,
     }
     kind = kinds.get(reply.status, ServerUnreachable)
-    # Airflow says 403 of a token that is none.
+    # Airflow returns 403 for a malformed token.
     if (kind is NotAuthenticated and call.path != LOGIN) or detail == "Invalid JWT token":
-        detail += " (the token is missing, wrong or expired: run `handoff login`)"
+        detail += " (The token is missing, invalid or expired. Run `handoff login`.)"
     return kind(detail, status=reply.status, body=reply.body, retry_after=reply.retry_after)
 
 
-#: Members of a 409 that says that an address fits several gates, and what a command says then.
+#: Fields that mark a 409 response as ambiguous, and the CLI option that resolves each ambiguity.
 _CHOICES = {"dags": "--dag-id", "map_indexes": "--map-index", "task_ids": "the task id as KEY"}
 
 
-def _is_of_the_address(body: Any) -> bool:
-    """Say whether a reply finds fault with the address of a call, not with the answer in it."""
+def _is_url_error(body: Any) -> bool:
+    """Return whether all validation errors concern the path or query, not the body."""
     found = body.get("detail") if isinstance(body, Mapping) else None
     items = found if isinstance(found, list) else []
     places = [item.get("loc") or [None] for item in items if isinstance(item, Mapping)]
@@ -159,15 +155,13 @@ def _is_of_the_address(body: Any) -> bool:
 
 
 def part(body: Mapping[str, Any], name: str, kind: type) -> Any:
-    """Return one member of a reply.
+    """Return a field of a response.
 
-    :raises ServerUnreachable: if it is missing or no *kind*: what answers is no Airflow that is known here.
+    :raises ServerUnreachable: If the field is missing or has the wrong type.
     """
     value = body.get(name)
     if not isinstance(value, kind):
-        raise ServerUnreachable(
-            f"the reply has no {name}: is the URL the api-server's, and Handoff up to date there?"
-        )
+        raise ServerUnreachable(f"The response has no {name} field. {_CHECK_VERSION}")
     return value
 
 
@@ -176,8 +170,7 @@ def _request(detail: Any) -> Request:
         return Request.from_detail(detail)
     except (KeyError, TypeError, AttributeError) as error:
         raise ServerUnreachable(
-            f"a request in the reply cannot be read ({type(error).__name__}: {error}): "
-            "is the URL the api-server's, and Handoff up to date there?"
+            f"Cannot parse a request in the response ({type(error).__name__}: {error}). {_CHECK_VERSION}"
         ) from None
 
 
@@ -201,9 +194,9 @@ def _detail(body: Any) -> str:
 def list_requests(
     filters: Mapping[str, Any] | None = None, *, dag_id: str = "~", run_id: str = "~"
 ) -> Operation[list[Request]]:
-    """Follow every page of the list: the plugin's, which knows more of each request, else Airflow's own.
+    """List all matching requests, using Airflow's endpoint if the plugin is not loaded.
 
-    :param filters: Airflow's own query parameters; ``None`` values are left out.
+    :param filters: Airflow's query parameters. ``None`` values are omitted.
     """
     scope = {name: value for name, value in (("dag_id", dag_id), ("run_id", run_id)) if value != "~"}
     try:
@@ -225,7 +218,7 @@ def _all_pages(path: str, filters: Mapping[str, Any]) -> Operation[list[Request]
         for request in map(_request, details):
             found.setdefault((*request.identity, request.ref), request)
         total: int = part(page, "total_entries", int)
-        # What was answered between two pages moved the rest forward: this page began as much too late.
+        # Requests answered since the previous page shift the rest forward, so step back by that number.
         late, before = max(0, before - total), total
         offset += -min(late, offset) if late else len(details)
         if not late and (not details or offset >= total):
@@ -240,10 +233,10 @@ def pending(
     user: str | None = None,
     mine: Callable[[Request], bool] | None = None,
 ) -> Operation[list[Request]]:
-    """List what waits for an answer, oldest first.
+    """List pending requests, oldest first.
 
-    :param user: keep only requests that name this person (an id or a name) or nobody.
-    :param mine: keep only requests for which this holds.
+    :param user: Include only requests that are unassigned or assigned to this user ID or name.
+    :param mine: Include only requests that satisfy this predicate.
     """
     requests = yield from list_requests(
         {"response_received": "false", **(filters or {})}, dag_id=dag_id, run_id=run_id
@@ -258,7 +251,7 @@ def pending(
 def show(ref: RequestRef, try_number: int | None = None) -> Operation[Request]:
     """Read one request.
 
-    :param try_number: an earlier attempt's question and answer (Airflow 3.2 and later).
+    :param try_number: An earlier attempt to read (Airflow 3.2 and later).
     """
     dag, run, task = (quote(part, safe="") for part in (ref.dag_id, ref.run_id, ref.task_id))
     known = f"/handoff/v1/dags/{dag}/runs/{run}/requests/{task}"
@@ -271,8 +264,8 @@ def show(ref: RequestRef, try_number: int | None = None) -> Operation[Request]:
         return _request((yield from ask(Call("GET", known, params))))
     except RequestNotFound:
         if ref.iteration is not None:
-            raise  # Airflow itself knows iterations by their regions only.
-        # No plugin there, or no such request: Airflow itself says which.
+            raise  # Airflow's endpoint identifies iterations only by region.
+        # Either the plugin or the request is missing. Airflow's endpoint distinguishes the two.
         path = ref.path if try_number is None else f"{ref.path}/tries/{try_number}"
         return _request((yield from ask(Call("GET", path))))
 
@@ -285,19 +278,18 @@ def answer(
     *,
     try_number: int | None = None,
     digest: str | None = None,
-    patience: float = SETTLE_PATIENCE,
+    patience: float = RETRY_TIMEOUT,
     clock: Callable[[], float] = time.monotonic,
 ) -> Operation[dict[str, Any]]:
-    """Answer one request through Airflow's own route, which the guard judges where the plugin is loaded.
+    """Answer a request through Airflow's endpoint.
 
-    The request is read first, and the answer says what was read: if another question is open by the time it
-    is written, it is not taken.
+    The request is read first, so the server can detect if the question changes before the answer is stored.
 
-    :param comment: travels as the form field ``comment``.
-    :param try_number: the attempt whose question is meant.
-    :param digest: digest of the question that is meant; needs the plugin.
-    :raises NotOpen: also where another attempt or another question is open.
-    :param patience: seconds to go on while the task has not finished asking.
+    :param comment: Sent as the form field ``comment``.
+    :param try_number: The expected attempt.
+    :param digest: The expected question digest. Requires the plugin.
+    :param patience: Seconds for which to retry while the task is not ready.
+    :raises NotOpen: If the request is closed or does not match *try_number* or *digest*.
     """
     form = dict(params_input or {})
     if comment is not None:
@@ -305,28 +297,28 @@ def answer(
     seen, region = yield from _seen(ref, try_number, digest)
     payload = {"chosen_options": list(options), "params_input": form}
     call = Call("PATCH", ref.path, region, json=payload, headers={SEEN: seen} if seen else {})
-    body: dict[str, Any] = yield from _patiently(call, patience, clock)
+    body: dict[str, Any] = yield from _with_retries(call, patience, clock)
     return body
 
 
 def _seen(
     ref: RequestRef, try_number: int | None, digest: str | None
 ) -> Operation[tuple[str | None, Mapping[str, Any]]]:
-    """Return what names the question that is open, and the region that it is in."""
+    """Return the ``Handoff-Seen`` header and the region parameters of the current request."""
     try:
         request = yield from show(ref)
     except RequestNotFound:
         if try_number is not None or digest is not None:
             raise
-        return None, {}  # the answer will be told why
+        return None, {}  # Submitting the answer produces a more specific error.
     if digest is not None and request.digest is None:
         raise NotOpen(
-            "no question of airflow-provider-handoff is open there: leave the digest out for any other"
+            "This task has no pending Handoff request. Omit the digest to answer another provider's request."
         )
     if try_number not in (None, request.try_number) or digest not in (None, request.digest):
         raise NotOpen(
-            f"another question is open: try {request.try_number}, digest {request.digest or 'unknown'}; "
-            f"read it with `handoff show {ref}`, then answer it"
+            f"The question has changed (try {request.try_number}, digest {request.digest or 'unknown'}). "
+            f"Review it with `handoff show {ref}` and answer again."
         )
     return f"{request.ti_id}:{request.digest or ''}" if request.ti_id else None, request.region
 
@@ -340,16 +332,16 @@ def decide_one(
     try_number: int | None = None,
     digest: str | None = None,
 ) -> Operation[dict[str, Any]]:
-    """Approve or reject one request by its name: through the approve route, or as Airflow's own page does.
+    """Approve or reject a request, using Airflow's endpoint if it has no approval key.
 
-    :raises InvalidUse: where it has other options.
+    :raises InvalidUse: If the request is not an approval.
     """
     request = yield from show(ref)
     chosen = APPROVE if approved else REJECT
     if set(request.options) != {APPROVE, REJECT}:
         raise InvalidUse(
-            f"{ref} has other options than {APPROVE} and {REJECT}: use `handoff answer {ref} OPTION` with "
-            f"one of {', '.join(request.options)}"
+            f"{ref} is not an approval. Use `handoff answer {ref} OPTION` with "
+            f"one of {', '.join(request.options)}."
         )
     meant: dict[str, Any] = {"try_number": try_number, "digest": digest}
     key = (request.handoff or {}).get("approval_key")
@@ -367,7 +359,7 @@ def form_of(
     map_index: int | None = None,
     iteration: int | None = None,
 ) -> Operation[Mapping[str, Any]]:
-    """Read the form of a gate; empty where it is not found: the answer will be told why."""
+    """Return the form of a request, or an empty mapping if the request is not found."""
     try:
         listed = yield from list_requests({"response_received": "false"}, dag_id=dag_id or "~", run_id=run_id)
     except RequestNotFound:
@@ -392,16 +384,15 @@ def decide(
     iteration: int | None = None,
     try_number: int | None = None,
     digest: str | None = None,
-    patience: float = SETTLE_PATIENCE,
+    patience: float = RETRY_TIMEOUT,
     clock: Callable[[], float] = time.monotonic,
 ) -> Operation[dict[str, Any]]:
-    """Approve or reject a gate by its key, through the approve route.
+    """Approve or reject a request by its approval key.
 
-    :param iteration: of a loop; the latest where it is left out.
-    :param try_number: the attempt whose question is meant.
-    :param digest: digest of the question that is meant.
-
-    :raises RequestNotFound: also where the plugin is not loaded, since there is no such route then.
+    :param iteration: The loop iteration. Defaults to the latest.
+    :param try_number: The expected attempt.
+    :param digest: The expected question digest.
+    :raises RequestNotFound: If the request does not exist or the plugin is not loaded.
     """
     payload: dict[str, Any] = {"approved": approved, "data": dict(data or {})}
     if comment is not None:
@@ -411,12 +402,12 @@ def decide(
     path = f"{run_path(run_id, dag_id)}/approve/{quote(approval_key, safe='')}"
     instance = {"map_index": map_index, "iteration": iteration}
     params = {name: value for name, value in instance.items() if value is not None}
-    body: dict[str, Any] = yield from _patiently(Call("POST", path, params, payload), patience, clock)
+    body: dict[str, Any] = yield from _with_retries(Call("POST", path, params, payload), patience, clock)
     return body
 
 
-def _patiently(call: Call, patience: float, clock: Callable[[], float]) -> Operation[Any]:
-    """Send an answer again for as long as the server says that it is too early for it."""
+def _with_retries(call: Call, patience: float, clock: Callable[[], float]) -> Operation[Any]:
+    """Send an answer, retrying while the server reports that the task is not ready."""
     give_up = clock() + patience
     while True:
         try:
@@ -428,7 +419,7 @@ def _patiently(call: Call, patience: float, clock: Callable[[], float]) -> Opera
 
 
 def trigger(dag_id: str, conf: Mapping[str, Any] | None = None, run_id: str | None = None) -> Operation[str]:
-    """Start a run and return its id."""
+    """Trigger a Dag run and return its ID."""
     payload: dict[str, Any] = {"conf": dict(conf or {}), "logical_date": None}
     if run_id is not None:
         payload["dag_run_id"] = run_id
@@ -437,13 +428,13 @@ def trigger(dag_id: str, conf: Mapping[str, Any] | None = None, run_id: str | No
 
 
 def run_path(run_id: str, dag_id: str | None = None) -> str:
-    """Path of one run below the plugin's prefix."""
+    """Return the path of a Dag run in Handoff's API."""
     scope = "" if dag_id is None else f"/dags/{quote(dag_id, safe='')}"
     return f"/handoff/v1{scope}/runs/{quote(run_id, safe='')}"
 
 
 def run_status(run_id: str, dag_id: str | None = None) -> Operation[dict[str, Any]]:
-    """Read where a run stands: ``status``, ``interrupts``, ``error``, ``outcome`` and ``result``."""
+    """Return the status of a Dag run."""
     body: dict[str, Any] = yield from ask(Call("GET", run_path(run_id, dag_id)))
     return body
 
@@ -456,16 +447,9 @@ def wait(
     every: float = 1.0,
     clock: Callable[[], float] = time.monotonic,
 ) -> Operation[dict[str, Any]]:
-    """Follow a run until it completes, and return its status.
+    """Poll a Dag run until it completes; see :meth:`HandoffClient.wait`.
 
-    A server that restarts or is busy is asked again; one that has never replied is not.
-
-    :param timeout: seconds; ``None`` waits without a limit.
-    :param every: seconds between two looks; more where the server wants them.
-    :raises RunInterrupted: as soon as a gate of the run is open.
-    :raises RunFailed: if the run failed.
-    :raises WaitTimedOut: if it was still going after ``timeout``.
-    :raises ServerUnreachable: if the server was still out of reach then.
+    Connection errors are retried only after the first response, so that a wrong URL fails immediately.
     """
     give_up = None if timeout is None else clock() + timeout
     replied = False
@@ -490,16 +474,16 @@ def wait(
             first = interrupts[0] if interrupts and isinstance(interrupts[0], Mapping) else {}
             raise RunInterrupted(run_id, part(first, "approval_key", str), interrupts)
         if give_up is not None and clock() + every > give_up:
-            raise WaitTimedOut(f"run {run_id} was still {state} after {timeout:g} s", body=status)
+            raise WaitTimedOut(f"Run {run_id} is still {state} after {timeout:g} seconds.", body=status)
         yield Pause(every)
 
 
 def login(username: str, password: str) -> Operation[str]:
-    """Trade a name and a password for a token of Airflow's API."""
+    """Exchange a username and password for an Airflow API token."""
     body = yield from ask(Call("POST", LOGIN, json={"username": username, "password": password}))
     token = body.get("access_token") if isinstance(body, Mapping) else None
     if not token:
         raise InvalidUse(
-            "the server's /auth/token gave no access_token: its auth manager has another way to log in"
+            "/auth/token returned no access_token. Get a token from your auth manager and set HANDOFF_TOKEN."
         )
     return str(token)

@@ -1,4 +1,4 @@
-"""The commands of the people who answer: from ``pending`` and ``answer`` to ``audit``."""
+"""Commands for logging in and for listing, answering and auditing requests."""
 
 from __future__ import annotations
 
@@ -31,48 +31,48 @@ from airflow_handoff.hitl import typed
 F = TypeVar("F", bound=Callable[..., Any])
 
 EXIT_CODES: Mapping[int, str] = {
-    0: "done",
-    1: "refused, and nothing has changed: the message says what would be taken",
-    2: "the command line is wrong, or no server or token is known",
-    3: "not logged in, or not allowed",
-    4: "no such request",
-    5: "already answered, no longer waiting, or another question",
-    6: "too early: try again in a moment",
-    7: "the server cannot be reached",
-    74: "the output could not be written: a full disk, say",
+    0: "Success",
+    1: "Invalid input; nothing was changed",
+    2: "Usage error, or no server or token configured",
+    3: "Not logged in, or permission denied",
+    4: "Request not found",
+    5: "Request already answered, closed or changed",
+    6: "Not ready; retry shortly",
+    7: "Server unreachable",
+    74: "Output could not be written",
 }
-#: Those that a command which only reads does not return.
-OF_ANSWERS = (1, 5)
+#: Exit codes that read-only commands never return.
+WRITE_ERRORS = (1, 5)
 
 
-def help_end(examples: str, *never: int) -> str:
-    """Return what stands below the options of a command: examples and exit codes.
+def epilog(examples: str, *never: int) -> str:
+    """Return a help epilog with examples and exit codes.
 
-    :param never: the codes that it does not return.
+    :param never: Exit codes to omit.
     """
     codes = "\n".join(f"  {code:<4}{means}" for code, means in EXIT_CODES.items() if code not in never)
     return f"\b\nExamples:\n{examples.rstrip()}\n\n\b\nExit codes:\n{codes}"
 
 
-#: An error is on stderr only, with its exit code: what reads a list would count it.
+#: Errors go only to stderr, so that a script cannot mistake one for a list item.
 json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 
 
-def locating(command: F) -> F:
-    """Add the options that say which server: the arguments of :func:`profile.resolve`."""
+def server_options(command: F) -> F:
+    """Add the options that select a server, which are the arguments of :func:`profile.resolve`."""
     for option, variable, means in (
-        ("--profile", profile.PROFILE_VARIABLE, "Profile of `handoff login`"),
-        ("--token", profile.TOKEN_VARIABLE, "Bearer token; better in the environment"),
-        ("--url", profile.URL_VARIABLE, "Base URL of the api-server"),
+        ("--profile", profile.PROFILE_VARIABLE, "Profile saved by `handoff login`."),
+        ("--token", profile.TOKEN_VARIABLE, "Bearer token. Prefer the environment variable."),
+        ("--url", profile.URL_VARIABLE, "Base URL of the API server."),
     ):
         command = click.option(option, help=f"{means}  [env: {variable}]")(command)
     return command
 
 
-def connecting(command: F) -> F:
-    """Add the same options, and pass the connection as first argument."""
+def with_connection(command: F) -> F:
+    """Add the server options, and pass the resolved connection as the first argument."""
 
-    @locating
+    @server_options
     @functools.wraps(command)
     def wrapped(*, url: str | None, token: str | None, profile: str | None, **kwargs: Any) -> Any:
         return command(resolve(url, token, profile), **kwargs)
@@ -86,56 +86,50 @@ def client_of(connection: profile.Connection) -> HandoffClient:
 
 
 @click.command(
-    epilog=help_end(
+    epilog=epilog(
         """\
   handoff pending
   handoff pending --mine --dag-id expense_approval
   handoff pending --watch --json | while read -r line; do ...; done
 """,
-        *OF_ANSWERS,
+        *WRITE_ERRORS,
     )
 )
-@click.option("--dag-id", default="~", help="Only this Dag.")
-@click.option("--run-id", default="~", help="Only this run.")
-@click.option("--task-id", help="Only this task.")
-@click.option("--dag-id-pattern", help="Dag id contains; % and _ are wildcards.")
-@click.option("--task-id-pattern", help="Task id contains; % and _ are wildcards.")
-@click.option("--dag-id-prefix", "dag_id_prefix_pattern", help="Dag id starts with (Airflow 3.2 and later).")
-@click.option(
-    "--task-id-prefix", "task_id_prefix_pattern", help="Task id starts with (Airflow 3.2 and later)."
-)
-@click.option("--map-index", type=int, help="Only this index of a mapped task.")
-@click.option("--state", multiple=True, help="Only tasks in this state; may be repeated.")
-@click.option("--subject", "subject_search", help="Subject contains.")
-@click.option("--body", "body_search", help="Body contains.")
+@click.option("--dag-id", default="~", help="Filter by Dag ID.")
+@click.option("--run-id", default="~", help="Filter by run ID.")
+@click.option("--task-id", help="Filter by task ID.")
+@click.option("--dag-id-pattern", help="Search Dag IDs; % and _ are wildcards.")
+@click.option("--task-id-pattern", help="Search task IDs; % and _ are wildcards.")
+@click.option("--dag-id-prefix", "dag_id_prefix_pattern", help="Filter by Dag ID prefix (Airflow 3.2+).")
+@click.option("--task-id-prefix", "task_id_prefix_pattern", help="Filter by task ID prefix (Airflow 3.2+).")
+@click.option("--map-index", type=int, help="Filter by map index.")
+@click.option("--state", multiple=True, help="Filter by task state. Can be repeated.")
+@click.option("--subject", "subject_search", help="Search subjects.")
+@click.option("--body", "body_search", help="Search bodies.")
 @click.option(
     "--created-after",
     "created_at_gte",
-    type=times.Moment(),
-    help="Asked at or after this date or time, by the local clock.",
+    type=times.RangeBound(),
+    help="Earliest creation time, as ISO 8601 or Unix time.",
 )
 @click.option(
     "--created-before",
     "created_at_lte",
-    type=times.Moment(last=True),
-    help="Asked at or before this date or time.",
+    type=times.RangeBound(last=True),
+    help="Latest creation time, as ISO 8601 or Unix time.",
 )
-@click.option("--responded-by-id", "responded_by_user_id", help="Answered by this user id.")
-@click.option("--responded-by-name", "responded_by_user_name", help="Answered by this user.")
-@click.option("--answered", is_flag=True, help="List what has been answered instead.")
-@click.option("--order-by", default=None, help="Airflow's sort key, such as -created_at or subject.")
+@click.option("--responded-by-id", "responded_by_user_id", help="Filter by the respondent's user ID.")
+@click.option("--responded-by-name", "responded_by_user_name", help="Filter by the respondent's name.")
+@click.option("--answered", is_flag=True, help="List answered requests instead.")
+@click.option("--order-by", default=None, help="Sort key, such as -created_at or subject.")
+@click.option("--mine", is_flag=True, help="List only requests that you can answer.")
+@click.option("--user", help="List only requests that are unassigned or assigned to this user ID or name.")
+@click.option("--watch", is_flag=True, help="Keep running and print each new request.")
 @click.option(
-    "--mine",
-    is_flag=True,
-    help="Only requests that I may answer, by the rule that an answer is judged by.",
+    "--every", default=3.0, show_default=True, type=click.FloatRange(min=0.2), help="Seconds between polls."
 )
-@click.option("--user", help="Only requests that name this user, by id or name, and those that name nobody.")
-@click.option("--watch", is_flag=True, help="Go on, and print each new request once.")
-@click.option(
-    "--every", default=3.0, show_default=True, type=click.FloatRange(min=0.2), help="Seconds between looks."
-)
-@click.option("--json", "as_json", is_flag=True, help="JSON; with --watch one object a line.")
-@connecting
+@click.option("--json", "as_json", is_flag=True, help="Print JSON. With --watch, print one object per line.")
+@with_connection
 def pending(
     connection: profile.Connection,
     *,
@@ -149,7 +143,7 @@ def pending(
     as_json: bool,
     **filters: Any,
 ) -> None:
-    """List the requests that wait for a person, oldest first."""
+    """List pending requests, oldest first."""
     filters = {name: list(value) if isinstance(value, tuple) else value for name, value in filters.items()}
     filters = {name: value for name, value in filters.items() if value not in (None, [])}
     answered = answered or any(name.startswith("responded_by") for name in filters)
@@ -160,10 +154,10 @@ def pending(
                 return request.open_to(user)
             if not mine:
                 return True
-            # The server knows; where the plugin is not loaded, the token says who its bearer is.
+            # Without the plugin, fall back to the user ID in the token.
             return request.open_to(user_of(connection.token)) if request.mine is None else request.mine
 
-        def look() -> list[Request]:
+        def poll() -> list[Request]:
             scope = {"dag_id": dag_id, "run_id": run_id}
             if not answered:
                 return client.run(calls.pending(filters, **scope, mine=is_mine))
@@ -171,25 +165,25 @@ def pending(
             return [request for request in client.run(listed) if is_mine(request)]
 
         if watch:
-            _watch(look, every, as_json, connection.url)
+            _watch(poll, every, as_json, connection.url)
         elif as_json:
-            say([entry(r, connection.url) for r in look()], True)
+            print_result([entry(r, connection.url) for r in poll()], True)
         else:
-            present.table(look(), "nothing has been answered" if answered else "nothing waits for an answer")
+            present.table(poll(), "No answered requests." if answered else "No pending requests.")
 
 
-def _watch(look: Callable[[], list[Request]], every: float, as_json: bool, url: str) -> None:
+def _watch(poll: Callable[[], list[Request]], every: float, as_json: bool, url: str) -> None:
     new = NewRequests()
     waiting = False
     try:
         while True:
             pause = every
             try:
-                fresh = new.among(look())
+                fresh = new.among(poll())
             except (ServerUnreachable, NotSettled) as error:
-                # A server that restarts is no reason to stop watching; said once, not every few seconds.
+                # Keep watching through a server restart, and report each outage once.
                 if not waiting:
-                    click.echo(f"handoff: {error}; still watching", err=True)
+                    _warn(f"{error} (still watching)")
                 waiting, fresh, pause = True, [], max(every, error.retry_after or 0)
             else:
                 waiting = False
@@ -205,18 +199,18 @@ def _watch(look: Callable[[], list[Request]], every: float, as_json: bool, url: 
 
 
 def entry(request: Request, url: str) -> dict[str, Any]:
-    """Return what ``--json`` prints for one request."""
+    """Return the ``--json`` representation of a request."""
     return {**request.as_json(), "url": request.page(url)}
 
 
 @click.command(
-    epilog=help_end(
+    epilog=epilog(
         """\
   handoff show expense_approval/manual__1/manager_approval
   handoff show expense_approval/manual__1/manager_approval --try 1 --json
   handoff show letter/manual__1/revise.approve/iteration=2
 """,
-        *OF_ANSWERS,
+        *WRITE_ERRORS,
     )
 )
 @click.argument("request_name", metavar="REQUEST")
@@ -224,50 +218,50 @@ def entry(request: Request, url: str) -> dict[str, Any]:
     "--try", "try_number", type=click.IntRange(min=1), help="An earlier attempt (Airflow 3.2 and later)."
 )
 @json_option
-@connecting
+@with_connection
 def show(connection: profile.Connection, *, request_name: str, try_number: int | None, as_json: bool) -> None:
-    """Show one request: its question, its form, and its answer once there is one.
+    """Show a request's question, form and answer.
 
-    REQUEST is dag/run/task, or dag/run/task/map_index in a mapped task. In a loop it is the latest iteration,
-    unless /iteration=2 follows.
+    REQUEST is dag/run/task, or dag/run/task/map_index for a mapped task. In a loop, append /iteration=N to
+    select an iteration other than the latest.
     """
     with client_of(connection) as client:
         request = client.show(request_name, try_number)
     if as_json:
-        say(entry(request, connection.url), True)
+        print_result(entry(request, connection.url), True)
     else:
         present.detail(request, connection.url)
 
 
-def pinning(command: F) -> F:
-    """Add the options that say which question is meant: ``--try`` and ``--digest``."""
+def question_options(command: F) -> F:
+    """Add the ``--try`` and ``--digest`` options."""
     command = click.option(
         "--digest",
-        help="Digest of the question that was read, as `show` prints it; another one is exit code 5.",
+        help="Expected question digest, as printed by `show`. Exits with 5 if it differs.",
     )(command)
     return click.option(
         "--try",
         "try_number",
         type=click.IntRange(min=1),
-        help="The attempt whose question was read; another one is exit code 5.",
+        help="Expected try number. Exits with 5 if it differs.",
     )(command)
 
 
-def setting(command: F) -> F:
-    """Add the options that fill a form: ``--set`` and ``--comment``."""
-    command = click.option("--comment", help="A remark that is kept with the answer.")(command)
+def form_options(command: F) -> F:
+    """Add the ``--set`` and ``--comment`` options."""
+    command = click.option("--comment", help="Comment to store with the answer.")(command)
     return click.option(
         "--set",
         "assignments",
         metavar="KEY=VALUE",
         multiple=True,
-        help="A form field, which decides how the value is read (12345 in a text field is the text). "
-        "Lists and objects are JSON, and so is what a field without type and default takes, if it can be.",
+        help="Set a form field. Can be repeated. The value is parsed according to the field's type. Use JSON "
+        "for lists and objects. A field with no type or default is parsed as JSON if possible.",
     )(command)
 
 
 @click.command(
-    epilog=help_end(
+    epilog=epilog(
         """\
   handoff answer expense_approval/manual__1/manager_approval Approve
   handoff answer forms/manual__1/entry OK --set amount=120 --set 'note=see receipt'
@@ -279,10 +273,10 @@ def setting(command: F) -> F:
 )
 @click.argument("request_name", metavar="REQUEST")
 @click.argument("options", nargs=-1, required=True, metavar="OPTION...")
-@setting
-@pinning
+@form_options
+@question_options
 @json_option
-@connecting
+@with_connection
 def answer(
     connection: profile.Connection,
     *,
@@ -294,16 +288,16 @@ def answer(
     digest: str | None,
     as_json: bool,
 ) -> None:
-    """Answer one request with one of its options, or several where it takes several.
+    """Answer a request with one option, or several if the request allows it.
 
-    REQUEST is dag/run/task, or dag/run/task/map_index in a mapped task. In a loop it is the latest iteration,
-    unless /iteration=2 follows.
+    REQUEST is dag/run/task, or dag/run/task/map_index for a mapped task. In a loop, append /iteration=N to
+    select an iteration other than the latest.
     """
     ref, texts = RequestRef.parse(request_name), _split(assignments)
     with client_of(connection) as client:
         values = _typed(texts, _form(client, ref) if texts else {})
-        taken = client.answer(ref, list(options), values, comment, try_number=try_number, digest=digest)
-    say(taken, as_json, f"answered {ref}: {', '.join(options)}")
+        result = client.answer(ref, list(options), values, comment, try_number=try_number, digest=digest)
+    print_result(result, as_json, f"Answered {ref}: {', '.join(options)}")
 
 
 def _split(assignments: Iterable[str]) -> dict[str, str]:
@@ -312,22 +306,22 @@ def _split(assignments: Iterable[str]) -> dict[str, str]:
     for assignment in assignments:
         key, equals, text = assignment.partition("=")
         if not equals or not key:
-            raise InvalidUse(f"expected --set key=value, got {assignment!r}")
+            raise InvalidUse(f"Expected --set key=value, got {assignment!r}.")
         if key in texts:
-            raise InvalidUse(f"--set {key} was given twice")
+            raise InvalidUse(f"--set {key} was given twice.")
         texts[key] = text
     return texts
 
 
 def _typed(texts: Mapping[str, str], form: Mapping[str, Any]) -> dict[str, Any]:
-    """Read the texts of ``--set``; the server says whether there is such a field."""
+    """Parse ``--set`` values by field type. The server reports unknown fields."""
     values = {}
     for name, text in texts.items():
         field = form.get(name) or {}
         try:
             values[name] = typed.read(text, field.get("schema"), field.get("value"))
         except ValueError as error:
-            raise InvalidUse(f"the value of --set {name} {error}") from None
+            raise InvalidUse(f"Invalid value for --set {name}: {error}") from None
     return values
 
 
@@ -335,27 +329,25 @@ def _form(client: HandoffClient, ref: RequestRef) -> Mapping[str, Any]:
     try:
         return client.show(ref).form
     except RequestNotFound:
-        return {}  # the answer will be told why
+        return {}  # Submitting the answer produces a more specific error.
 
 
-def _gate(name: str, approved: bool, word: str, example: str) -> click.Command:
+def _decision_command(name: str, approved: bool, word: str, example: str) -> click.Command:
     @click.command(
         name=name,
-        help=f"{word} one request.\n\nREQUEST is dag/run/task or dag/run/task/map_index, as `pending` prints "
-        "it. A gate is also named by its RUN and its approval KEY.",
-        epilog=help_end(example),
+        help=f"{word} a request.\n\nREQUEST is dag/run/task or dag/run/task/map_index, as printed by "
+        "`pending`. You can also pass a RUN ID and an approval KEY.",
+        epilog=epilog(example),
     )
     @click.argument("run_id", metavar="REQUEST|RUN")
     @click.argument("approval_key", metavar="[KEY]", required=False)
-    @click.option("--dag-id", help="The run's Dag, where several Dags have a run of this id.")
-    @click.option("--map-index", type=int, help="Index in a mapped task.")
-    @click.option(
-        "--iteration", type=click.IntRange(min=1), help="Iteration of a loop; the latest by default."
-    )
-    @setting
-    @pinning
+    @click.option("--dag-id", help="Dag ID. Required if several Dags have this run ID.")
+    @click.option("--map-index", type=int, help="Map index of a mapped task.")
+    @click.option("--iteration", type=click.IntRange(min=1), help="Loop iteration. Defaults to the latest.")
+    @form_options
+    @question_options
     @json_option
-    @connecting
+    @with_connection
     def command(
         connection: profile.Connection,
         *,
@@ -375,32 +367,30 @@ def _gate(name: str, approved: bool, word: str, example: str) -> click.Command:
         with client_of(connection) as client:
             if approval_key is None:
                 if (dag_id, map_index, iteration) != (None, None, None):
-                    raise InvalidUse(
-                        "--dag-id, --map-index and --iteration go with RUN KEY: REQUEST has them in it"
-                    )
+                    raise InvalidUse("--dag-id, --map-index and --iteration can only be used with RUN KEY.")
                 ref = RequestRef.parse(run_id)
                 values = _typed(texts, _form(client, ref) if texts else {})
-                taken = client.run(calls.decide_one(ref, approved, data=values, **more))
-                told = str(ref)
+                result = client.run(calls.decide_one(ref, approved, data=values, **more))
+                target = str(ref)
             else:
                 where: dict[str, Any] = {"dag_id": dag_id, "map_index": map_index, "iteration": iteration}
                 form = client.run(calls.form_of(run_id, approval_key, **where)) if texts else {}
                 more |= {"data": _typed(texts, form), **where}
-                taken = client.run(calls.decide(run_id, approval_key, approved, **more))
-                told = f"{approval_key} of {run_id}"
-        say(taken, as_json, f"{word.lower()}{'d' if approved else 'ed'} {told}")
+                result = client.run(calls.decide(run_id, approval_key, approved, **more))
+                target = f"{approval_key} in run {run_id}"
+        print_result(result, as_json, f"{'Approved' if approved else 'Rejected'} {target}")
 
     return command
 
 
-approve = _gate(
+approve = _decision_command(
     "approve",
     True,
     "Approve",
     "  handoff approve expense_approval/manual__1/manager_approval\n"
     "  handoff approve run-7 publish --dag-id news",
 )
-reject = _gate(
+reject = _decision_command(
     "reject",
     False,
     "Reject",
@@ -409,39 +399,37 @@ reject = _gate(
 )
 
 
-def _tell(sentence: str) -> None:
+def _warn(sentence: str) -> None:
     click.echo(f"handoff: {sentence}", err=True)
 
 
-def say(taken: Any, as_json: bool, sentence: str = "") -> None:
-    """Print what the server has taken: as JSON, or in a sentence with how far a decision is."""
-    progress = taken.get("progress") if isinstance(taken, Mapping) else None
+def print_result(result: Any, as_json: bool, sentence: str = "") -> None:
+    """Print a response as JSON, or print a message followed by the voting progress."""
+    progress = result.get("progress") if isinstance(result, Mapping) else None
     more = f": {progress}" if isinstance(progress, str) else ""
-    click.echo(json.dumps(taken, indent=2) if as_json else f"{sentence}{more}")
+    click.echo(json.dumps(result, indent=2) if as_json else f"{sentence}{more}")
 
 
 @click.command(
-    epilog=help_end(
+    epilog=epilog(
         """\
   handoff audit expense_approval/manual__1/manager_approval
   handoff audit --since 2026-01-01T00:00:00Z
   handoff audit --dag-id expense_approval --format csv > answers.csv
 """,
-        *OF_ANSWERS,
+        *WRITE_ERRORS,
     )
 )
 @click.argument("request_name", metavar="[REQUEST]", required=False)
-@click.option(
-    "--since", type=times.Moment(), help="Only answers at or after this date or time, by the local clock."
-)
-@click.option("--dag-id", help="Only this Dag.")
-@click.option("--run-id", help="Only this run.")
-@click.option("--task-id", help="Only this task.")
+@click.option("--since", type=times.RangeBound(), help="Earliest answer time, as ISO 8601 or Unix time.")
+@click.option("--dag-id", help="Filter by Dag ID.")
+@click.option("--run-id", help="Filter by run ID.")
+@click.option("--task-id", help="Filter by task ID.")
 @click.option(
     "--format", "form", type=click.Choice(["table", "json", "csv"]), default="table", show_default=True
 )
 @click.option("--json", "as_json", is_flag=True, help="Same as --format json.")
-@connecting
+@with_connection
 def audit(
     connection: profile.Connection,
     *,
@@ -453,24 +441,22 @@ def audit(
     form: str,
     as_json: bool,
 ) -> None:
-    """Say who answered what and when: every try and vote, with comment, channel and digest.
+    """List every answer and vote, with its user, time, comment, channel and digest.
 
-    REQUEST is dag/run/task or dag/run/task/map_index: only answers to this one. In a loop these are all
-    iterations, unless /iteration=2 follows.
+    Pass REQUEST (dag/run/task or dag/run/task/map_index) to filter by task instance. In a loop, this includes
+    all iterations unless you append /iteration=N.
     """
     chosen: dict[str, Any] = {"dag_id": dag_id, "run_id": run_id, "task_id": task_id}
     if request_name is not None:
         if any(value is not None for value in chosen.values()):
-            raise InvalidUse(
-                "--dag-id, --run-id and --task-id do not go with REQUEST: it has all three in it"
-            )
+            raise InvalidUse("--dag-id, --run-id and --task-id cannot be combined with REQUEST.")
         ref = RequestRef.parse(request_name)
         chosen = {"dag_id": ref.dag_id, "run_id": ref.run_id, "task_id": ref.task_id}
         chosen |= ref.instance
     with client_of(connection) as client:
-        lines = client.run(audit_trail.read(since=since, **chosen, tell=_tell))
+        lines = client.run(audit_trail.read(since=since, **chosen, warn=_warn))
     if as_json or form == "json":
-        say(lines, True)
+        print_result(lines, True)
     elif form == "csv":
         writer = csv.DictWriter(sys.stdout, audit_trail.COLUMNS)
         writer.writeheader()
@@ -488,20 +474,20 @@ Examples:
 """
 )
 @click.option(
-    "--url", help=f"Base URL of the api-server; the profile's by default  [env: {profile.URL_VARIABLE}]"
+    "--url", help=f"Base URL of the API server. Defaults to the profile's.  [env: {profile.URL_VARIABLE}]"
 )
-@click.option("--username", help="Airflow user; asked for by default.")
+@click.option("--username", help="Airflow username. Prompted for if omitted.")
 @click.option("--password-stdin", is_flag=True, help="Read the password from standard input.")
 @click.option(
     "--profile",
     "name",
-    help=f"Name to keep it under; `default` by default  [env: {profile.PROFILE_VARIABLE}]",
+    help=f"Profile to save the token in. Defaults to `default`.  [env: {profile.PROFILE_VARIABLE}]",
 )
 @json_option
 def login(
     url: str | None, username: str | None, password_stdin: bool, name: str | None, as_json: bool
 ) -> None:
-    """Log in, and keep the token in a file that only you can read."""
+    """Log in and save the token in a file that only you can read."""
     url, name = profile.login_target(url, name)
     username = username or click.prompt("Username")
     password = (
@@ -511,8 +497,8 @@ def login(
         token = client.run(calls.login(username, password))
     path = profile.profiles_path()
     profile.write_profile(path, name, profile.Connection(url.rstrip("/"), token))
-    say(
+    print_result(
         {"profile": name, "file": str(path), "url": url},
         as_json,
-        f"logged in as {username}; profile {name!r} in {path}",
+        f"Logged in as {username}. Saved profile {name!r} in {path}.",
     )

@@ -1,4 +1,4 @@
-"""A client of a deployment's human half, for programs: one class that waits, one that awaits."""
+"""Synchronous and asynchronous HTTP clients."""
 
 from __future__ import annotations
 
@@ -20,17 +20,17 @@ from airflow_handoff.hitl.patience import retry_after
 
 T = TypeVar("T")
 
-#: Seconds for one call. The server holds an answer while its park is young and while its task still runs.
+#: Seconds per HTTP request. It must allow for answers that the server delays.
 TIMEOUT = 60.0
 
 
 class HandoffClient:
-    """Trigger runs, wait for them, and answer what they ask.
+    """Trigger Dag runs, wait for them, and answer their requests.
 
-    :param base_url: the api-server's URL, with its path where it is served below one.
-    :param token: a bearer token of Airflow's API; without one only :meth:`login` works.
-    :param timeout: seconds for one call.
-    :param transport: another way to the server, for tests.
+    :param base_url: The API server URL, including any path prefix.
+    :param token: An Airflow API token.
+    :param timeout: The timeout for each HTTP request, in seconds.
+    :param transport: A custom httpx transport, for example in tests.
     """
 
     def __init__(
@@ -58,7 +58,7 @@ class HandoffClient:
         self._http.close()
 
     def run(self, operation: Operation[T]) -> T:
-        """Drive one of :mod:`airflow_handoff.client.calls`' operations."""
+        """Execute an operation from :mod:`airflow_handoff.client.calls`."""
         reply: Reply | ServerUnreachable | None = None
         while True:
             try:
@@ -66,9 +66,9 @@ class HandoffClient:
             except StopIteration as end:
                 result: T = end.value
                 return result
-            reply = self._take(step)
+            reply = self._perform(step)
 
-    def _take(self, step: Call | Pause) -> Reply | ServerUnreachable | None:
+    def _perform(self, step: Call | Pause) -> Reply | ServerUnreachable | None:
         if isinstance(step, Pause):
             time.sleep(step.seconds)
             return None
@@ -79,27 +79,44 @@ class HandoffClient:
             return _unreachable(self.base_url, error, request.method)
 
     def trigger(self, dag_id: str, conf: Mapping[str, Any] | None = None, run_id: str | None = None) -> str:
-        """Start a run and return its id."""
+        """Trigger a Dag run and return its ID."""
         return self.run(calls.trigger(dag_id, conf, run_id))
 
     def wait(
         self, run_id: str, dag_id: str | None = None, *, timeout: float | None = None, every: float = 1.0
     ) -> dict[str, Any]:
-        """Follow a run until it completes; see :func:`airflow_handoff.client.calls.wait`."""
+        """Poll a Dag run until it completes, and return its :meth:`status`.
+
+        :param dag_id: Required if several Dags have this run ID.
+        :param timeout: The maximum wait in seconds, or ``None`` for no limit.
+        :param every: Seconds between polls. The server can request a longer interval.
+        :raises RunInterrupted: If the run is waiting for human input.
+        :raises RunFailed: If the run failed.
+        :raises WaitTimedOut: If the run is unfinished after *timeout*.
+        :raises ServerUnreachable: If the server never responded, or is still down after *timeout*.
+        """
         return self.run(calls.wait(run_id, dag_id, timeout=timeout, every=every))
 
     def status(self, run_id: str, dag_id: str | None = None) -> dict[str, Any]:
-        """Read where a run stands."""
+        """Return a Dag run's ``status``, ``interrupts``, ``error``, ``outcome`` and ``result``."""
         return self.run(calls.run_status(run_id, dag_id))
 
     def pending(
         self, *, dag_id: str = "~", run_id: str = "~", user: str | None = None, **filters: Any
     ) -> list[Request]:
-        """List what waits for an answer; ``filters`` are Airflow's own query parameters."""
+        """List pending requests, oldest first. ``~`` matches any Dag or run.
+
+        :param user: Include only requests that are unassigned or assigned to this user ID or name.
+        :param filters: Query parameters of Airflow's ``hitlDetails`` endpoint.
+        """
         return self.run(calls.pending(filters, dag_id=dag_id, run_id=run_id, user=user))
 
     def show(self, ref: RequestRef | str, try_number: int | None = None) -> Request:
-        """Read one request."""
+        """Return a request.
+
+        :param ref: ``dag/run/task[/map_index][/iteration=N]``, or the ``ref`` of a listed request.
+        :param try_number: An earlier attempt to read (Airflow 3.2 and later).
+        """
         return self.run(calls.show(_ref(ref), try_number))
 
     def answer(
@@ -112,31 +129,43 @@ class HandoffClient:
         try_number: int | None = None,
         digest: str | None = None,
     ) -> dict[str, Any]:
-        """Answer one request; see :func:`airflow_handoff.client.calls.answer`."""
+        """Answer a request, retrying for up to 60 seconds if its task is not ready.
+
+        :param ref: The request, as for :meth:`show`.
+        :param options: The selected option or options.
+        :param params_input: The form values.
+        :param try_number: The expected attempt.
+        :param digest: The expected question digest. Requires the plugin.
+        :raises AnswerRejected: If the answer is invalid.
+        :raises NotOpen: If the request is closed or does not match *try_number* or *digest*.
+        """
         what = (_ref(ref), _options(options), params_input, comment)
         return self.run(calls.answer(*what, try_number=try_number, digest=digest))
 
     def approve(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
-        """Approve a gate; see :func:`airflow_handoff.client.calls.decide`."""
+        """Approve a request by its approval key. Requires the plugin.
+
+        :param more: ``data`` (form values), ``comment``, ``try_number`` and ``digest``, as for
+            :meth:`answer`. Use ``dag_id``, ``map_index`` and ``iteration`` to select a task instance.
+        """
         return self.run(calls.decide(run_id, approval_key, True, **more))
 
     def reject(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
-        """Reject a gate; see :func:`airflow_handoff.client.calls.decide`."""
+        """Reject a request. Accepts the same arguments as :meth:`approve`."""
         return self.run(calls.decide(run_id, approval_key, False, **more))
 
     def call_back(self, run_id: str, callback_key: str, **more: Any) -> dict[str, Any]:
-        """Post a callback; see :func:`airflow_handoff.client.posting.post`."""
+        """Send a callback to an ``ExternalCallbackOperator``.
+
+        :param more: ``payload``, ``status`` (``success``, ``fatal`` or ``progress``), ``message``,
+            ``idempotency_key``, and ``secret`` to sign the callback instead of using the token. Use
+            ``dag_id``, ``map_index`` and ``iteration`` to select a task instance.
+        """
         return self.run(posting.post(run_id, callback_key, **more))
 
 
 class AsyncHandoffClient:
-    """:class:`HandoffClient` for asyncio; the methods are the same, awaited.
-
-    :param base_url: the api-server's URL, with its path where it is served below one.
-    :param token: a bearer token of Airflow's API.
-    :param timeout: seconds for one call.
-    :param transport: another way to the server, for tests.
-    """
+    """An asyncio client with the same arguments and methods as :class:`HandoffClient`."""
 
     def __init__(
         self,
@@ -163,7 +192,7 @@ class AsyncHandoffClient:
         await self._http.aclose()
 
     async def run(self, operation: Operation[T]) -> T:
-        """Drive one of :mod:`airflow_handoff.client.calls`' operations."""
+        """Execute an operation from :mod:`airflow_handoff.client.calls`."""
         reply: Reply | ServerUnreachable | None = None
         while True:
             try:
@@ -171,9 +200,9 @@ class AsyncHandoffClient:
             except StopIteration as end:
                 result: T = end.value
                 return result
-            reply = await self._take(step)
+            reply = await self._perform(step)
 
-    async def _take(self, step: Call | Pause) -> Reply | ServerUnreachable | None:
+    async def _perform(self, step: Call | Pause) -> Reply | ServerUnreachable | None:
         if isinstance(step, Pause):
             await asyncio.sleep(step.seconds)
             return None
@@ -186,27 +215,27 @@ class AsyncHandoffClient:
     async def trigger(
         self, dag_id: str, conf: Mapping[str, Any] | None = None, run_id: str | None = None
     ) -> str:
-        """Start a run and return its id."""
+        """Trigger a Dag run and return its ID."""
         return await self.run(calls.trigger(dag_id, conf, run_id))
 
     async def wait(
         self, run_id: str, dag_id: str | None = None, *, timeout: float | None = None, every: float = 1.0
     ) -> dict[str, Any]:
-        """Follow a run until it completes; see :func:`airflow_handoff.client.calls.wait`."""
+        """Poll a Dag run until it completes; see :meth:`HandoffClient.wait`."""
         return await self.run(calls.wait(run_id, dag_id, timeout=timeout, every=every))
 
     async def status(self, run_id: str, dag_id: str | None = None) -> dict[str, Any]:
-        """Read where a run stands."""
+        """Return the status of a Dag run."""
         return await self.run(calls.run_status(run_id, dag_id))
 
     async def pending(
         self, *, dag_id: str = "~", run_id: str = "~", user: str | None = None, **filters: Any
     ) -> list[Request]:
-        """List what waits for an answer; ``filters`` are Airflow's own query parameters."""
+        """List pending requests; see :meth:`HandoffClient.pending`."""
         return await self.run(calls.pending(filters, dag_id=dag_id, run_id=run_id, user=user))
 
     async def show(self, ref: RequestRef | str, try_number: int | None = None) -> Request:
-        """Read one request."""
+        """Return a request; see :meth:`HandoffClient.show`."""
         return await self.run(calls.show(_ref(ref), try_number))
 
     async def answer(
@@ -219,20 +248,20 @@ class AsyncHandoffClient:
         try_number: int | None = None,
         digest: str | None = None,
     ) -> dict[str, Any]:
-        """Answer one request; see :func:`airflow_handoff.client.calls.answer`."""
+        """Answer a request; see :meth:`HandoffClient.answer`."""
         what = (_ref(ref), _options(options), params_input, comment)
         return await self.run(calls.answer(*what, try_number=try_number, digest=digest))
 
     async def approve(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
-        """Approve a gate; see :func:`airflow_handoff.client.calls.decide`."""
+        """Approve a request; see :meth:`HandoffClient.approve`."""
         return await self.run(calls.decide(run_id, approval_key, True, **more))
 
     async def reject(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
-        """Reject a gate; see :func:`airflow_handoff.client.calls.decide`."""
+        """Reject a request; see :meth:`HandoffClient.reject`."""
         return await self.run(calls.decide(run_id, approval_key, False, **more))
 
     async def call_back(self, run_id: str, callback_key: str, **more: Any) -> dict[str, Any]:
-        """Post a callback; see :func:`airflow_handoff.client.posting.post`."""
+        """Send a callback; see :meth:`HandoffClient.call_back`."""
         return await self.run(posting.post(run_id, callback_key, **more))
 
 
@@ -246,31 +275,31 @@ def _options(options: str | list[str]) -> list[str]:
 
 def _base(url: str) -> str:
     if not url.startswith(("http://", "https://")):
-        raise InvalidUse(f"the URL has to begin with http:// or https://, got {url!r}")
+        raise InvalidUse(f"The URL must start with http:// or https://, got {url!r}.")
     return url.rstrip("/")
 
 
 def _headers(token: str | None) -> dict[str, str]:
     if token and not (token.isascii() and token.isprintable()):
-        raise InvalidUse("the token has characters that no HTTP header takes: copy it again")
+        raise InvalidUse("The token contains characters that are invalid in an HTTP header. Copy it again.")
     return {"Accept": "application/json", **({"Authorization": f"Bearer {token}"} if token else {})}
 
 
 @contextlib.contextmanager
 def _settings() -> Iterator[None]:
-    """Say what is wrong with the proxy or the certificates that the environment names."""
+    """Convert errors in the proxy and certificate environment variables to client errors."""
     try:
         yield
     except ImportError:
         raise ServerUnreachable(
-            "the environment names a SOCKS proxy (ALL_PROXY, HTTPS_PROXY or HTTP_PROXY): run "
-            "`pip install 'httpx[socks]'`, or unset it"
+            "ALL_PROXY, HTTPS_PROXY or HTTP_PROXY specifies a SOCKS proxy. "
+            "Run `pip install 'httpx[socks]'`, or unset the variable."
         ) from None
     except OSError as error:
-        raise ServerUnreachable(f"SSL_CERT_FILE names no file with certificates: {error}") from None
+        raise ServerUnreachable(f"Cannot load certificates from SSL_CERT_FILE: {error}") from None
     except (ValueError, httpx.InvalidURL) as error:
         raise ServerUnreachable(
-            f"ALL_PROXY, HTTPS_PROXY or HTTP_PROXY in the environment is no proxy's address: {error}"
+            f"Invalid proxy URL in ALL_PROXY, HTTPS_PROXY or HTTP_PROXY: {error}"
         ) from None
 
 
@@ -287,7 +316,7 @@ def _request(http: httpx.Client | httpx.AsyncClient, base_url: str, call: Call) 
     except httpx.InvalidURL as error:
         raise _unreachable(base_url, error) from None
     except (TypeError, ValueError) as error:
-        raise InvalidUse(f"what was to be sent is no JSON or no header: {error}") from None
+        raise InvalidUse(f"Cannot encode the request's JSON body or headers: {error}") from None
 
 
 def _reply(response: httpx.Response) -> Reply:
@@ -300,14 +329,14 @@ def _reply(response: httpx.Response) -> Reply:
 
 
 def _unreachable(base_url: str, error: Exception, method: str = "GET") -> ServerUnreachable:
-    # The library takes neither the system's authorities nor those of other variables.
+    # httpx ignores the system trust store and REQUESTS_CA_BUNDLE.
     if any(word in str(error) for word in ("local issuer", "self-signed", "self signed")):
         return ServerUnreachable(
-            f"the certificate of {base_url} is from an authority that is not known here: set SSL_CERT_FILE "
-            "to a PEM file with that authority's certificate"
+            f"The certificate of {base_url} was issued by an unknown authority. Set SSL_CERT_FILE "
+            "to a PEM file that contains the authority's certificate."
         )
-    what = f"no reply from {base_url}: {error or type(error).__name__}"
+    what = f"No response from {base_url} ({error or type(error).__name__})."
     if method != "GET" and isinstance(error, (httpx.ReadError, httpx.ReadTimeout, httpx.RemoteProtocolError)):
-        # It was sent, and a held answer is written later.
-        return ServerUnreachable(f"{what}; it may have been taken all the same: look with `handoff show`")
-    return ServerUnreachable(f"{what}; is the api-server up?")
+        # The request was sent, and the server can still store a delayed answer.
+        return ServerUnreachable(f"{what} The request may have succeeded. Check with `handoff show`.")
+    return ServerUnreachable(f"{what} Check that the API server is running.")

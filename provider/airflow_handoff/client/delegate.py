@@ -1,4 +1,4 @@
-"""The commands that let somebody answer for somebody else, for a while or once, and the calls behind them."""
+"""The ``handoff delegate`` and ``handoff reassign`` commands."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ import click
 
 from airflow_handoff.client import profile, times
 from airflow_handoff.client.calls import NO_ROUTES, Call, Operation, ask, part, run_path
-from airflow_handoff.client.cli import client_of, connecting, help_end, json_option, say
+from airflow_handoff.client.cli import client_of, epilog, json_option, print_result, with_connection
 from airflow_handoff.client.errors import InvalidUse, RequestNotFound
 from airflow_handoff.client.reference import RequestRef
 
 PATH = "/handoff/v1/delegations"
 
 
-def listed() -> Operation[list[dict[str, Any]]]:
-    """Read who may answer for whom now.
+def list_delegations() -> Operation[list[dict[str, Any]]]:
+    """Return the active delegations.
 
-    :raises RequestNotFound: where the plugin is not loaded, saying so.
+    :raises RequestNotFound: If the plugin is not loaded.
     """
     try:
         page = yield from ask(Call("GET", PATH))
@@ -29,49 +29,47 @@ def listed() -> Operation[list[dict[str, Any]]]:
     return [dict(entry) for entry in part(page, "delegations", list) if isinstance(entry, Mapping)]
 
 
-def made(giver: str | None, receiver: str, until: str) -> Operation[dict[str, Any]]:
-    """Let *receiver* answer for *giver* until then; the caller is the giver where left out."""
+def create_delegation(giver: str | None, receiver: str, until: str) -> Operation[dict[str, Any]]:
+    """Delegate from *giver*, who defaults to the caller, to *receiver*."""
     body = {**({"from": giver} if giver else {}), "to": receiver, "until": until}
-    taken = yield from ask(Call("POST", PATH, json=body))
-    return dict(taken)
+    result = yield from ask(Call("POST", PATH, json=body))
+    return dict(result)
 
 
-def ended(giver: str | None, receiver: str) -> Operation[dict[str, Any]]:
-    """End a delegation."""
+def revoke_delegation(giver: str | None, receiver: str) -> Operation[dict[str, Any]]:
+    """Revoke a delegation."""
     body = {**({"from": giver} if giver else {}), "to": receiver}
-    taken = yield from ask(Call("POST", f"{PATH}/end", json=body))
-    return dict(taken)
+    result = yield from ask(Call("POST", f"{PATH}/end", json=body))
+    return dict(result)
 
 
-def handed_over(ref: RequestRef, giver: str | None, receiver: str, note: str) -> Operation[dict[str, Any]]:
-    """Let *receiver* answer one request in the place of *giver*; the caller's where left out."""
+def reassign_request(
+    ref: RequestRef, giver: str | None, receiver: str, note: str
+) -> Operation[dict[str, Any]]:
+    """Reassign a request from *giver*, who defaults to the caller, to *receiver*."""
     body = {**({"from": giver} if giver else {}), "to": receiver, **({"note": note} if note else {})}
     path = f"{run_path(ref.run_id, ref.dag_id)}/requests/{quote(ref.task_id, safe='')}"
-    taken = yield from ask(Call("POST", f"{path}/hand-over", params=ref.instance, json=body))
-    return dict(taken)
+    result = yield from ask(Call("POST", f"{path}/hand-over", params=ref.instance, json=body))
+    return dict(result)
 
 
 @click.command(
-    epilog=help_end(
+    epilog=epilog(
         """\
   handoff delegate --to bob --until 2026-12-24
   handoff delegate --from ada --to bob --until 2026-12-24T18:00+01:00
-  handoff delegate --to bob --end
+  handoff delegate --to bob --revoke
   handoff delegate --list --json
 """
     )
 )
-@click.option("--from", "giver", help="Who is away, by id or name; you yourself where left out.")
-@click.option("--to", "receiver", help="Who answers for them, by id or name.")
-@click.option(
-    "--until",
-    type=times.Moment(last=True),
-    help="Until when: a date (its whole day) or a time, by the local clock.",
-)
-@click.option("--end", "end", is_flag=True, help="End it now.")
-@click.option("--list", "show", is_flag=True, help="List what holds now.")
+@click.option("--from", "giver", help="ID or name of the user who is away. Defaults to you.")
+@click.option("--to", "receiver", help="ID or name of the delegate.")
+@click.option("--until", type=times.Timestamp(last=True), help="End date (inclusive) or time, in local time.")
+@click.option("--revoke", "--end", "end", is_flag=True, help="Revoke the delegation.")
+@click.option("--list", "show", is_flag=True, help="List active delegations.")
 @json_option
-@connecting
+@with_connection
 def delegate(
     connection: profile.Connection,
     *,
@@ -82,62 +80,61 @@ def delegate(
     show: bool,
     as_json: bool,
 ) -> None:
-    """Let somebody answer for somebody else while they are out of office.
+    """Let another user answer on your behalf while you are out of office.
 
-    It holds for requests that are open already, too. Answers are audited as "B for A". For somebody else it
-    takes the permission to edit Airflow's Variables, where delegations are kept.
+    The delegation also applies to pending requests, and the audit log records both users. Delegating for
+    another user requires permission to edit Variables.
     """
     with client_of(connection) as client:
         if show:
-            found = client.run(listed())
-            say(found, as_json, _table(found))
+            found = client.run(list_delegations())
+            print_result(found, as_json, _table(found))
             return
         if receiver is None or (until is None) is not end:
-            raise InvalidUse("say --to WHOM and --until WHEN, or --to WHOM --end, or --list")
+            raise InvalidUse("Specify --to USER --until TIME, --to USER --revoke, or --list.")
         if end:
-            taken = client.run(ended(giver, receiver))
-            told = f"{receiver} does not answer for {giver or 'you'} any more"
+            result = client.run(revoke_delegation(giver, receiver))
+            summary = f"{receiver} can no longer answer for {giver or 'you'}"
         else:
-            assert until is not None  # noqa: S101 - looked at above
-            taken = client.run(made(giver, receiver, until))
-            known = taken.get("delegation") or {}
-            told = f"{receiver} answers for {known.get('from')} until {times.local(known.get('until'))}"
-            _ask_back(taken, receiver, f"`handoff delegate --to {receiver} --end` takes it back")
-    say(taken, as_json, f"{told}; open requests: {taken.get('open_requests')}")
+            assert until is not None  # noqa: S101 - checked above
+            result = client.run(create_delegation(giver, receiver, until))
+            known = result.get("delegation") or {}
+            summary = f"{receiver} can answer for {known.get('from')} until {times.local(known.get('until'))}"
+            _warn_if_unverified(result, receiver, f"run `handoff delegate --to {receiver} --revoke`")
+    print_result(result, as_json, f"{summary}. Pending requests affected: {result.get('open_requests')}.")
 
 
-def _ask_back(taken: Mapping[str, Any], receiver: str, otherwise: str) -> None:
-    if taken.get("checked") is False:
-        text = f"this Airflow cannot tell whether anybody is called {receiver}: is the name right? If not,"
+def _warn_if_unverified(result: Mapping[str, Any], receiver: str, otherwise: str) -> None:
+    if result.get("checked") is False:
+        text = f"The auth manager cannot verify that user {receiver} exists. If the name is wrong,"
         click.echo(f"handoff: {text} {otherwise}.", err=True)
 
 
 def _table(found: list[dict[str, Any]]) -> str:
     if not found:
-        return "nobody answers for somebody else"
+        return "No active delegations."
     lines = []
     for one in found:
         who = f"{one.get('to')} for {one.get('from')}"
-        lines.append(f"{who} until {times.local(one.get('until'))}, made by {one.get('by')}")
+        lines.append(f"{who} until {times.local(one.get('until'))}, created by {one.get('by')}")
     return "\n".join(lines)
 
 
 @click.command(
-    "hand-over",
-    epilog=help_end(
+    epilog=epilog(
         """\
-  handoff hand-over expense_approval/manual__1/manager_approval --to bob --note "ordered by him"
-  handoff hand-over expense_approval/manual__1/manager_approval --from carol --to bob
+  handoff reassign expense_approval/manual__1/manager_approval --to bob --note "Bob's order"
+  handoff reassign expense_approval/manual__1/manager_approval --from carol --to bob
 """
     ),
 )
 @click.argument("request_name", metavar="REQUEST")
-@click.option("--to", "receiver", required=True, help="Who is to answer, by id or name.")
-@click.option("--from", "giver", help="In whose place, by id or name; your own where left out.")
-@click.option("--note", default="", help="A remark for the audit log.")
+@click.option("--to", "receiver", required=True, help="ID or name of the new assignee.")
+@click.option("--from", "giver", help="ID or name of the current assignee. Defaults to you.")
+@click.option("--note", default="", help="Note for the audit log.")
 @json_option
-@connecting
-def hand_over(
+@with_connection
+def reassign(
     connection: profile.Connection,
     *,
     request_name: str,
@@ -146,14 +143,14 @@ def hand_over(
     note: str,
     as_json: bool,
 ) -> None:
-    """Let somebody else answer one request in your place.
+    """Reassign a request to another user.
 
-    REQUEST is dag/run/task, or dag/run/task/map_index in a mapped task. In the place of somebody who has
-    left, whoever may edit the run in Airflow can do it.
+    REQUEST is dag/run/task, or dag/run/task/map_index for a mapped task. If the assignee can no longer log
+    in, any user who can edit the Dag run can reassign the request.
     """
     ref = RequestRef.parse(request_name)
     with client_of(connection) as client:
-        taken = client.run(handed_over(ref, giver, receiver, note))
-    _ask_back(taken, receiver, "the same command with the right one replaces it")
-    told = f"{taken.get('to')} may answer {ref} for {taken.get('from')}"
-    say(taken, as_json, told)
+        result = client.run(reassign_request(ref, giver, receiver, note))
+    _warn_if_unverified(result, receiver, "run the command again with the correct name")
+    summary = f"Reassigned {ref} from {result.get('from')} to {result.get('to')}."
+    print_result(result, as_json, summary)

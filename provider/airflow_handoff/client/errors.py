@@ -1,12 +1,4 @@
-"""What can go wrong between a client and the api-server, told by what the caller can do next.
-
-The server may not be reached at all (:class:`ServerUnreachable`). It may not know the caller
-(:class:`NotAuthenticated`) or may know that this is not theirs to answer (:class:`NotAllowed`). There may
-be no such request (:class:`RequestNotFound`). The answer may break the question's rules
-(:class:`AnswerRejected`: the request stays open), come too late (:class:`NotOpen`), or a moment too early
-(:class:`NotSettled`: the same answer is right a few seconds later). A run that is waited for may stop at a
-person (:class:`RunInterrupted`), which is news rather than a fault.
-"""
+"""Exceptions raised by the client. Each class defines the exit code that the CLI uses for it."""
 
 from __future__ import annotations
 
@@ -16,12 +8,12 @@ from airflow_handoff.exceptions import HandoffError
 
 
 class ClientError(HandoffError):
-    """Base of what a client raises.
+    """Base class for client exceptions.
 
-    :param detail: what the server said, or what was found; a sentence for a person.
-    :param status: HTTP status of the reply, ``None`` where there was none.
-    :param body: the reply's decoded body, for programs.
-    :param retry_after: seconds after which the server wants to be asked again, where it says so.
+    :param detail: A human-readable message.
+    :param status: The HTTP status, or ``None`` if there was no response.
+    :param body: The decoded response body.
+    :param retry_after: The retry delay that the server requested, in seconds.
     """
 
     exit_code: ClassVar[int] = 1
@@ -42,25 +34,25 @@ class ClientError(HandoffError):
 
 
 class AnswerRejected(ClientError):
-    """The answer breaks a rule of its question; the request is still open (400, 422)."""
+    """The answer is invalid (400, 422). The request is still open."""
 
     exit_code = 1
 
 
 class InvalidUse(ClientError):
-    """The call itself is not complete or not well formed: no URL, no token, a malformed reference."""
+    """An argument, such as the URL, token or request name, is missing or malformed."""
 
     exit_code = 2
 
 
 class NotAuthenticated(ClientError):
-    """The server does not know the caller (401)."""
+    """The caller is not authenticated (401)."""
 
     exit_code = 3
 
 
 class NotAllowed(ClientError):
-    """The caller may not read or answer this (403)."""
+    """The caller does not have permission to view or answer the request (403)."""
 
     exit_code = 3
 
@@ -72,15 +64,15 @@ class RequestNotFound(ClientError):
 
 
 class NotOpen(ClientError):
-    """Somebody answered first, or the task no longer waits (409)."""
+    """The request was already answered, is no longer pending, or has changed (409)."""
 
     exit_code = 5
 
 
 class NotSettled(ClientError):
-    """The request exists, but its task has not finished asking (425), or a proxy asks for patience (429).
+    """The task is not ready for an answer (425), or the caller is rate limited (429).
 
-    :param retry_after: seconds after which the same answer can be sent again.
+    :param retry_after: Seconds to wait before retrying.
     """
 
     exit_code = 6
@@ -91,43 +83,43 @@ class NotSettled(ClientError):
 
 
 class ServerUnreachable(ClientError):
-    """No usable reply: no connection, a time-out, or a fault of the server (5xx)."""
+    """The connection failed or timed out, or the server returned an error (5xx)."""
 
     exit_code = 7
 
 
 class WaitTimedOut(ClientError):
-    """A run was still going when the caller's patience ended."""
+    """Raised by ``wait()`` if the Dag run does not finish within the timeout."""
 
     exit_code = 8
 
 
 class RunFailed(ClientError):
-    """The run that was waited for failed.
+    """Raised by ``wait()`` if the Dag run fails.
 
-    :param code: ``HumanRejected``, ``HumanTimeout``, or ``None`` where no person's decision was the cause.
+    :param code: ``HumanRejected``, ``HumanTimeout``, or ``None`` for any other cause.
     """
 
     exit_code = 9
 
     def __init__(self, run_id: str, code: str | None, body: Any = None) -> None:
-        super().__init__(f"run {run_id} failed" + (f": {code}" if code else ""), body=body)
+        super().__init__(f"Run {run_id} failed" + (f": {code}" if code else "."), body=body)
         self.run_id = run_id
         self.code = code
 
 
 class RunInterrupted(ClientError):
-    """A run that is waited for stands at a person.
+    """Raised by ``wait()`` when the Dag run is waiting for human input.
 
-    :param run_id: the run.
-    :param approval_key: the gate's key; approve with it and wait again.
-    :param interrupts: every gate that is open, as the server lists them.
+    :param run_id: The run ID.
+    :param approval_key: The key of the first pending request. Answer it, then call ``wait()`` again.
+    :param interrupts: All pending requests of the run.
     """
 
     exit_code = 10
 
     def __init__(self, run_id: str, approval_key: str, interrupts: list[dict[str, Any]]) -> None:
-        super().__init__(f"run {run_id} waits for a person at {approval_key!r}")
+        super().__init__(f"Run {run_id} is waiting for an answer to {approval_key!r}.")
         self.run_id = run_id
         self.approval_key = approval_key
         self.interrupts = interrupts

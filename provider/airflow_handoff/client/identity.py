@@ -1,4 +1,4 @@
-"""Who the bearer of a token is, read from the token itself."""
+"""Read the user ID from an API token."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from airflow_handoff.client.errors import InvalidUse
 def user_of(token: str) -> str:
     """Return the user id (claim ``sub``) of a JSON Web Token, unverified.
 
-    Good enough to filter a list; the server alone decides what its bearer may do.
+    Use it only for filtering. The server performs authorization.
 
-    :raises InvalidUse: if the token has no such claim.
+    :raises InvalidUse: If the token has no such claim.
     """
     try:
         payload = token.split(".")[1]
         claims = json.loads(base64.urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))
         return str(claims["sub"])
     except (IndexError, KeyError, TypeError, ValueError, binascii.Error):
-        raise InvalidUse("the token does not say who its bearer is: name yourself with --user") from None
+        raise InvalidUse("The token contains no user ID. Specify your user with --user.") from None

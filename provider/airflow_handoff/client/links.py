@@ -1,4 +1,4 @@
-"""The command about signed links."""
+"""The ``handoff links`` commands."""
 
 from __future__ import annotations
 
@@ -6,34 +6,31 @@ import click
 
 from airflow_handoff.client import profile
 from airflow_handoff.client.calls import Call, ask
-from airflow_handoff.client.cli import client_of, connecting, help_end, json_option, say
+from airflow_handoff.client.cli import client_of, epilog, json_option, print_result, with_connection
+from airflow_handoff.output import hidden_alias
 
 
-@click.group(epilog="\b\nExample:\n  handoff links end carol\n")
+@click.group(epilog="\b\nExample:\n  handoff links revoke carol\n")
 def links() -> None:
-    """Look after the links that answer without a login."""
+    """Manage signed links."""
 
 
-@links.command(
-    short_help="End all links of one person.",
-    epilog=help_end(
-        """\
-  handoff links end carol
-  handoff links end 7 --json
-"""
-    ),
-)
-@click.argument("person")
+@links.command(epilog=epilog("  handoff links revoke carol\n  handoff links revoke 7 --json"))
+@click.argument("user")
 @json_option
-@connecting
-def end(connection: profile.Connection, *, person: str, as_json: bool) -> None:
-    """End all links of PERSON, an id or a name: none that was sent so far answers any more.
+@with_connection
+def revoke(connection: profile.Connection, *, user: str, as_json: bool) -> None:
+    """Revoke all links sent to a user.
 
-    Links that are sent from now on do. For somebody else it takes the permission to edit Airflow's Variables,
-    where this is kept.
+    USER is a user ID or name. Links that are sent later are valid. Revoking another user's links requires
+    permission to edit Variables.
     """
     with client_of(connection) as client:
-        taken = client.run(ask(Call("POST", "/handoff/v1/links/end", json={"person": person})))
-    asked = taken.get("open_requests")
-    told = f"the links of {person} are ended; open requests that ask {person} by name: {asked}"
-    say(taken, as_json, told)
+        result = client.run(ask(Call("POST", "/handoff/v1/links/end", json={"person": user})))
+    pending = result.get("open_requests")
+    print_result(
+        result, as_json, f"Revoked all links for {user}. Pending requests assigned to {user}: {pending}."
+    )
+
+
+links.add_command(hidden_alias(revoke, "end"))

@@ -1,7 +1,6 @@
-"""Serve pending requests to an AI agent, as tools of the Model Context Protocol over stdin and stdout.
+"""A Model Context Protocol server that exposes requests to AI agents over stdio.
 
-Read-only unless told otherwise: an agent that may answer acts with the token's rights, so ``--allow-answer``
-is a decision of the person who starts the server.
+It is read-only unless started with ``--allow-answer``, because the agent acts with the token's permissions.
 """
 
 from __future__ import annotations
@@ -15,19 +14,19 @@ from typing import Any
 import click
 
 from airflow_handoff import __version__
-from airflow_handoff.client.cli import client_of, entry, locating
+from airflow_handoff.client.cli import client_of, entry, server_options
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import ClientError, InvalidUse
 from airflow_handoff.client.profile import Connection, resolve
 
-INSTALL = "the MCP server needs the package mcp: run `pip install 'mcp>=2.0' httpx rich`"
+INSTALL = "The MCP server requires the mcp package. Run `pip install 'mcp>=2.0' httpx rich`."
 
 
 def build(client: HandoffClient, *, allow_answer: bool) -> Any:
     """Build the server with its tools.
 
-    :param allow_answer: also offer ``answer_request``.
-    :raises InvalidUse: where the ``mcp`` package is not installed.
+    :param allow_answer: Whether to include the ``answer_request`` tool.
+    :raises InvalidUse: If the ``mcp`` package is not installed.
     """
     try:
         from mcp.server import MCPServer
@@ -37,15 +36,15 @@ def build(client: HandoffClient, *, allow_answer: bool) -> Any:
         raise InvalidUse(INSTALL) from None
     server = MCPServer(
         "handoff",
-        instructions="Requests of Apache Airflow runs that wait for a decision.",
+        instructions="Human-in-the-loop requests from Apache Airflow Dag runs.",
         version=__version__,
         log_level="WARNING",
     )
     reads = ToolAnnotations(readOnlyHint=True)
 
     @contextmanager
-    def told() -> Iterator[None]:
-        # The agent gets the sentence; anything else would be logged with a traceback.
+    def tool_errors() -> Iterator[None]:
+        # ToolError returns the message to the agent. Other exceptions are logged with a traceback.
         try:
             yield
         except ClientError as error:
@@ -53,16 +52,16 @@ def build(client: HandoffClient, *, allow_answer: bool) -> Any:
 
     @server.tool(annotations=reads)
     def pending_requests(dag_id: str = "~", run_id: str = "~") -> list[dict[str, Any]]:
-        """List the requests that wait for an answer, oldest first. ``~`` means any."""
-        with told():
+        """List pending requests, oldest first. ``~`` matches any Dag or run."""
+        with tool_errors():
             return [
                 entry(request, client.base_url) for request in client.pending(dag_id=dag_id, run_id=run_id)
             ]
 
     @server.tool(annotations=reads)
     def show_request(request: str, try_number: int | None = None) -> dict[str, Any]:
-        """Show one request, named as pending_requests names it: question, form, and answer if any."""
-        with told():
+        """Show a request's question, form and answer. Use a request name from pending_requests."""
+        with tool_errors():
             return entry(client.show(request, try_number), client.base_url)
 
     if allow_answer:
@@ -80,9 +79,9 @@ def build(client: HandoffClient, *, allow_answer: bool) -> Any:
         ) -> dict[str, Any]:
             """Answer one request with its options, form fields and a comment. Cannot be undone.
 
-            Give the try_number and digest of the question that you read: another one is then not answered.
+            Pass the try_number and digest that you read, so that the call fails if the question has changed.
             """
-            with told():
+            with tool_errors():
                 return client.answer(request, options, fields, comment, try_number=try_number, digest=digest)
 
     return server
@@ -95,13 +94,13 @@ Examples:
   handoff mcp --allow-answer --profile reviewer
 """
 )
-@click.option("--allow-answer", is_flag=True, help="Also offer the tool that answers; default: read-only.")
+@click.option("--allow-answer", is_flag=True, help="Let the agent answer requests. Read-only by default.")
 @click.option("--list-tools", is_flag=True, help="Print the tools as JSON and exit.")
-@click.option("--json", "as_json", is_flag=True, help="JSON; --list-tools prints nothing else anyway.")
-@locating
+@click.option("--json", "as_json", is_flag=True, help="Has no effect; the output is always JSON.")
+@server_options
 def mcp(*, allow_answer: bool, list_tools: bool, as_json: bool, **server: Any) -> None:
     """Serve pending, show and answer as MCP tools over standard input and output."""
-    # The list is the same for every server, and asks none.
+    # Listing the tools does not contact the server.
     connection = Connection("http://localhost", "") if list_tools else resolve(**server)
     with client_of(connection) as client:
         tools = build(client, allow_answer=allow_answer)

@@ -1,4 +1,4 @@
-"""Post what came of another system's work, signed or with the client's login."""
+"""Send external callbacks, authenticated by a signature or the client's token."""
 
 from __future__ import annotations
 
@@ -24,15 +24,14 @@ def post(
     idempotency_key: str | None = None,
     secret: str | None = None,
 ) -> Operation[dict[str, Any]]:
-    """Post to a task that waits for a callback.
+    """Send a callback to a waiting task and return the server's response.
 
-    :param payload: any JSON value; of a success it is the task's value.
+    :param payload: Any JSON value. On success, it becomes the task's return value.
     :param status: ``success``, ``fatal`` or ``progress``.
-    :param dag_id: needed only where several Dags have a run of this id.
-    :param iteration: of a loop, with the secret that the Dag handed on for it; the latest where left out.
-    :param idempotency_key: the same key and body get the same response, and act once.
-    :param secret: what the Dag handed on to sign with; with ``None`` the client's login counts.
-    :returns: what was taken.
+    :param dag_id: Required if several Dags have this run ID.
+    :param iteration: The loop iteration, which must match *secret*. Defaults to the latest.
+    :param idempotency_key: Repeating a key with the same body returns the original response.
+    :param secret: The task's signing secret. If omitted, the client's token is used.
     """
     body = {"status": status, "payload": payload, **({"message": message} if message else {})}
     raw = json.dumps(body).encode()
@@ -48,5 +47,5 @@ def post(
     named = {"map_index": map_index if map_index >= 0 else None, "iteration": iteration}
     params = {name: value for name, value in named.items() if value is not None}
     path = f"/handoff/v1{dag}/runs/{run}/callbacks/{key}"
-    taken = yield from ask(Call("POST", path, params=params, content=raw, headers=headers))
-    return dict(taken) if isinstance(taken, Mapping) else {}
+    result = yield from ask(Call("POST", path, params=params, content=raw, headers=headers))
+    return dict(result) if isinstance(result, Mapping) else {}

@@ -1,4 +1,4 @@
-"""Requests and answers for a terminal."""
+"""Format requests and answers for the terminal."""
 
 from __future__ import annotations
 
@@ -18,19 +18,18 @@ from airflow_handoff.hitl.markdown import as_text
 
 
 def table(requests: Sequence[Request], otherwise: str) -> None:
-    """Print a table of requests, those that wait for a system last, or a sentence where there is none."""
+    """Print a table of requests with callbacks last, or *otherwise* if there are none."""
     if not requests:
         click.echo(otherwise)
         return
-    _print_table(
-        ("request", "subject", "options", "for", "asked"), map(_cells, sorted(requests, key=is_callback))
-    )
+    headings = ("request", "subject", "options", "assignees", "created")
+    _print_table(headings, map(_cells, sorted(requests, key=is_callback)))
     for request in requests:
         warn(request)
 
 
 def warn(request: Request) -> None:
-    """Print on stderr what is doubtful about a request."""
+    """Print a request's warnings to stderr."""
     for warning in request.warnings:
         click.echo(_on_one_line(f"{request.ref}: {warning}"), err=True)
 
@@ -42,13 +41,13 @@ def line(request: Request) -> None:
 
 
 def is_callback(request: Request) -> bool:
-    """Say whether another system is to answer, and no person."""
+    """Return whether the request is waiting for an external callback."""
     return any(person.get("id") == CALLBACK_ID for person in request.assigned_users)
 
 
 def _cells(request: Request) -> tuple[str, ...]:
     if is_callback(request):
-        people = "a callback of another system"
+        people = "external callback"
     else:
         people = ", ".join(str(person.get("name") or person.get("id")) for person in request.assigned_users)
     cells = (
@@ -66,12 +65,12 @@ def _on_one_line(text: str) -> str:
 
 
 def plain(text: str) -> str:
-    """Return *text* without what a terminal would obey: it may come out of a model or a stranger's mail."""
+    """Replace control characters, because request content is untrusted."""
     return "".join(char if char.isprintable() or char == "\n" else " " for char in text)
 
 
 def detail(request: Request, url: str) -> None:
-    """Print all of one request."""
+    """Print the details of a request."""
     rows: list[tuple[str, Any]] = [
         ("request", request.ref),
         ("state", f"{request.state}, try {request.try_number}"),
@@ -80,24 +79,27 @@ def detail(request: Request, url: str) -> None:
         ("body", as_text(request.body) or None),
         ("options", " | ".join(request.options) + (" (several allowed)" if request.multiple else "")),
         ("defaults", " | ".join(request.defaults or ()) or None),
-        ("for", ", ".join(str(p.get("name") or p.get("id")) for p in request.assigned_users) or "anyone"),
-        ("asked", times.local(request.asked_at)),
-        ("votes", (request.progress or {}).get("sentence")),
-        *(("said", said) for said in _votes(request)),
+        (
+            "assigned",
+            ", ".join(str(p.get("name") or p.get("id")) for p in request.assigned_users) or "anyone",
+        ),
+        ("created", times.local(request.asked_at)),
+        ("status", (request.progress or {}).get("sentence")),
+        *(("vote", vote) for vote in _votes(request)),
         ("you", _capital(request.voted)),
         ("level", _level(request)),
-        ("ends", times.local((request.handoff or {}).get("expires_at")) or None),
+        ("due", times.local((request.handoff or {}).get("expires_at")) or None),
         ("page", request.page(url)),
-        ("checked", _unchecked(request)),
+        ("note", _unchecked(request)),
         *(("warning", warning) for warning in request.warnings),
     ]
     if request.response_received:
         who = request.responded_by or {}
         rows += [
             ("answered", " | ".join(request.chosen_options or ())),
-            ("by", who.get("name") or who.get("id") or "nobody (a timeout's default)"),
+            ("by", who.get("name") or who.get("id") or "default (timed out)"),
             ("at", times.local(request.responded_at)),
-            *(("with", f"{name} = {typed.shown(value)}") for name, value in request.params_input.items()),
+            *(("input", f"{name} = {typed.shown(value)}") for name, value in request.params_input.items()),
         ]
     for name, value in rows:
         if value is not None:
@@ -107,16 +109,16 @@ def detail(request: Request, url: str) -> None:
             )
     for name, field in {} if request.response_received else request.form.items():
         value, described = field.get("value"), field.get("description") or ""
-        now = "" if value in (None, "") else f"  now {typed.shown(value)}"
-        told = f"  --set {name}=<{typed.taken(field.get('schema'), value)}>{now}  {described}"
-        click.echo(_on_one_line(told).rstrip())
+        now = "" if value in (None, "") else f"  default {typed.shown(value)}"
+        summary = f"  --set {name}=<{typed.taken(field.get('schema'), value)}>{now}  {described}"
+        click.echo(_on_one_line(summary).rstrip())
 
 
 def _votes(request: Request) -> Iterable[str]:
     for vote in (request.handoff or {}).get("votes") or ():
         who = f"{vote.get('by')} for {vote['for_whom']}" if vote.get("for_whom") else vote.get("by")
-        said = f"{who}: {' | '.join(vote.get('options') or ())}, {times.local(vote.get('at'))}"
-        yield f"{said}, {vote['comment']}" if vote.get("comment") else said
+        text = f"{who}: {' | '.join(vote.get('options') or ())}, {times.local(vote.get('at'))}"
+        yield f"{text}, {vote['comment']}" if vote.get("comment") else text
 
 
 def _capital(text: str | None) -> str | None:
@@ -132,7 +134,7 @@ def _unchecked(request: Request) -> str | None:
     known = request.handoff
     if not known or not request.assigned_users or known.get("assigned_checked", True):
         return None
-    return "no: the auth manager does not list its users, so nobody named here was looked up"
+    return "Assignees were not verified because the auth manager cannot list users."
 
 
 def audit(lines: Iterable[Mapping[str, Any]]) -> None:
@@ -152,7 +154,7 @@ def audit(lines: Iterable[Mapping[str, Any]]) -> None:
             answered.get("try_number"),
         )
         rows.append([_on_one_line(str("" if cell is None else cell)) for cell in cells])
-    _print_table(("when", "who", "request", "what", "comment", "channel", "try"), rows)
+    _print_table(("time", "user", "request", "answer", "comment", "channel", "try"), rows)
 
 
 def _print_table(headline: Sequence[str], rows: Iterable[Sequence[str]]) -> None:
@@ -160,7 +162,7 @@ def _print_table(headline: Sequence[str], rows: Iterable[Sequence[str]]) -> None
     rows = list(rows)
     shown = Table(box=None, header_style="bold", pad_edge=False)
     for column, name in enumerate(headline):
-        # The next command needs the request's name: it is whole, however narrow the terminal is.
+        # Never wrap the request name, because users copy it into the next command.
         whole = max((cell_len(row[column]) for row in rows), default=0) if name == "request" else None
         shown.add_column(name, min_width=whole, overflow="fold")
     for row in rows:

@@ -1,6 +1,6 @@
-"""Where the api-server is and who is asking: from options, then the environment, then a profile file.
+"""Resolve the server URL and token from options, environment variables or a profile file, in that order.
 
-The file holds tokens, so it is refused while anybody but its owner can read it.
+The file contains tokens, so it must be readable only by its owner.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ FILE_VARIABLE = "HANDOFF_PROFILES"
 
 @dataclass(frozen=True)
 class Connection:
-    """An api-server and the credential to use there.
+    """An API server and its credentials.
 
-    :param url: the server's base URL, a path included where it is served below one; no trailing slash.
-    :param token: a bearer token of Airflow's own API.
+    :param url: The base URL, including any path prefix, without a trailing slash.
+    :param token: An Airflow API token.
     """
 
     url: str
@@ -39,7 +39,7 @@ class Connection:
 
 
 def profiles_path(environ: Mapping[str, str] = os.environ) -> Path:
-    """Return where profiles are kept: ``HANDOFF_PROFILES``, else below the user's configuration folder."""
+    """Return the profile file: ``HANDOFF_PROFILES``, or a file in the user's configuration directory."""
     if named := environ.get(FILE_VARIABLE):
         return Path(named)
     base = environ.get("XDG_CONFIG_HOME")
@@ -47,9 +47,9 @@ def profiles_path(environ: Mapping[str, str] = os.environ) -> Path:
 
 
 def read_profiles(path: Path) -> dict[str, dict[str, str]]:
-    """Read every profile; none where the file does not exist.
+    """Return all profiles, or an empty mapping if the file does not exist.
 
-    :raises InvalidUse: if others can read the file, or it does not have the expected shape.
+    :raises InvalidUse: If the file is malformed or other users can read it.
     """
     try:
         mode = path.stat().st_mode
@@ -58,13 +58,13 @@ def read_profiles(path: Path) -> dict[str, dict[str, str]]:
     except OSError as error:
         raise InvalidUse(f"{path} cannot be read: {error.strerror}") from None
     if stat.S_IMODE(mode) & 0o077:
-        raise InvalidUse(f"{path} holds tokens and others can read it: run `chmod 600 {path}`")
+        raise InvalidUse(f"{path} contains tokens but is accessible to other users. Run `chmod 600 {path}`.")
     try:
         document = read_yaml(path) or {}
     except OSError as error:
         raise InvalidUse(f"{path} cannot be read: {error.strerror}") from None
     if not isinstance(document, dict) or not all(map(_is_entry, document.values())):
-        raise InvalidUse(f"{path}: expected a mapping of profile names to `url` and `token`, both texts")
+        raise InvalidUse(f"{path}: expected a mapping of profile names to `url` and `token` strings.")
     return document
 
 
@@ -97,13 +97,13 @@ def resolve(
     *,
     environ: Mapping[str, str] = os.environ,
 ) -> Connection:
-    """Settle on one server and token: each from its option, else its variable, else the profile.
+    """Resolve the server URL and token.
 
-    :param profile: name in the profile file; default ``HANDOFF_PROFILE``, else ``default``.
-    :raises InvalidUse: if either is missing, naming the three places it can come from.
+    :param profile: The profile name. Defaults to ``HANDOFF_PROFILE``, then ``default``.
+    :raises InvalidUse: If the URL or token is missing.
     """
     named = profile or environ.get(PROFILE_VARIABLE)
-    if not profile:  # which is named for this one call
+    if not profile:  # An explicit profile takes precedence over the environment.
         url = url or environ.get(URL_VARIABLE)
         token = token or environ.get(TOKEN_VARIABLE)
     if url and token:
@@ -112,30 +112,30 @@ def resolve(
     profiles = read_profiles(path)
     if named and named not in profiles:
         known = ", ".join(sorted(map(str, profiles))) or "none"
-        raise InvalidUse(f"no profile {named!r} in {path} (there: {known})")
+        raise InvalidUse(f"Profile {named!r} was not found in {path}. Available profiles: {known}.")
     entry = profiles.get(named or "default", {})
-    # A stored token belongs to its server: never send it to another one that was named for this call.
+    # Never send a stored token to a different server.
     if url and entry.get("url", "").rstrip("/") != url.rstrip("/"):
         entry = {}
     url, token = url or entry.get("url"), token or entry.get("token")
     if not url:
-        raise InvalidUse(f"no server: give --url, set {URL_VARIABLE}, or run `handoff login --url URL`")
+        raise InvalidUse(f"No server configured. Pass --url, set {URL_VARIABLE}, or run `handoff login`.")
     if not token:
-        raise InvalidUse(f"no token for {url}: give --token, set {TOKEN_VARIABLE}, or run `handoff login`")
+        raise InvalidUse(f"No token for {url}. Pass --token, set {TOKEN_VARIABLE}, or run `handoff login`.")
     return Connection(url.rstrip("/"), token)
 
 
 def login_target(
     url: str | None = None, profile: str | None = None, *, environ: Mapping[str, str] = os.environ
 ) -> tuple[str, str]:
-    """Settle on the server to log in at and the profile to keep the token in, as `resolve` reads them.
+    """Return the server URL and profile name for a login, with the same precedence as :func:`resolve`.
 
-    :raises InvalidUse: if no server is named and the profile has none yet.
+    :raises InvalidUse: If no URL is given or stored.
     """
     named = profile or environ.get(PROFILE_VARIABLE) or "default"
     if not profile:
         url = url or environ.get(URL_VARIABLE)
     url = url or read_profiles(profiles_path(environ)).get(named, {}).get("url")
     if not url:
-        raise InvalidUse(f"no server is known for the profile {named!r} yet: give --url")
+        raise InvalidUse(f"Profile {named!r} has no server URL. Pass --url.")
     return url, named

@@ -1,6 +1,6 @@
-"""The name of one request: ``dag/run/task`` or ``dag/run/task/map_index``, in a loop with ``/iteration=2``.
+"""Request names in the format ``dag/run/task[/map_index][/iteration=N]``.
 
-A slash or a per cent sign within an id is written as ``%2F`` or ``%25``.
+A slash or percent sign in an ID is escaped as ``%2F`` or ``%25``.
 """
 
 from __future__ import annotations
@@ -13,10 +13,10 @@ from airflow_handoff.client.errors import InvalidUse
 
 @dataclass(frozen=True)
 class RequestRef:
-    """One request of one task instance.
+    """Identifies the request of a task instance.
 
-    :param map_index: index in a mapped task; -1 where the task is not mapped.
-    :param iteration: of a loop (Airflow 3.4); the latest where it is left out.
+    :param map_index: The map index, or -1 if the task is not mapped.
+    :param iteration: The loop iteration (Airflow 3.4 and later). Defaults to the latest.
     """
 
     dag_id: str
@@ -29,22 +29,22 @@ class RequestRef:
     def parse(cls, text: str) -> RequestRef:
         """Read ``dag/run/task[/map_index][/iteration=N]``.
 
-        :raises InvalidUse: if it has another shape.
+        :raises InvalidUse: If the name is malformed.
         """
         try:
             text.encode()
         except UnicodeEncodeError:
-            raise InvalidUse(f"expected a request as text in UTF-8, got {text!r}") from None
+            raise InvalidUse(f"The request name must be valid UTF-8, got {text!r}.") from None
         plain, looped, number = text.partition("/iteration=")
         if looped:
             if not number.isdecimal() or not 0 < int(number) < 2**31:
-                raise InvalidUse(f"expected the number of an iteration, from 1 on, got {number!r}")
+                raise InvalidUse(f"The iteration must be a positive integer, got {number!r}.")
             return replace(cls.parse(plain), iteration=int(number))
         parts = text.split("/")
         if len(parts) not in (3, 4) or not all(parts):
             raise InvalidUse(
-                f"expected a request as dag/run/task or dag/run/task/map_index, got {text!r}; "
-                "`handoff pending` lists them as they are written"
+                f"Expected dag/run/task or dag/run/task/map_index, got {text!r}. "
+                "Run `handoff pending` to list request names."
             )
         dag, run, task = (unquote(part) for part in parts[:3])
         if len(parts) == 3:
@@ -52,17 +52,17 @@ class RequestRef:
         try:
             return cls(dag, run, task, int(parts[3]))
         except ValueError:
-            raise InvalidUse(f"expected a whole number as the map index, got {parts[3]!r}") from None
+            raise InvalidUse(f"The map index must be an integer, got {parts[3]!r}.") from None
 
     @property
     def path(self) -> str:
-        """Path of its human-in-the-loop detail below the public API's prefix."""
+        """The path of the request in Airflow's REST API."""
         dag, run, task = (quote(part, safe="") for part in (self.dag_id, self.run_id, self.task_id))
         return f"/api/v2/dags/{dag}/dagRuns/{run}/taskInstances/{task}/{self.map_index}/hitlDetails"
 
     @property
     def instance(self) -> dict[str, int]:
-        """What names one instance of the task to the plugin's routes; empty for one that is there once."""
+        """The query parameters that select a mapped or looped task instance in Handoff's API."""
         named = {"map_index": None if self.map_index < 0 else self.map_index, "iteration": self.iteration}
         return {name: value for name, value in named.items() if value is not None}
 

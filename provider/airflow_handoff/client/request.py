@@ -1,4 +1,4 @@
-"""One request for input as a client sees it, read from Airflow's own detail."""
+"""The client's model of a request."""
 
 from __future__ import annotations
 
@@ -9,20 +9,19 @@ from urllib.parse import quote, urlencode
 
 from airflow_handoff.client.reference import RequestRef
 
-#: States in which a task waits for a person: the scheduler's own (3.3 and later), and deferred before that.
+#: A waiting task is ``awaiting_input`` on Airflow 3.3 and later, and ``deferred`` on earlier versions.
 WAITING_STATES = frozenset({"awaiting_input", "deferred"})
 
 
 @dataclass(frozen=True)
 class Request:
-    """A question that was put to people, with its answer once there is one.
+    """A request and its answer, if it has one.
 
-    :param form: field name to ``{"value", "description", "schema"}``, as Airflow stores it.
-    :param created_at: when it was asked, RFC 3339.
-    :param handoff: what the plugin knows of it; ``None`` where it knows nothing.
-    :param region: names the task instance to Airflow's routes and pages where it is in a loop or expanded
-        (3.4 and later).
-    :param mine: whether the token's bearer may answer it; ``None`` where the plugin is not loaded.
+    :param form: The ``value``, ``description`` and ``schema`` of each field, by name.
+    :param created_at: The creation time, in RFC 3339 format.
+    :param handoff: Additional details from the plugin, if available.
+    :param region: Query parameters that identify a mapped or looped task instance on Airflow 3.4 and later.
+    :param mine: Whether the caller can answer, or ``None`` if the plugin is not loaded.
     """
 
     ref: RequestRef
@@ -77,54 +76,54 @@ class Request:
 
     @property
     def waiting(self) -> bool:
-        """Whether an answer would be taken now: nobody answered and the task is parked."""
+        """Whether the request is unanswered and its task is suspended."""
         return not self.response_received and self.state in WAITING_STATES
 
     @property
     def digest(self) -> str | None:
-        """Digest of the question, which an answer can name."""
+        """The digest of the question."""
         return (self.handoff or {}).get("digest")
 
     @property
     def asked_at(self) -> str:
-        """When it was first asked, RFC 3339; a vote on it moves ``created_at``."""
+        """The time when the request first opened. Unlike ``created_at``, it does not change after a vote."""
         return (self.handoff or {}).get("asked_at") or self.created_at
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """What the server doubts about the request, such as an assignee whom nobody is called."""
+        """Warnings from the server, such as an unknown assignee."""
         return tuple((self.handoff or {}).get("warnings") or ())
 
     @property
     def progress(self) -> Mapping[str, Any] | None:
-        """How far a decision by several people is; ``None`` where one answer decides."""
+        """The voting progress, or ``None`` if a single answer decides the request."""
         return (self.handoff or {}).get("progress")
 
     @property
     def voted(self) -> str | None:
-        """What the caller has said already, and what is still needed."""
+        """A description of the caller's vote and the votes that are still needed."""
         return (self.handoff or {}).get("voted")
 
     @property
     def identity(self) -> tuple[str, str]:
-        """What tells this question from the next one of the same task."""
+        """A key that distinguishes successive questions of the same task."""
         return (self.ti_id, self.created_at)
 
     def open_to(self, user: str) -> bool:
-        """Whether ``user`` (an id or a name) may answer: the request names them, or nobody."""
+        """Return whether the request is unassigned or assigned to this user ID or name."""
         return not self.assigned_users or any(
             user in (person.get("id"), person.get("name")) for person in self.assigned_users
         )
 
     def page(self, base_url: str) -> str:
-        """URL of Airflow's own page for it."""
+        """Return the URL of the request in the Airflow UI."""
         dag, run, task = (quote(p, safe="") for p in (self.ref.dag_id, self.ref.run_id, self.ref.task_id))
         mapped = "" if self.ref.map_index < 0 else f"/mapped/{self.ref.map_index}"
         looped = f"?{urlencode(self.region)}" if self.ref.iteration is not None else ""
         return f"{base_url}/dags/{dag}/runs/{run}/tasks/{task}{mapped}/required_actions{looped}"
 
     def as_json(self) -> dict[str, Any]:
-        """Return a JSON-safe mapping; the shape that every ``--json`` output uses."""
+        """Return the representation that ``--json`` output uses."""
         return {
             "request": str(self.ref),
             "dag_id": self.ref.dag_id,

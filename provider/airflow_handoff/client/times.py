@@ -1,7 +1,9 @@
-"""Times for people: how long ago, and by the clock of the machine they sit at."""
+"""Parse and format timestamps for the CLI."""
 
 from __future__ import annotations
 
+import contextlib
+import re
 from datetime import datetime, timezone
 
 import click
@@ -9,10 +11,10 @@ import click
 _STEPS = ((60, "s", 1), (3_600, "min", 60), (172_800, "h", 3_600), (float("inf"), "d", 86_400))
 
 
-class Moment(click.ParamType):  # type: ignore[type-arg] # earlier versions take none
-    """A date or a time that somebody types, by the local clock unless it names a zone; read as RFC 3339.
+class Timestamp(click.ParamType):  # type: ignore[type-arg] # not generic in older click versions
+    """An ISO 8601 date or time, converted to UTC. A value without an offset is in local time.
 
-    :param last: of a date, the end of its day and not the beginning.
+    :param last: Whether a date stands for the end of that day instead of the start.
     """
 
     name = "time"
@@ -21,23 +23,57 @@ class Moment(click.ParamType):  # type: ignore[type-arg] # earlier versions take
         self.last = last
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """Return the time in UTC."""
+        """Return the timestamp in RFC 3339 format."""
         try:
-            at = datetime.fromisoformat(value.strip().replace("Z", "+00:00"))
-        except ValueError:
+            return self._parse(value.strip()).isoformat()
+        except (ValueError, OverflowError):
             example = "such as 2026-12-24 or 2026-12-24T18:00+01:00"
             self.fail(f"expected a date or a time, {example}, got {value!r}", param, ctx)
-        if self.last and len(value.strip()) <= len("2026-12-24"):
-            at = at.replace(hour=23, minute=59, second=59)
-        return at.astimezone(timezone.utc).isoformat()
+
+    def _parse(self, text: str) -> datetime:
+        return self._iso(text).astimezone(timezone.utc)
+
+    def _iso(self, text: str) -> datetime:
+        at = datetime.fromisoformat(text.replace("Z", "+00:00"))
+        is_date = len(text) <= len("2026-12-24")
+        return at.replace(hour=23, minute=59, second=59) if self.last and is_date else at
+
+
+class RangeBound(Timestamp):
+    """The lower bound of a time filter or, with *last*, the upper bound. Also accepts Unix time.
+
+    Earlier versions disagreed on whether a value without an offset is UTC or local time. Using the wider
+    range ensures that scripts written for either version lose no rows.
+    """
+
+    def _parse(self, text: str) -> datetime:
+        from pydantic import TypeAdapter
+
+        readings = set()
+        with contextlib.suppress(ValueError):
+            if not re.fullmatch(r"\d{9,}(\.\d*)?", text):  # Some Unix times also parse as compact ISO 8601.
+                at = self._iso(text)
+                readings |= {at, at.replace(tzinfo=at.tzinfo or timezone.utc)}
+        if not readings or text.isdecimal():
+            at = TypeAdapter(datetime).validate_python(text)  # The API server uses the same parser.
+            readings.add(at.replace(tzinfo=at.tzinfo or timezone.utc))
+        readings = {at.astimezone(timezone.utc) for at in readings}
+        widest = max(readings) if self.last else min(readings)
+        if len(readings) > 1:
+            click.echo(
+                f"handoff: {text!r} is ambiguous. Using {widest.isoformat()}, which gives the wider range. "
+                "Specify a time with an offset to avoid this warning.",
+                err=True,
+            )
+        return widest
 
 
 def parsed(text: str | None) -> datetime | None:
-    """Read RFC 3339; ``None`` where it is none."""
+    """Parse an RFC 3339 timestamp, or return ``None`` if it is invalid."""
     if not text:
         return None
     try:
-        # Python 3.10 reads no Z.
+        # Python 3.10 does not accept the Z suffix.
         at = datetime.fromisoformat(text.replace("Z", "+00:00"))
     except ValueError:
         return None
@@ -45,24 +81,24 @@ def parsed(text: str | None) -> datetime | None:
 
 
 def ago(text: str | None, now: datetime | None = None) -> str:
-    """Return ``3 min ago`` or ``in 3 min``; the text itself where it is no time."""
+    """Format a timestamp as ``3 min ago`` or ``in 3 min``. Invalid input is returned unchanged."""
     at = parsed(text)
     if at is None:
         return text or ""
     seconds = ((now or datetime.now(timezone.utc)) - at).total_seconds()
     size = abs(seconds)
     unit, step = next((unit, step) for limit, unit, step in _STEPS if size < limit)
-    told = f"{int(size // step)} {unit}"
-    return f"{told} ago" if seconds >= 0 else f"in {told}"
+    summary = f"{int(size // step)} {unit}"
+    return f"{summary} ago" if seconds >= 0 else f"in {summary}"
 
 
 def clock(text: str | None) -> str:
-    """Return the local date and time; the text itself where it is no time."""
+    """Format a timestamp in local time. Invalid input is returned unchanged."""
     at = parsed(text)
     return f"{at.astimezone():%Y-%m-%d %H:%M:%S}" if at else text or ""
 
 
 def local(text: str | None, now: datetime | None = None) -> str:
-    """Return the local date and time with its zone, and how long ago that is; else as :func:`clock`."""
+    """Format a timestamp like :func:`clock`, adding the time zone and the relative time."""
     at = parsed(text)
     return f"{clock(text)} {at.astimezone():%Z} ({ago(text, now)})" if at else clock(text)

@@ -1,4 +1,4 @@
-"""Tell new requests from those already seen, between one look at the list and the next."""
+"""Detect new requests between polls."""
 
 from __future__ import annotations
 
@@ -8,17 +8,16 @@ from airflow_handoff.client.request import Request
 
 
 class NewRequests:
-    """Remembers what is open, so that each question is announced once.
+    """Tracks pending requests so that each is reported once.
 
-    A question that disappears and comes back (it was re-opened after a refused answer, say) is new again:
-    whoever watches has to answer it again.
+    A request that reopens, for example after an invalid answer, is reported again.
     """
 
     def __init__(self) -> None:
         self._open: frozenset[tuple[object, ...]] = frozenset()
 
     def among(self, requests: Iterable[Request]) -> list[Request]:
-        """Return those that were not open at the last look, in the order given."""
+        """Return the requests that were not pending at the previous poll, preserving their order."""
         listed = {(*request.identity, request.ref): request for request in requests}
         fresh = [request for key, request in listed.items() if key not in self._open]
         self._open = frozenset(listed)
