@@ -1,4 +1,4 @@
-# What `make lint` checks, and prek or pre-commit before a commit. Types take longer: `make types`.
+# Hooks for `make lint`, prek and pre-commit. Type checking is slower and runs separately in `make types`.
 repos:
   - repo: local
     hooks:
@@ -31,18 +31,18 @@ repos:
         files: ^newsfragments/
         pass_filenames: false
       - id: messages
-        name: pages and SDK types made of code (scripts/generate.py)
+        name: generated docs and SDK types (scripts/generate.py)
         entry: .venv/bin/python scripts/generate.py --check
         language: system
         files: ^(provider|sdks|docs|scripts|example_dags)/
         pass_filenames: false
       - id: handoff-capabilities
-        name: check what language SDKs claim
+        name: capability manifests
         entry: .venv/bin/handoff-capabilities
         language: system
         pass_filenames: false
       - id: handoff-matrix
-        name: render what language SDKs claim
+        name: compatibility matrix
         entry: .venv/bin/handoff-matrix
         language: system
         always_run: true

@@ -6,11 +6,11 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A request of {{ $labels.dag_id }} waits for more than a day"
-          description: "The oldest has waited for {{ $value | humanizeDuration }}: see the inbox, /handoff/inbox."
+          summary: "A request in {{ $labels.dag_id }} has been pending for more than a day"
+          description: "The oldest request has been pending for {{ $value | humanizeDuration }}. See /handoff/inbox."
       - alert: AnswersAreRefused
         expr: sum by (reason) (increase(airflow_handoff_refused_total[1h])) > 20
         labels: {severity: info}
         annotations:
-          summary: "More than twenty answers were refused within an hour ({{ $labels.reason }})"
-          description: "The audit log and `handoff audit` tell who answers and how."
+          summary: "More than 20 answers were invalid or denied in the last hour ({{ $labels.reason }})"
+          description: "See the audit log or `handoff audit` for the users and channels."

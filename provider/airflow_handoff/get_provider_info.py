@@ -1,4 +1,4 @@
-"""What Airflow's provider discovery reads; imports nothing, because discovery runs very early."""
+"""Provider metadata. This module must not import Airflow, because discovery runs during its startup."""
 
 from __future__ import annotations
 
@@ -8,37 +8,37 @@ from typing import Any
 def get_provider_info() -> dict[str, Any]:
     """Return the provider metadata as one literal.
 
-    The api-server plugin is not listed: Airflow loads plugins through the ``airflow.plugins`` entry point.
+    The API server plugin is not listed: Airflow loads plugins through the ``airflow.plugins`` entry point.
     """
     return {
         "package-name": "airflow-provider-handoff",
         "name": "Handoff",
-        "description": "Airflow tasks that leave Python and come back: to a person, or to another language.",
+        "description": "Human-in-the-loop approvals and non-Python tasks for Apache Airflow.",
         "integrations": [
             {
-                "integration-name": "Handoff to a person",
+                "integration-name": "Human-in-the-loop",
                 "external-doc-url": "https://airflow.apache.org/docs/apache-airflow/stable/tutorial/hitl.html",
                 "tags": ["software"],
             },
             {
-                "integration-name": "Handoff to another language",
+                "integration-name": "Non-Python tasks",
                 "external-doc-url": "https://airflow.apache.org/docs/task-sdk/stable/index.html",
                 "tags": ["software"],
             },
         ],
         "operators": [
             {
-                "integration-name": "Handoff to a person",
-                "python-modules": ["airflow_handoff.operators.hitl"],
+                "integration-name": "Human-in-the-loop",
+                "python-modules": ["airflow_handoff.operators.hitl", "airflow_handoff.operators.callback"],
             },
             {
-                "integration-name": "Handoff to another language",
+                "integration-name": "Non-Python tasks",
                 "python-modules": ["airflow_handoff.operators.runtime"],
             },
         ],
         "triggers": [
             {
-                "integration-name": "Handoff to a person",
+                "integration-name": "Human-in-the-loop",
                 "python-modules": ["airflow_handoff.triggers.hitl"],
             },
         ],
@@ -60,7 +60,7 @@ def get_provider_info() -> dict[str, Any]:
         "cli": ["airflow_handoff.compat.command.airflow_commands"],
         "config": {
             "handoff": {
-                "description": "Requests to people, and how their answers reach the waiting tasks.",
+                "description": "Options for human-in-the-loop requests and non-Python tasks.",
                 "options": {
                     "poke_interval": {
                         "description": (

@@ -25,7 +25,7 @@ def read_written(path: Path) -> str:
     try:
         text = data.decode("utf-16" if data.startswith(_UTF16) else "utf-8-sig")
     except UnicodeDecodeError as error:
-        reason = f"invalid UTF-8 at byte {error.start}; save it as UTF-8"
+        reason = f"byte {error.start} is not valid UTF-8; save it as UTF-8"
         raise OSError(errno.EILSEQ, reason, str(path)) from None
     return io.StringIO(text.replace("\N{NO-BREAK SPACE}", " "), newline=None).read()
 
@@ -51,5 +51,5 @@ def yaml_fault(text: str, error: yaml.YAMLError) -> tuple[int, str]:
     line = mark.line if mark else 0
     problem = getattr(error, "problem", None) or str(error).split("\n")[0]
     if "cannot start any token" in problem and "\t" in text.split("\n")[line]:
-        problem = "found a tab; use spaces"
+        problem = "it has a tab; use spaces"
     return line + 1, problem

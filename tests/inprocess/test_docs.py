@@ -79,13 +79,13 @@ def test_the_commands_of_the_page(project: Path) -> None:
     (project / "none.yaml").write_text("[]")
     forgotten = run(project, "airflow_handoff.cli", *shlex.split(commands[0])[1:-1], "none.yaml", "--quiet")
     assert forgotten.returncode == 3
-    assert "gate asks: Pay 420 EUR?" in forgotten.stderr
+    assert "Pay 420 EUR?" in forgotten.stderr
     typed = run(
         project, "airflow_handoff.cli", *shlex.split(commands[1])[1:], "--quiet", typed="3\nReject\n\n"
     )
     assert typed.returncode == 0, typed.stderr
     assert "type an option or its number" in typed.stderr
-    assert "pay   skipped" in typed.stdout
+    assert re.search(r"pay +skipped", typed.stdout)
     assert "expense: success" in typed.stdout
 
 

@@ -63,7 +63,7 @@ def test_a_missing_package_is_named(monkeypatch, module):
     monkeypatch.setattr(importlib, "import_module", without)
     done = CliRunner().invoke(cli.handoff, [next(iter(cli.COMMANDS))])
     assert done.exit_code == 2
-    assert "run `pip install httpx rich`" in done.output
+    assert "`pip install httpx rich`" in done.output
     assert "Traceback" not in done.output
 
 
@@ -75,7 +75,7 @@ def test_the_agents_command_names_all_that_it_needs(monkeypatch):
 
     monkeypatch.setattr(importlib, "import_module", without)
     done = CliRunner().invoke(cli.handoff, ["mcp"])
-    assert "run `pip install 'mcp>=2.0' httpx rich`" in done.output
+    assert "`pip install 'mcp>=2.0' httpx rich`" in done.output
 
 
 def test_a_dag_is_not_tested_without_airflow(monkeypatch, tmp_path):
@@ -111,7 +111,7 @@ def test_what_stops_a_command_is_one_line(monkeypatch, error, code, told):
     def stopped():
         raise error
 
-    monkeypatch.setattr(output, "_write_no_more", lambda: None)
+    monkeypatch.setattr(output, "_discard_output", lambda: None)
     monkeypatch.setitem(cli.handoff.commands, "stopped", click.Command("stopped", callback=stopped))
     done = CliRunner().invoke(cli.handoff, ["stopped"])
     assert (done.exit_code, done.output[: len(told) or None]) == (code, told)
@@ -145,5 +145,5 @@ def test_output_that_cannot_be_written_is_one_sentence():
         done = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True, check=False)
     assert (done.returncode, done.stderr) == (
         74,
-        "Error: the output could not be written: No space left on device.\n",
+        "Error: The output could not be written: No space left on device.\n",
     )

@@ -89,7 +89,5 @@ def callback(
             )
         )
     later = " It is stored until the task starts waiting." if result.get("held") else ""
-    summary = (
-        f"Sent {result.get('status')} callback to {result.get('dag_id')}/{run_id}/{callback_key}.{later}"
-    )
+    summary = f"Sent {status} callback to {result.get('dag_id')}/{run_id}/{callback_key}.{later}"
     print_result(result, as_json, summary)

@@ -321,7 +321,7 @@ def _typed(texts: Mapping[str, str], form: Mapping[str, Any]) -> dict[str, Any]:
         try:
             values[name] = typed.read(text, field.get("schema"), field.get("value"))
         except ValueError as error:
-            raise InvalidUse(f"Invalid value for --set {name}: {error}") from None
+            raise InvalidUse(f"The value of --set {name} {error}.") from None
     return values
 
 

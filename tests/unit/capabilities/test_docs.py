@@ -75,7 +75,7 @@ def test_every_rule_is_listed() -> None:
         "unreadable-manifest",
         "unreadable-evidence",
     }
-    table = PAGE[PAGE.index("| what is checked |") : PAGE.index("A manifest that is older")]
+    table = PAGE[PAGE.index("| Check |") : PAGE.index("A manifest that is older")]
     assert set(re.findall("`([a-z]+(?:-[a-z]+)+)`", table)) == told
     assert len(told) >= len((*RULES, *PROOF_RULES))
 

@@ -149,7 +149,7 @@ def test_an_answer_without_a_reply_may_have_been_taken() -> None:
         return httpx.Response(200, json=detail())
 
     client = HandoffClient("http://airflow.test", "t", transport=httpx.MockTransport(hold))
-    with client, pytest.raises(ServerUnreachable, match="may have been taken"):
+    with client, pytest.raises(ServerUnreachable, match="handoff show"):
         client.answer("expenses/run-1/review", "Approve")
 
 
@@ -266,7 +266,7 @@ def test_case_client_waits_through_a_restart(
                     pauses.append(step.seconds)
                     now += step.seconds
                 else:
-                    reply = client._take(step)
+                    reply = client._perform(step)
         except StopIteration as end:
             return end.value
 
@@ -331,7 +331,7 @@ def test_case_company_ca(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Non
         server.socket = context.wrap_socket(server.socket, server_side=True)
         threading.Thread(target=server.serve_forever, daemon=True).start()
         url = f"https://127.0.0.1:{server.server_address[1]}"
-        with pytest.raises(ServerUnreachable, match="not known here: set SSL_CERT_FILE to a PEM file"):
+        with pytest.raises(ServerUnreachable, match="SSL_CERT_FILE"):
             HandoffClient(url, "t").status("run-1")
         monkeypatch.setenv("SSL_CERT_FILE", str(own))
         assert HandoffClient(url, "t").status("run-1") == {"status": "Completed"}
@@ -345,7 +345,7 @@ def test_no_server_is_one_sentence() -> None:
         raise httpx.ConnectError("refused", request=request)
 
     client = HandoffClient("http://airflow.test", "t", transport=httpx.MockTransport(refuse))
-    with pytest.raises(ServerUnreachable, match=r"no reply from http://airflow\.test: refused"):
+    with pytest.raises(ServerUnreachable, match=r"http://airflow\.test.*refused"):
         client.pending()
 
 

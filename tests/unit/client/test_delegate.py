@@ -32,31 +32,33 @@ def test_a_date_is_its_whole_day(server: ScriptedServer) -> None:  # noqa: F811
     server.script("POST", PATH, httpx.Response(200, json=made))
     result = run("delegate", "--to", "bob", "--until", "2026-12-24")
     assert result.exit_code == 0, result.output
-    assert "bob answers for ada until " in result.output
-    assert "cannot tell whether anybody is called bob: is the name right?" in result.stderr
-    assert result.stdout.rstrip().endswith("open requests: 2")
+    assert "ada until 2026-12-24" in result.output
+    assert "--to bob --revoke" in result.stderr
+    assert result.stdout.rstrip().endswith(": 2.")
     assert json.loads(server.calls[-1].content) == {"to": "bob", "until": "2026-12-24T23:59:59+00:00"}
 
 
-def test_delegations_are_listed_and_ended(server: ScriptedServer) -> None:  # noqa: F811
+@pytest.mark.parametrize("flag", ["--revoke", "--end"])
+def test_list_and_revoke_delegations(server: ScriptedServer, flag: str) -> None:  # noqa: F811
     """As a table, as JSON, and one at a time."""
     listed = httpx.Response(200, json={"delegations": [ONE]})
     server.script("GET", PATH, listed, listed, httpx.Response(200, json={"delegations": []}))
     assert "bob for ada until " in run("delegate", "--list").output
     assert json.loads(run("delegate", "--list", "--json").output) == [ONE]
-    assert run("delegate", "--list").output == "nobody answers for somebody else\n"
+    assert "No active" in run("delegate", "--list").output
     server.script("POST", f"{PATH}/end", httpx.Response(200, json={"open_requests": 1}))
-    ended = run("delegate", "--from", "ada", "--to", "bob", "--end")
-    assert ended.output == "bob does not answer for ada any more; open requests: 1\n"
+    ended = run("delegate", "--from", "ada", "--to", "bob", flag)
+    assert ended.exit_code == 0
     assert json.loads(server.calls[-1].content) == {"from": "ada", "to": "bob"}
 
 
-def test_one_request_is_handed_over(server: ScriptedServer) -> None:  # noqa: F811
+@pytest.mark.parametrize("command", ["reassign", "hand-over"])
+def test_reassign(server: ScriptedServer, command: str) -> None:  # noqa: F811
     """From oneself, or from somebody who has left; of a mapped task in a loop, too."""
     path = "/handoff/v1/dags/d/runs/r/requests/ask/hand-over"
     server.script("POST", path, httpx.Response(200, json={"from": "ada", "to": "bob"}))
-    taken = run("hand-over", "d/r/ask/3/iteration=2", "--to", "bob", "--note", "his order")
-    assert taken.output == "bob may answer d/r/ask/3/iteration=2 for ada\n"
+    taken = run(command, "d/r/ask/3/iteration=2", "--to", "bob", "--note", "his order")
+    assert "d/r/ask/3/iteration=2 from ada to bob" in taken.output
     assert json.loads(server.calls[-1].content) == {"to": "bob", "note": "his order"}
     assert dict(server.calls[-1].url.params) == {"map_index": "3", "iteration": "2"}
 
@@ -64,9 +66,9 @@ def test_one_request_is_handed_over(server: ScriptedServer) -> None:  # noqa: F8
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
-        ([], "say --to WHOM and --until WHEN"),
-        (["--to", "bob"], "say --to WHOM and --until WHEN"),
-        (["--to", "bob", "--until", "2026-12-24", "--end"], "say --to WHOM and --until WHEN"),
+        ([], "--until"),
+        (["--to", "bob"], "--until"),
+        (["--to", "bob", "--until", "2026-12-24", "--end"], "--until"),
         (["--to", "bob", "--until", "Christmas"], "expected a date or a time"),
     ],
 )

@@ -81,7 +81,7 @@ def test_a_choice_is_an_area_a_dimension_a_tier_or_a_name():
 def test_every_duty_of_an_sdk_has_its_cases():
     """The table of the conformance page: each line names cases that there are."""
     page = (Path(__file__).parents[3] / "docs" / "language-sdks/conformance.md").read_text()
-    table = page.partition("## What Airflow leaves to the SDK")[2]
+    table = page.partition("## SDK responsibilities")[2]
     lines = [line for line in table.splitlines() if line.startswith("| ") and "`" in line]
     assert len(lines) >= 20
     known = {case.name for case in load_cases()}

@@ -147,7 +147,8 @@ def _call(value: Any) -> str:
             parameters = {**{name: _plain(one) for name, one in more.items() if name != "self"}, **parameters}
             parameters.pop("args", None)
     ordered = sorted(parameters.values(), key=lambda one: (one.kind, one.default is not Parameter.empty))
-    return str(Signature(ordered)).replace("Ellipsis", "...")
+    # The bases can use different names for **kwargs, and Python 3.14 rejects a signature with several.
+    return str(Signature(ordered, __validate_parameters__=False)).replace("Ellipsis", "...")
 
 
 def _plain(parameter: Parameter) -> Parameter:
@@ -185,6 +186,8 @@ def _settings() -> Iterator[str]:
 def _found() -> Iterator[str]:
     """Yield what the provider's metadata and the entry points name."""
     info = _object("airflow_handoff.get_provider_info", "get_provider_info")()
+    for key in ("operators", "triggers"):  # The integration name is only a display label.
+        info[key] = [module for entry in info[key] for module in entry["python-modules"]]
     for key in info.keys() - {"config", "description", "integrations"}:
         for value in [info[key]] if isinstance(info[key], str) else info[key]:
             named = value.values() if isinstance(value, Mapping) else [value]
