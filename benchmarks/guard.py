@@ -13,7 +13,7 @@ import sys
 import time
 from typing import Any
 
-from airflow_handoff.server.airflow.guard import Guard
+from airflow_handoff.server.airflow.guard import HandoffMiddleware
 
 #: Milliseconds.
 BAR = 0.2
@@ -45,7 +45,7 @@ async def median(target: Any) -> float:
 
 async def measure() -> dict[str, float]:
     """Measure both, interleaved."""
-    guard = Guard(nothing)
+    guard = HandoffMiddleware(nothing)
     guard._on = True  # as the lifespan's start does where `[handoff] guard_airflow_api` says so
     await median(guard)
     rounds = [(await median(nothing), await median(guard)) for _ in range(5)]

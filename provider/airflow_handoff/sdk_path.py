@@ -38,4 +38,4 @@ def _found(file: str, *candidates: Path) -> Path:
         if (folder / file).is_file():
             return folder
     searched = " or ".join(str(folder) for folder in candidates)
-    raise EnvironmentUnfit(f"The SDK was not found in {searched}. Reinstall Handoff from its repository.")
+    raise EnvironmentUnfit(f"The SDK was not found in {searched}; reinstall Handoff from its repository.")

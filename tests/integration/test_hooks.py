@@ -108,7 +108,7 @@ def test_the_hooks_in_a_fresh_repository(tool: str, sdk_repository: Path, tmp_pa
     assert code == 1, shown
     assert "README.md: rewritten" in shown
     assert "Run `handoff capabilities matrix` and commit the result." in shown
-    assert "render what language SDKs claim" in shown
+    assert "compatibility matrix" in shown
     assert "| `failed` | MUST | unproven | 3.3 | 1.0.0 |  |" in readme.read_text()
     assert readme.read_text().startswith("# Zig SDK\n\nBy hand.\n")
     commit(sdk_repository)

@@ -91,7 +91,7 @@ def test_callbacks(run: Any) -> None:
     code, detail = post(run, "payment", "success", {"id": "seven"})
     assert (code, "'payload'['id']" in detail) == (22, True)
     waiting = handoff(run, "pending", "--run-id", run.run_id)
-    assert waiting.stdout.count("a callback of another system") == 5, waiting.stdout + waiting.stderr
+    assert waiting.stdout.count("external callback") == 5, waiting.stdout + waiting.stderr
     sent = handoff(run, "callback", run.run_id, "skipped", "--status", "fatal", "--json")
     assert json.loads(sent.stdout)["status"] == "fatal", sent.stderr
     for task_id in ("approved", "rejected", "failed"):

@@ -99,7 +99,7 @@ def test_a_dag_is_not_tested_without_airflow(monkeypatch, tmp_path):
         (
             OperationalError("SELECT", {}, Exception("no such table: dag")),
             2,
-            "Error: Airflow's database cannot be",
+            "Error: Cannot read Airflow's database",
         ),
         (KeyboardInterrupt(), 130, "\nAborted!\n"),
         (BrokenPipeError(), 141, ""),

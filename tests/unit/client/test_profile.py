@@ -102,7 +102,7 @@ def test_a_reference_reads_as_it_is_written(text: str) -> None:
 @pytest.mark.parametrize("text", ["", "d/r", "d//t", "d/r/t/x", "d/r/t/1/2"])
 def test_a_malformed_reference_says_the_shape(text: str) -> None:
     """Anything else is refused with what was expected."""
-    with pytest.raises(InvalidUse, match="expected|invalid YAML"):
+    with pytest.raises(InvalidUse, match=r"map.index"):
         RequestRef.parse(text)
 
 

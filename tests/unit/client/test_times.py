@@ -43,6 +43,7 @@ def zone(request):
 def test_ambiguous_time_uses_the_wider_range(server, zone, option, value, sent, warns):  # noqa: F811
     """A warning appears on stderr only if the two interpretations differ."""
     command, flag, parameter = option
+    server.details = []
     server.script("GET", "/handoff/v1/audit", httpx.Response(200, json={"entries": []}))
     result = run(command, flag, value, "--json")
     assert (result.exit_code, result.stdout) == (0, "[]\n")
