@@ -1,1 +1,1 @@
-"""The conformance kit: a supervisor without Airflow, cases as data, and what they prove of an SDK."""
+"""The conformance test suite, which tests language SDKs against a simulated supervisor."""

@@ -1,4 +1,4 @@
-"""What a bundle says of itself, as a case compares it."""
+"""Read bundle metadata in the form that conformance cases compare."""
 
 from __future__ import annotations
 
@@ -16,9 +16,10 @@ from airflow_handoff.exceptions import BundleError
 
 
 def described(path: Path) -> dict[str, Any]:
-    """Read an artifact of any kind.
+    """
+    Return the metadata of a bundle in any supported format.
 
-    :raises BundleError: where it is none, or one that cannot be used.
+    :raises BundleError: If the file is not a valid bundle.
     """
     bundle: Bundle | None = None
     for read in (read_node_bundle, read_jar_file, read_executable, read_python_bundle):
@@ -26,7 +27,7 @@ def described(path: Path) -> dict[str, Any]:
         if bundle is not None:
             break
     if bundle is None:
-        raise BundleError(str(path), "no reader finds metadata in it; pack it with its SDK's packer")
+        raise BundleError(str(path), "no bundle metadata found; pack the file with its SDK's packing tool")
     metadata = bundle.metadata
     sdk = metadata.sdk
     return {

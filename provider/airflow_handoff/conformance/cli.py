@@ -1,4 +1,4 @@
-"""``handoff conformance``: run the cases against a target, list them, explain one."""
+"""The ``handoff conformance`` commands."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _EXISTING = click.Path(path_type=Path, dir_okay=False, exists=True)
 
 @click.group("conformance")
 def conformance() -> None:
-    """Prove what a language SDK claims: a supervisor without Airflow runs cases against its target.
+    """Test a language SDK against a simulated supervisor, without Airflow.
 
     \b
     Examples:
@@ -28,25 +28,44 @@ def conformance() -> None:
 
 
 @conformance.command("run", context_settings={"ignore_unknown_options": True})
-@click.option("--only", multiple=True, metavar="AREA|DIMENSION|TIER|CASE", help="Run only these; repeatable.")
-@click.option("--manifest", type=_EXISTING, help="The SDK's capabilities.yaml, to compare with.")
-@click.option("--bundle", type=_EXISTING, help="The target's artifact, for the cases that look at it.")
-@click.option("--known", type=_EXISTING, help="known_failing.txt; by default the one beside the manifest.")
-@click.option("--schema", help="The supervisor schema; the manifest's by default.")
-@click.option("--env", "env", multiple=True, metavar="NAME=VALUE", help="Set in the target; repeatable.")
-@click.option("--pass-env", multiple=True, metavar="NAME", help="Pass on from here; `*` is a wildcard.")
-@click.option("--jobs", type=click.IntRange(1, 64), help="Cases at once; twice the processors by default.")
+@click.option("--only", multiple=True, metavar="AREA|DIMENSION|TIER|CASE", help="Select cases. Repeatable.")
+@click.option("--manifest", type=_EXISTING, help="Compare the results with this capabilities.yaml.")
+@click.option("--bundle", type=_EXISTING, help="The target's bundle, required by cases that inspect it.")
 @click.option(
+    "--known",
+    type=_EXISTING,
+    help="List of known failures. Defaults to known_failing.txt next to the manifest.",
+)
+@click.option("--schema", help="Supervisor schema version. Defaults to the version in the manifest.")
+@click.option(
+    "--env",
+    "env",
+    multiple=True,
+    metavar="NAME=VALUE",
+    help="Set an environment variable for the target. Repeatable.",
+)
+@click.option(
+    "--pass-env",
+    multiple=True,
+    metavar="NAME",
+    help="Pass an environment variable to the target. `*` is a wildcard.",
+)
+@click.option(
+    "--jobs", type=click.IntRange(1, 64), help="Number of parallel cases. Defaults to twice the CPU count."
+)
+@click.option(
+    "--timeout-factor",
     "--patience",
+    "patience",
     type=click.FloatRange(1),
     default=1.0,
-    metavar="TIMES",
-    help="Allow the target so many times as long, on a slow machine.",
+    metavar="FACTOR",
+    help="Multiply all timeouts by this factor, for slow machines.",
 )
 @click.option("--junit", type=_FILE, help="Also write JUnit XML to this file.")
-@click.option("--html", "html_file", type=_FILE, help="Also write a page to this file.")
-@click.option("--write-evidence", is_flag=True, help="Write the outcome beside the manifest.")
-@click.option("--quiet", is_flag=True, help="No progress, no case by case; the summary only.")
+@click.option("--html", "html_file", type=_FILE, help="Also write an HTML report to this file.")
+@click.option("--write-evidence", is_flag=True, help="Save the results next to the manifest.")
+@click.option("--quiet", is_flag=True, help="Print only the summary.")
 @json_option
 @click.argument("command", nargs=-1, type=click.UNPROCESSED)
 def run(
@@ -66,10 +85,12 @@ def run(
     quiet: bool,
     as_json: bool,
 ) -> None:
-    """Run the cases against COMMAND, the target of an SDK.
+    """Run the conformance cases against COMMAND, an SDK's test target.
 
-    Every case runs, also those for what is not claimed. Exit code 0: it conforms; 1: a claim fails, is
-    stale or unproven; 2: nothing could be run; 3: the kit itself is at fault.
+    All cases run, including those for capabilities that the manifest does not claim.
+
+    Exit codes: 0 if the SDK conforms, 1 if a claim is failing, stale or unproven, 2 if the cases could not
+    be run, 3 for an internal error in the test suite.
 
     \b
     Examples:
@@ -81,7 +102,7 @@ def run(
     from airflow_handoff.conformance import session
 
     if write_evidence and manifest is None:
-        raise click.UsageError("--write-evidence writes beside a manifest: name it with --manifest.")
+        raise click.UsageError("--write-evidence requires --manifest.")
     progress = _Progress(enabled=not quiet and not as_json)
     report = session.conform(
         command, manifest=manifest, only=only, known=known, bundle=bundle, env=pairs(env, "--env"),
@@ -105,10 +126,10 @@ def run(
 
 
 @conformance.command("list")
-@click.option("--only", multiple=True, metavar="AREA|DIMENSION|TIER|CASE", help="Only these; repeatable.")
+@click.option("--only", multiple=True, metavar="Select cases. Repeatable.", help="Only these; repeatable.")
 @json_option
 def list_(only: tuple[str, ...], as_json: bool) -> None:
-    """List the cases: name, tier, dimension, and - for a negative one.
+    """List the cases with their tier and dimension. Negative cases are marked with `-`.
 
     \b
     Examples:
@@ -135,11 +156,11 @@ def list_(only: tuple[str, ...], as_json: bool) -> None:
     click.echo(f"{len(cases)} cases")
 
 
-@conformance.command("explain", short_help="Say why a case exists and what it wants to see.")
+@conformance.command("explain", short_help="Show the purpose and expected result of a case.")
 @click.argument("case", metavar="CASE")
 @json_option
 def explain(case: str, as_json: bool) -> None:
-    """Say why a case exists, what its target task does, and what must be seen.
+    """Show the purpose of a case, the target task that it runs, and the expected result.
 
     \b
     Example:
@@ -151,22 +172,22 @@ def explain(case: str, as_json: bool) -> None:
     found = choose(load_cases(), (case,))
     if len(found) != 1:
         names = ", ".join(one.name for one in found)
-        raise click.UsageError(f"{case!r} is an area or a dimension; name one case: {names}")
+        raise click.UsageError(f"{case!r} matches several cases. Specify one of: {names}")
     (one,) = found
     task = TASKS.get(one.task, "")
     if as_json:
         click.echo(json.dumps({**one.model_dump(mode="json"), "task_does": task or None}, indent=2))
         return
-    click.echo(f"{one.name} proves {one.proves} ({one.tier}). The docs: {one.spec}\n")
+    click.echo(f"{one.name} tests {one.proves} ({one.tier}). Documentation: {one.spec}\n")
     if task:
-        click.echo(f"The target's task `{one.task}`: {' '.join(task.split())}\n")
+        click.echo(f"Target task `{one.task}`: {' '.join(task.split())}\n")
     click.echo(one.text, nl=False)
 
 
 @conformance.command("tasks")
 @json_option
 def tasks(as_json: bool) -> None:
-    """Say what each task of a target does, and which tier needs it."""
+    """List the tasks that a target implements, and the tier that requires each."""
     from airflow_handoff.capabilities.dimensions import TIERS
     from airflow_handoff.conformance.case import load_cases, needed_tasks
     from airflow_handoff.conformance.session import SCHEMA
@@ -183,21 +204,22 @@ def tasks(as_json: bool) -> None:
 
 
 def pairs(items: tuple[str, ...], option: str) -> dict[str, str]:
-    """Return the NAME=VALUE pairs of a repeatable option.
+    """
+    Parse the NAME=VALUE pairs of a repeatable option.
 
-    :raises click.UsageError: where one has no name or no equals sign.
+    :raises click.UsageError: If an item has no name or no equals sign.
     """
     found = {}
     for item in items:
         name, sign, value = item.partition("=")
         if not sign or not name:
-            raise click.UsageError(f"{option} takes NAME=VALUE, and {item!r} came.")
+            raise click.UsageError(f"{option} expects NAME=VALUE, got {item!r}.")
         found[name] = value
     return found
 
 
 class _Progress:
-    """Cases that are done, on the error stream: one line that changes, or one mark a case."""
+    """Report progress on stderr: a live line on a terminal, otherwise a line every 25 cases."""
 
     def __init__(self, *, enabled: bool) -> None:
         self.enabled = enabled
@@ -215,6 +237,6 @@ class _Progress:
             click.echo(f"{self.count} cases done", err=True)
 
     def finish(self) -> None:
-        """End the line."""
+        """Clear the progress line."""
         if self.enabled and self.live:
             click.echo("\r" + " " * 60 + "\r", err=True, nl=False)

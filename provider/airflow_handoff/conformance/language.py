@@ -1,4 +1,4 @@
-"""A new language: everything that it needs in this repository, written from templates, and checked."""
+"""Generate and check the files that a new language SDK needs in this repository."""
 
 from __future__ import annotations
 
@@ -18,23 +18,24 @@ from airflow_handoff.exceptions import ConformanceError
 
 CONFIG = "handoff.toml"
 _NAME = re.compile(r"[a-z][a-z0-9]*")
-#: The headings of a target's list.
+#: Headings for the task checklist in TARGET.md.
 _TIERS = {
-    "MUST": "Every SDK has these (`--only MUST`)",
-    "SHOULD": "It should have these",
-    "MAY": "It may have these, for the dimension in brackets",
+    "MUST": "Required tasks (`--only MUST`)",
+    "SHOULD": "Recommended tasks",
+    "MAY": "Optional tasks, for the dimension in parentheses",
 }
 
 
 @dataclass(frozen=True)
-class Piece:
-    """One file that a language needs.
+class ScaffoldFile:
+    """
+    A file that a language SDK needs.
 
-    :param path: relative to the repository.
-    :param what: in words, for ``--check``.
-    :param text: what it begins with.
-    :param start: a text that is in the file until its author has gone on with it.
-    :param left: what that author still has to write.
+    :param path: The path relative to the repository root.
+    :param what: A description for ``--check``.
+    :param text: The initial content.
+    :param start: Placeholder text that shows the file is unfinished.
+    :param left: A description of the remaining work.
     """
 
     path: str
@@ -45,23 +46,25 @@ class Piece:
 
 
 def find_repository(start: Path) -> Path:
-    """Return the checkout that a folder is in.
+    """
+    Return the root of the Handoff checkout that contains a directory.
 
-    :raises ConformanceError: where it is in none.
+    :raises ConformanceError: If the directory is not in a checkout.
     """
     for folder in (start, *start.parents):
         if (folder / "provider" / "airflow_handoff" / "coordinators").is_dir():
             return folder
     raise ConformanceError(
-        f"{start} is not in a checkout of airflow-provider-handoff: a new language is written into one"
+        f"{start} is not in a checkout of airflow-provider-handoff. Run this command inside one."
     )
 
 
 def write_language(root: Path, name: str, title: str | None = None) -> list[str]:
-    """Write every piece that is not there yet, render the tables, and return the paths that were written.
+    """
+    Create the missing files, regenerate the matrices, and return the paths written.
 
-    :param title: the language's name as its users write it.
-    :raises ConformanceError: for a name that is no word of small letters and digits.
+    :param title: The display name of the language.
+    :raises ConformanceError: If the name does not consist of lowercase letters and digits.
     """
     written = []
     for piece in pieces(name, title):
@@ -82,13 +85,13 @@ def write_language(root: Path, name: str, title: str | None = None) -> list[str]
 
 
 def missing(root: Path, name: str) -> list[str]:
-    """Return what a language lacks, one line each."""
+    """Return a message for each missing file or configuration entry."""
     found = [f"{piece.path}: {piece.what}" for piece in pieces(name) if not (root / piece.path).is_file()]
     return found if _is_listed(root, name) else [*found, f"{CONFIG}: its manifest"]
 
 
 def unwritten(root: Path, name: str) -> list[str]:
-    """Return what only the language's author can write, and has not yet, one line each."""
+    """Return a message for each file that still contains a placeholder."""
     return [
         f"{piece.path}: {piece.left}"
         for piece in pieces(name)
@@ -103,29 +106,32 @@ def _is_listed(root: Path, name: str) -> bool:
     return any(sdk.manifest.resolve() == manifest for sdk in read_config(root / CONFIG).sdks)
 
 
-def pieces(name: str, title: str | None = None) -> tuple[Piece, ...]:
-    """Return every file that a language needs.
+def pieces(name: str, title: str | None = None) -> tuple[ScaffoldFile, ...]:
+    """
+    Return the files that a language SDK needs.
 
-    :raises ConformanceError: for a name that is no word of small letters and digits.
+    :raises ConformanceError: If the name does not consist of lowercase letters and digits.
     """
     if not _NAME.fullmatch(name):
-        hint = "; its name for readers is --title" if name else ""
-        raise ConformanceError(f"a language is named by small letters and digits, and {name!r} came{hint}")
+        hint = ". Use --title for the display name." if name else ""
+        raise ConformanceError(
+            f"The language name must consist of lowercase letters and digits, got {name!r}{hint}"
+        )
     shown = escape(title or name.capitalize())
     made: Callable[[str], str] = lambda text: text.replace("@name@", name).replace("@Title@", shown)  # noqa: E731
     return (
-        Piece(
+        ScaffoldFile(
             f"sdks/{name}/capabilities.yaml", "the manifest", _manifest(name),
-            start="  success: {supported: false}\n", left="what the SDK can do; it claims no success yet",
+            start="  success: {supported: false}\n", left="the SDK's capabilities, starting with `success`",
         ),
-        Piece(f"sdks/{name}/conformance/TARGET.md", "the conformance target", _target(shown)),
-        Piece(
-            f"docs/language-sdks/sdk-{name}.md", "the page for its users", made(_PAGE),
-            start=_TO_COME, left="how a task is written and built",
+        ScaffoldFile(f"sdks/{name}/conformance/TARGET.md", "the conformance target", _target(shown)),
+        ScaffoldFile(
+            f"docs/language-sdks/sdk-{name}.md", "the user guide", made(_PAGE),
+            start=_PLACEHOLDER, left="how to write and build a task",
         ),
-        Piece(
+        ScaffoldFile(
             f"tests/system/test_sdk_{name}.py", "the system test", made(_SYSTEM_TEST),
-            start='\nBUILD = ""\n', left="BUILD, the command for the program with the task `double`",
+            start='\nBUILD = ""\n', left="BUILD, the command that builds the `double` task",
         ),
     )  # fmt: skip
 
@@ -148,30 +154,30 @@ def _manifest(name: str) -> str:
 
 def _target(title: str) -> str:
     parts = [
-        f"# The target of the conformance kit, in {title}\n\n"
-        "One program with these tasks in the Dag `conformance`. Begin with `succeed`, run\n"
-        "`handoff conformance run --only handshake/succeeds -- COMMAND`, and go on task by task.\n\n"
-        "It also writes the record `loading` at info to the logger `conformance.load` before it connects.\n"
+        f"# Conformance target for {title}\n\n"
+        "Write one program that implements these tasks in the Dag `conformance`. Start with `succeed`, run\n"
+        "`handoff conformance run --only handshake/succeeds -- COMMAND`, and then add one task at a time.\n\n"
+        "Before it connects, the program must log `loading` at info level to the logger `conformance.load`.\n"
     ]
     for tier, needed in needed_tasks(load_cases(), SCHEMA).items():
-        heading = _TIERS.get(tier, f"Not before supervisor schema {tier}")
+        heading = _TIERS.get(tier, f"Tasks that require supervisor schema {tier}")
         parts.append(f"\n## {heading}\n\n")
         for task, dimensions in needed.items():
             shown = "" if tier == "MUST" else "".join(f" (`{name}`)" for name in dimensions)
             parts.append(f"- [ ] `{task}`: {TASKS[task]}{shown}\n")
-    parts.append(f"\n## Whole Dags (`native-dag-authoring`)\n\n{DAGS}")
+    parts.append(f"\n## Native Dags (`native-dag-authoring`)\n\n{DAGS}")
     return "".join(parts)
 
 
-_TO_COME = "*To be written: a task in this language, and the command that builds it.*"
+_PLACEHOLDER = "*To be written: a task in this language, and the command that builds it.*"
 _PAGE = f"""# Tasks in @Title@
 
-The SDK is `sdks/@name@`; [the matrix](compatibility-matrix.md) shows what it can do.
+The SDK is in `sdks/@name@`. The [compatibility matrix](compatibility-matrix.md) lists its capabilities.
 
-{_TO_COME}
+{_PLACEHOLDER}
 
-`handoff bundle pack PROGRAM --metadata METADATA.yaml -o /opt/airflow/bundles/NAME` makes a bundle of the program
-([bundles](bundles.md)). Airflow finds it by its Dag where its coordinator is configured:
+Run `handoff bundle pack PROGRAM --metadata METADATA.yaml -o /opt/airflow/bundles/NAME` to package the program as a
+[bundle](bundles.md). Then configure a coordinator, which looks up the bundle by Dag ID:
 
 ```ini
 [sdk]
@@ -179,19 +185,19 @@ coordinators = {{"programs": {{"classpath": "airflow_handoff.coordinators.Execut
 queue_to_coordinator = {{"@name@": "programs"}}
 ```
 
-In the Dag the task is a stub of that queue:
+In the Dag, declare a stub task that uses this queue:
 
 ```python
 @task.stub(queue="@name@")
 def double(): ...
 ```
 
-[Coordinators](coordinators.md) have more settings, and [`@task.runtime`](task-runtime.md) is the way for Airflow before 3.3.
+See [Coordinators](coordinators.md) for more settings. Before Airflow 3.3, use [`@task.runtime`](task-runtime.md) instead.
 """
-_SYSTEM_TEST = '''"""`sdks/@name@` on the real Airflow: trigger, wait, all success, one XCom, and what the log says.
+_SYSTEM_TEST = '''"""Run a task built with `sdks/@name@` on a real Airflow, and check its state, XCom and log.
 
-The program has the task `double` of the Dag `sdks_@name@`. It logs `doubling in @name@` at info, and returns
-each number of the task `numbers` twice as large.
+The program implements the task `double` of the Dag `sdks_@name@`. It logs `doubling in @name@` at info level
+and doubles each number that the task `numbers` returns.
 """
 
 from __future__ import annotations
@@ -208,13 +214,13 @@ from tests.system.stack import ROOT
 
 pytestmark = pytest.mark.since("3.3")
 
-#: What builds the program, run in `sdks/@name@`; {program} is the file that it writes.
+#: The build command, run in `sdks/@name@`. {program} is replaced with the output path.
 BUILD = ""
 
 
 def build() -> None:
     """Put the bundle of the Dag `sdks_@name@` where the coordinator looks for it."""
-    assert BUILD, "write into BUILD what builds the program with the task `double`"
+    assert BUILD, "Set BUILD to the command that builds the program with the task `double`"
     root, program = CACHE / "@name@" / "root", CACHE / "@name@" / "program"
     shutil.rmtree(root, ignore_errors=True)
     root.mkdir(parents=True)
@@ -241,6 +247,6 @@ def _entry(name: str) -> str:
     musts = "".join(f'  "{one.name}",\n' for one in known if one.tier == "MUST" and not one.conditional)
     return (
         f'\n[[sdks]]\nmanifest = "sdks/{name}/capabilities.yaml"\n'
-        "# What is not met yet; `handoff capabilities check --fix` removes what is.\n"
+        "# Requirements not met yet. `handoff capabilities check --fix` removes entries once they are met.\n"
         f"unmet = [\n{musts}]\n"
     )

@@ -12,16 +12,16 @@ from airflow_handoff.output import json_option
 
 @click.command("new-language")
 @click.argument("name")
-@click.option("--title", help="The language's name for readers, such as C++; NAME with a capital by default.")
+@click.option("--title", help="Display name, such as C++. Defaults to NAME, capitalized.")
 @click.option(
     "--check",
     "only_check",
     is_flag=True,
-    help="Write nothing; name what is missing or unwritten, exit code 1.",
+    help="Only list missing or unfinished files, and exit with code 1 if there are any.",
 )
 @json_option
 def new_language(name: str, title: str | None, only_check: bool, as_json: bool) -> None:
-    """Write what a new language needs beside its SDK into this checkout: NAME is its name in small letters.
+    """Add the scaffolding for a new language SDK to this checkout. NAME must be lowercase.
 
     \b
     Examples:
@@ -45,20 +45,20 @@ def new_language(name: str, title: str | None, only_check: bool, as_json: bool) 
         for line in left if only_check else ():
             click.echo(f"to write {line}")
         if not lacking and not only_check:
-            click.echo("What is left is the SDK itself: docs/language-sdks/new-language.md leads there.")
+            click.echo("Next, implement the SDK. See docs/language-sdks/new-language.md.")
         elif not lacking and not left:
-            click.echo(f"{name} has everything that a language needs.")
+            click.echo(f"All files for {name} are complete.")
     raise SystemExit(1 if lacking or (left and only_check) else 0)
 
 
 @click.command("init")
 @click.argument("language")
 @click.argument("folder", type=click.Path(path_type=Path, file_okay=False))
-@click.option("--sdk", help="A folder of the SDK to build with, instead of a copy in the project.")
-@click.option("--dag", "whole_dag", is_flag=True, help="Write the whole Dag in LANGUAGE, for Airflow 3.4.")
+@click.option("--sdk", help="Build with the SDK in this directory instead of copying it into the project.")
+@click.option("--dag", "whole_dag", is_flag=True, help="Create a native Dag in LANGUAGE (Airflow 3.4+).")
 @json_option
 def init(language: str, folder: Path, sdk: str | None, whole_dag: bool, as_json: bool) -> None:
-    """Write a working starter project in LANGUAGE (python, rust, go) into FOLDER.
+    """Create a starter project for LANGUAGE (python, rust or go) in FOLDER.
 
     \b
     Examples:
@@ -74,4 +74,4 @@ def init(language: str, folder: Path, sdk: str | None, whole_dag: bool, as_json:
         return
     for path in written:
         click.echo(f"wrote  {path}")
-    click.echo(f"Go on with {folder / 'README.md'}.")
+    click.echo(f"See {folder / 'README.md'} for the next steps.")

@@ -1,4 +1,4 @@
-"""Whether what came is what a case expects, told in one line where it is not."""
+"""Compare actual values with the expectations of a conformance case."""
 
 from __future__ import annotations
 
@@ -11,55 +11,59 @@ from typing import Any
 import msgspec
 
 _LONGEST = 200
-#: What a moment may differ from the present by; time zones differ by more.
+#: Tolerance for ``$moment``. It is smaller than any difference between time zones.
 NOW = timedelta(minutes=14)
 
 
 def mismatch(expected: Any, found: Any, path: str = "") -> str | None:
-    """Say where ``found`` is not as expected, or return ``None``.
-
-    A map asks for its keys only; a key with the value null may be missing. Lists are compared whole. A map
-    with one key that begins with ``$`` is a question: ``$any``, ``$absent``, ``$matches`` (a regular
-    expression that is searched), ``$in``, ``$seconds`` (a duration), ``$moment`` (about now, with a zone),
-    ``$length``, ``$has`` and ``$lacks`` (of a list). 5.0 is not 5: Python takes no float for a length.
     """
-    if isinstance(expected, Mapping):
-        if len(expected) == 1 and next(iter(expected)).startswith("$"):
-            name, argument = next(iter(expected.items()))
-            if not _QUESTIONS[name](argument, found):
-                return f"{path or 'it'}: {short(expected)} was expected and {short(found)} came"
-            return None
-        if not isinstance(found, Mapping):
-            return f"{path or 'it'}: a map was expected and {short(found)} came"
-        for key, value in expected.items():
-            missing = isinstance(value, Mapping) and "$absent" in value
-            if missing and found.get(key) is None:
-                continue
-            wrong = mismatch(value, found.get(key), f"{path}.{key}" if path else str(key))
-            if wrong:
-                return wrong
-        return None
+    Describe the first difference between ``found`` and ``expected``, or return ``None``.
+
+    Maps are compared on the expected keys only, and a missing key equals null. Lists must match completely.
+    A map with a single ``$`` key is a matcher: ``$any``, ``$absent``, ``$matches`` (regular expression
+    search), ``$in``, ``$seconds`` (a duration), ``$moment`` (a timezone-aware timestamp close to now),
+    ``$length``, ``$has`` or ``$lacks`` (list items). 5.0 does not match 5, because Python does not accept a
+    float as a length.
+    """
     if isinstance(expected, list) and isinstance(found, (list, tuple)):
-        if len(expected) != len(found):
-            return (
-                f"{path or 'it'}: {len(expected)} items were expected and {len(found)} came: {short(found)}"
-            )
-        for index, (one, other) in enumerate(zip(expected, found, strict=True)):
-            wrong = mismatch(one, other, f"{path}[{index}]")
-            if wrong:
-                return wrong
-        return None
-    exact = isinstance(expected, int) or isinstance(found, bool)
-    same = expected == found and (type(found) is type(expected) or not exact)
-    return None if same else f"{path or 'it'}: {short(expected)} was expected and {short(found)} came"
+        return _list_mismatch(expected, found, path)
+    if not isinstance(expected, Mapping):
+        exact = isinstance(expected, int) or isinstance(found, bool)
+        same = expected == found and (type(found) is type(expected) or not exact)
+    elif len(expected) == 1 and (name := next(iter(expected))).startswith("$"):
+        same = _MATCHERS[name](expected[name], found)
+    else:
+        return _map_mismatch(expected, found, path)
+    return None if same else f"{path or 'value'}: expected {short(expected)}, got {short(found)}"
+
+
+def _map_mismatch(expected: Mapping[str, Any], found: Any, path: str) -> str | None:
+    if not isinstance(found, Mapping):
+        return f"{path or 'value'}: expected a map, got {short(found)}"
+    for key, value in expected.items():
+        if isinstance(value, Mapping) and "$absent" in value and found.get(key) is None:
+            continue
+        if problem := mismatch(value, found.get(key), f"{path}.{key}" if path else str(key)):
+            return problem
+    return None
+
+
+def _list_mismatch(expected: Sequence[Any], found: Sequence[Any], path: str) -> str | None:
+    if len(expected) != len(found):
+        return f"{path or 'value'}: expected {len(expected)} items, got {len(found)}: {short(found)}"
+    for index, (wanted, item) in enumerate(zip(expected, found, strict=True)):
+        if problem := mismatch(wanted, item, f"{path}[{index}]"):
+            return problem
+    return None
 
 
 def missing_from(
     expected: Sequence[Any], found: Sequence[Any], differs: Callable[[Any, Any], str | None] = mismatch
 ) -> tuple[int, str] | None:
-    """Return the first expectation that is not met in order, with the nearest reason, or ``None``.
+    """
+    Match expectations in order, and return the index and closest mismatch of the first unmet one.
 
-    :param differs: compares one of each.
+    :param differs: Compares one expectation with one item.
     """
     position = 0
     for index, wanted in enumerate(expected):
@@ -73,12 +77,12 @@ def missing_from(
         else:
             like = [r for r in reasons if not r.startswith(("type:", "event:"))]
             named = [r for r in reasons if r.startswith("event:")]
-            return index, (like or named[-1:] or ["nothing like it came"])[0]
+            return index, (like or named[-1:] or ["nothing similar was received"])[0]
     return None
 
 
 def short(value: Any) -> str:
-    """Return a value as JSON in one line, cut where it is long."""
+    """Format a value as one line of JSON, truncated if it is long."""
     text = json.dumps(value, ensure_ascii=False, default=str).replace('{"$any": 1}', "(anything)")
     return text if len(text) <= _LONGEST else f"{text[:_LONGEST]}... ({len(text)} characters)"
 
@@ -94,19 +98,19 @@ def _seconds(value: Any) -> float | None:
         return None
 
 
-def _moment(value: Any) -> bool:
+def _is_recent(value: Any) -> bool:
     if not isinstance(value, datetime) or value.tzinfo is None:
         return False
     return abs(datetime.now(timezone.utc) - value) < NOW
 
 
-_QUESTIONS: Mapping[str, Callable[[Any, Any], bool]] = {
+_MATCHERS: Mapping[str, Callable[[Any, Any], bool]] = {
     "$any": lambda _, found: found is not None,
     "$absent": lambda _, found: found is None,
     "$matches": lambda pattern, found: isinstance(found, str) and re.search(pattern, found) is not None,
     "$in": lambda choices, found: found in choices,
     "$seconds": lambda seconds, found: _seconds(found) == seconds,
-    "$moment": lambda _, found: _moment(found),
+    "$moment": lambda _, found: _is_recent(found),
     "$has": lambda items, found: isinstance(found, list) and all(item in found for item in items),
     "$lacks": lambda items, found: isinstance(found, list) and not any(item in found for item in items),
     "$length": lambda length, found: isinstance(found, (list, str, dict)) and len(found) == length,

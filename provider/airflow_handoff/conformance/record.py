@@ -1,34 +1,35 @@
-"""What happened in one run of a program, in order and with times."""
+"""Record the events of one program run with their timing."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any
-from uuid import UUID
 
 from airflow_handoff.wire.logs import LogRecord
+from airflow_handoff.wire.readable import plain
 
-#: Characters of a body that the readable trace shows.
+#: The number of characters of a message body to show in a trace.
 SHOWN = 300
-#: Bytes that a record holds at most, and what an entry takes beside its text and its bytes.
+#: The maximum size of a record and the fixed overhead of an entry, in bytes.
 MOST, ENTRY = 64 * 1024 * 1024, 1000
-#: With what a list or a map begins, in JSON and in MessagePack, and what an empty one takes in memory.
+#: The bytes that start a list or map in JSON and MessagePack, and the memory used by an empty one.
 CONTAINERS, CONTAINER = b"[{" + bytes([*range(0x80, 0xA0), *range(0xDC, 0xE0)]), 64
-#: Entries of a judged case that are kept for reports.
+#: The number of entries retained for reports after a case is evaluated.
 REPORTED = 500
 
 
 @dataclass(frozen=True)
 class Entry:
-    """One thing that happened.
+    """
+    A recorded event.
 
-    :param at: seconds since the launch.
-    :param source: ``task``, ``supervisor``, ``logs``, ``stdout``, ``stderr`` or ``kit``.
-    :param text: one line for readers.
-    :param content: the array in a frame, or the fields of a log record.
+    :param at: Seconds since the launch.
+    :param source: ``task``, ``supervisor``, ``logs``, ``stdout``, ``stderr`` or ``kit`` (the test suite).
+    :param text: A one-line description.
+    :param content: The content of a frame or the fields of a log record.
     """
 
     at: float
@@ -39,19 +40,20 @@ class Entry:
 
 @dataclass
 class Record:
-    """Everything that one process said and was told, up to a size.
+    """
+    Everything that a process sent and received, up to a size limit.
 
-    :param entries: in the order in which the kit saw them.
-    :param requests: the bodies of what the task sent, in order, as Airflow takes them.
-    :param dropped: why the first log line that Airflow drops is dropped.
-    :param exit_code: negative for a signal; ``None`` where it is not known.
-    :param exited_at: seconds since the launch.
-    :param settled_at: when the last message was answered, or the signal was sent.
-    :param logs_ended_at: when the log channel ended.
-    :param broken: what the program did that no task may do, first things first.
-    :param stopped: the kit ended the process, so that its exit code says nothing.
-    :param startup_failed: why it never connected.
-    :param report: the body of the message that ended the task, where one counted.
+    :param entries: The events, in the order observed.
+    :param requests: The request bodies, in order, as Airflow would parse them.
+    :param dropped: The reason for the first log line that Airflow would drop.
+    :param exit_code: The exit code, negative for a signal or ``None`` if unknown.
+    :param exited_at: The exit time, in seconds since the launch.
+    :param settled_at: When the terminal message was acknowledged or the signal was sent.
+    :param logs_ended_at: When the log channel closed.
+    :param broken: The protocol violations, in order.
+    :param stopped: Whether the suite terminated the process, which makes the exit code meaningless.
+    :param startup_failed: The reason that the program never connected.
+    :param report: The body of the accepted terminal message, if any.
     """
 
     entries: list[Entry] = field(default_factory=list)
@@ -70,13 +72,14 @@ class Record:
 
     @property
     def full(self) -> bool:
-        """It holds all that it can, and nothing more is kept."""
+        """Whether the size limit has been reached."""
         return self.size > MOST
 
     def add(self, at: float, source: str, text: str, content: Any = None, size: int = 0) -> Entry:
-        """Keep one thing, where there is room, and return it.
+        """
+        Create an entry, store it unless the record is full, and return it.
 
-        :param size: what the content takes, in bytes.
+        :param size: The size of the content, in bytes.
         """
         entry = Entry(at, source, text, content)
         if not self.full:
@@ -85,7 +88,7 @@ class Record:
         return entry
 
     def shorten(self) -> None:
-        """Forget all but what a report shows."""
+        """Discard the data that reports do not need."""
         self.entries = [replace(entry, content=None) for entry in self.entries[:REPORTED]]
         self.requests, self.holdings = [], {}
 
@@ -99,15 +102,16 @@ class Record:
             yield f"{entry.at * 1000:8.1f} ms  {entry.source:>10}  {entry.text}"
 
 
-def held(data: bytes | bytearray) -> int:
-    """Return about how many bytes of memory JSON or MessagePack takes once it is read."""
+def decoded_size(data: bytes | bytearray) -> int:
+    """Estimate the memory that JSON or MessagePack data uses after decoding, in bytes."""
     return len(data) + CONTAINER * (len(data) - len(data.translate(None, CONTAINERS)))
 
 
 def frame_text(content: Any, *, third: str = "error") -> str:
-    """Return a frame's array in one line: id, type and fields.
+    """
+    Format the ID, type and fields of a frame on one line.
 
-    :param third: what the third element is, an ``error`` of the supervisor or a ``carrier`` of the task.
+    :param third: The label for the third element: ``error`` for replies or ``carrier`` for requests.
     """
     if not isinstance(content, list) or len(content) < 2:
         return _shown(content)
@@ -115,22 +119,25 @@ def frame_text(content: Any, *, third: str = "error") -> str:
     if isinstance(body, Mapping):
         name = body.get("type", "(no type)")
         if name == "StartupDetails":
-            body = _telling(body)
-        told = f"{name} {_shown({key: value for key, value in body.items() if key != 'type'})}"
+            body = _reorder_startup(body)
+        summary = f"{name} {_shown({key: value for key, value in body.items() if key != 'type'})}"
     else:
-        told = "(empty)" if body is None else _shown(body)
+        summary = "(empty)" if body is None else _shown(body)
     extra = f"  {third} {_shown(rest[0])}" if rest and rest[0] else ""
-    return f"#{number} {told}{extra}"
+    return f"#{number} {summary}{extra}"
 
 
-def _telling(details: Mapping[str, Any]) -> dict[str, Any]:
-    """Return startup details with what one run differs in from another in front: a line shows no more."""
+def _reorder_startup(details: Mapping[str, Any]) -> dict[str, Any]:
+    """Move the startup details that vary between runs to the front, so that they survive truncation."""
     context = details.get("ti_context")
     if not isinstance(context, Mapping):
         return dict(details)
     first = ("next_method", "next_kwargs", "should_retry", "xcom_keys_to_clear", "task_reschedule_count")
-    told = {name: context[name] for name in (*first, "arg_bindings") if context.get(name)}
-    return {"ti_context": {**told, "...": "..."}, **{k: v for k, v in details.items() if k != "ti_context"}}
+    summary = {name: context[name] for name in (*first, "arg_bindings") if context.get(name)}
+    return {
+        "ti_context": {**summary, "...": "..."},
+        **{k: v for k, v in details.items() if k != "ti_context"},
+    }
 
 
 def log_fields(record: LogRecord, stream: str) -> dict[str, Any]:
@@ -145,23 +152,8 @@ def log_fields(record: LogRecord, stream: str) -> dict[str, Any]:
     }
 
 
-def plain(value: Any) -> Any:
-    """Return what a frame holds as JSON: ``{"$ts": ...}`` is a timestamp, ``{"$bin": ...}`` binary."""
-    if isinstance(value, Mapping):
-        return {str(key): plain(item) for key, item in value.items()}
-    if isinstance(value, (list, tuple)):
-        return [plain(item) for item in value]
-    if isinstance(value, datetime):
-        return {"$ts": value.isoformat()}
-    if isinstance(value, (bytes, bytearray)):
-        return {"$bin": bytes(value).hex()}
-    if isinstance(value, (UUID, timedelta)):
-        return str(value)
-    return value
-
-
 def revived(value: Any) -> Any:
-    """Undo :func:`plain`."""
+    """Restore the timestamps and binary data that :func:`plain` converted."""
     if isinstance(value, Mapping):
         if set(value) == {"$ts"}:
             return datetime.fromisoformat(value["$ts"])
@@ -172,19 +164,19 @@ def revived(value: Any) -> Any:
 
 
 def to_json(value: Any) -> str:
-    """Return what a frame holds as JSON text in one line."""
+    """Format frame content as one line of JSON."""
     return json.dumps(plain(value), ensure_ascii=False, default=str)
 
 
 def _shown(value: Any) -> str:
-    """Return how a value begins as JSON; the rest of a large one is not even written down."""
+    """Format the start of a value as JSON, without encoding the rest."""
     text = ""
     try:
         for part in _encoder.iterencode(value):
             text += part[: SHOWN + 1]
             if len(text) > SHOWN:
                 break
-    except TypeError:  # a key that is no text
+    except TypeError:  # A key is not a string.
         text = to_json(value)
     return text if len(text) <= SHOWN else f"{text[:SHOWN]}..."
 

@@ -1,4 +1,4 @@
-"""A report as text, JSON, JUnit XML and HTML."""
+"""Render a conformance report as text, JSON, JUnit XML or HTML."""
 
 from __future__ import annotations
 
@@ -15,18 +15,19 @@ from airflow_handoff.conformance.verdict import RED, Judged, Report, Verdict
 
 #: Lines of a trace that the text report shows.
 TRACE_LINES = 40
-#: What XML 1.0 has no way to write.
+#: Characters that are not allowed in XML 1.0.
 _NO_XML = re.compile(r"[^\t\n\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
 def case_lines(judged: Judged, *, trace: bool = True) -> Iterator[str]:
-    """Yield one case's verdict, reasons and trace, as text.
+    """
+    Yield the verdict and reasons for a case as text.
 
-    :param trace: also the wire, for what is red.
+    :param trace: Include the protocol trace if the case failed.
     """
     case = judged.result.case
-    told = f"({case.proves}, {case.tier}, {judged.result.seconds:.2f} s)"
-    yield f"{judged.verdict.value.upper()}  {case.name}  {told}"
+    details = f"({case.proves}, {case.tier}, {judged.result.seconds:.2f} s)"
+    yield f"{judged.verdict.value.upper()}  {case.name}  {details}"
     for reason in judged.reasons:
         yield from (f"    {line}" for line in reason.splitlines())
     if judged.verdict not in RED or not trace or judged.verdict is Verdict.STALE:
@@ -35,9 +36,9 @@ def case_lines(judged: Judged, *, trace: bool = True) -> Iterator[str]:
     yield f"    more: handoff conformance explain {case.name}"
     for number, record in enumerate(judged.result.records):
         lines = list(record.lines())
-        if not lines:  # a case that only looks at the bundle
+        if not lines:  # The case only inspects the bundle.
             continue
-        yield f"    the wire{', second process' if number else ''}:"
+        yield f"    trace{', second process' if number else ''}:"
         for line in lines[:TRACE_LINES]:
             yield f"      {line}"
         if len(lines) > TRACE_LINES:
@@ -45,14 +46,14 @@ def case_lines(judged: Judged, *, trace: bool = True) -> Iterator[str]:
 
 
 def red_lines(report: Report) -> Iterator[str]:
-    """Yield each cause of what is red, the most frequent first, and last the tasks that are missing."""
+    """Yield the failures grouped by cause, most frequent first, and then the missing tasks."""
     lacking: dict[str, int] = {}
     causes: dict[Any, list[Judged]] = {}
     for one in report.judged:
         if one.result.lacks_task and one.verdict is Verdict.FAIL:
             lacking[one.result.case.task] = lacking.get(one.result.case.task, 0) + 1
         elif one.verdict in RED or one.verdict is Verdict.KNOWN:
-            # In front of it stands which message or value it was.
+            # Drop the prefix that identifies the message or value.
             cause = "".join(one.reasons[:1]).rpartition(": ")[2]
             causes.setdefault((one.verdict, cause), []).append(one)
     for same in sorted(causes.values(), key=len, reverse=True):
@@ -67,12 +68,12 @@ def red_lines(report: Report) -> Iterator[str]:
 
 
 def _length(one: Judged) -> tuple[bool, int]:
-    """Order cases by how much there is to understand; all others rest on the handshake."""
+    """Sort the simplest cases first, starting with the handshake that all others depend on."""
     return one.result.case.area != "handshake", sum(len(record.entries) for record in one.result.records)
 
 
 def summary_lines(report: Report) -> Iterator[str]:
-    """Yield the table of the tiers and what is left to do, as text."""
+    """Yield the results per tier, the unproven claims and the overall result."""
     shown = [verdict.value for verdict in Verdict if any(t[verdict.value] for t in report.tiers.values())]
     widths = [max(len(name), 5) for name in shown]
     yield "tier    " + "  ".join(name.rjust(w) for name, w in zip(shown, widths, strict=True))
@@ -80,18 +81,16 @@ def summary_lines(report: Report) -> Iterator[str]:
         cells = (str(report.tiers[tier][name]).rjust(w) for name, w in zip(shown, widths, strict=True))
         yield f"{tier:8}" + "  ".join(cells)
     for name in report.unproven:
-        yield f"UNPROVEN  `{name}` is claimed, and no case could show it: {report.why_unproven(name)}"
+        yield f"UNPROVEN  `{name}` is claimed but no case verified it: {report.why_unproven(name)}"
     passed = sum(one.verdict is Verdict.PASS for one in report.judged)
     outcome = {
-        0: "it conforms" if report.claims is not None else f"{passed} pass",
-        1: "it does not conform to what it claims"
+        0: "the SDK conforms" if report.claims is not None else f"{passed} passed",
+        1: "the SDK does not conform to its manifest"
         if report.claims is not None
-        else f"{passed} pass and {len(report.red)} fail",
-        3: "it cannot be judged: the kit is at fault",
+        else f"{passed} passed, {len(report.red)} failed",
+        3: "no result because of an internal error in the test suite",
     }
-    named = (
-        "" if report.claims is not None else " No manifest was named, so nothing was compared with claims."
-    )
+    named = "" if report.claims is not None else " No manifest was given, so no claims were checked."
     name = " ".join(part for part in (report.sdk, report.sdk_version) if part)
     count = len(report.judged)
     yield (
@@ -101,9 +100,10 @@ def summary_lines(report: Report) -> Iterator[str]:
 
 
 def to_data(report: Report, *, traces: bool = False) -> dict[str, Any]:
-    """Return the report as plain data.
+    """
+    Return the report as a dictionary.
 
-    :param traces: also the wire of everything that is red.
+    :param traces: Include the protocol traces of failed cases.
     """
     return {
         "sdk": report.sdk,
@@ -138,7 +138,7 @@ def to_json(report: Report) -> str:
 
 
 def to_junit(report: Report) -> str:
-    """Return the report as JUnit XML, which CI systems show."""
+    """Return the report as JUnit XML."""
     failing = {Verdict.FAIL, Verdict.STALE, Verdict.UNPROVEN}
     skipped = {Verdict.SILENT, Verdict.UNCLAIMED, Verdict.KNOWN}
     suite = ElementTree.Element("testsuite", {
@@ -165,14 +165,14 @@ def to_junit(report: Report) -> str:
             ElementTree.SubElement(element, "skipped", {"message": f"{one.verdict.value}: {message}"})
     for name in report.unproven:
         element = ElementTree.SubElement(suite, "testcase", {"classname": "unproven", "name": name})
-        ElementTree.SubElement(element, "failure", {"type": "unproven", "message": "claimed, without a case"})
+        ElementTree.SubElement(element, "failure", {"type": "unproven", "message": "claimed but not tested"})
     ElementTree.indent(suite)
     text = ElementTree.tostring(suite, encoding="unicode", xml_declaration=True)
     return _NO_XML.sub(lambda found: f"\\u{ord(found[0]):04x}", text) + "\n"
 
 
 def to_html(report: Report) -> str:
-    """Return the report as one page without anything from elsewhere."""
+    """Return the report as a self-contained HTML page."""
     rows = []
     for one in report.judged:
         case = one.result.case

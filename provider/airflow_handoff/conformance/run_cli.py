@@ -1,4 +1,4 @@
-"""``handoff run``: one task of a program against a supervisor without Airflow."""
+"""The ``handoff run`` command, which runs one task against a simulated supervisor."""
 
 from __future__ import annotations
 
@@ -16,26 +16,40 @@ _FILE = click.Path(path_type=Path, dir_okay=False)
 
 @click.command("run", context_settings={"ignore_unknown_options": True})
 @click.option("--task", metavar="DAG.TASK", help="The task to run.")
-@click.option("--xcom", multiple=True, metavar="TASK[.KEY]=JSON", help="An XCom of another task; repeatable.")
-@click.option("--variable", multiple=True, metavar="KEY=TEXT", help="A variable; repeatable.")
-@click.option("--connection", multiple=True, metavar="ID=JSON", help="A connection's fields; repeatable.")
-@click.option("--asset", multiple=True, metavar="NAME", help="An asset that exists; repeatable.")
-@click.option("--conf", metavar="JSON", help="What the run was triggered with.")
-@click.option("--start", multiple=True, metavar="KEY=JSON", help="Change the startup details; repeatable.")
-@click.option("--env", multiple=True, metavar="NAME=VALUE", help="Set in the program; repeatable.")
-@click.option("--pass-env", multiple=True, metavar="NAME", help="Pass on from here; `*` is a wildcard.")
+@click.option(
+    "--xcom", multiple=True, metavar="TASK[.KEY]=JSON", help="Provide an XCom from another task. Repeatable."
+)
+@click.option("--variable", multiple=True, metavar="KEY=TEXT", help="Define a variable. Repeatable.")
+@click.option("--connection", multiple=True, metavar="ID=JSON", help="Define a connection. Repeatable.")
+@click.option("--asset", multiple=True, metavar="NAME", help="Define an asset. Repeatable.")
+@click.option("--conf", metavar="JSON", help="The Dag run configuration.")
+@click.option(
+    "--start", multiple=True, metavar="KEY=JSON", help="Override a field of the startup details. Repeatable."
+)
+@click.option(
+    "--env",
+    multiple=True,
+    metavar="NAME=VALUE",
+    help="Set an environment variable for the program. Repeatable.",
+)
+@click.option(
+    "--pass-env",
+    multiple=True,
+    metavar="NAME",
+    help="Pass an environment variable to the program. `*` is a wildcard.",
+)
 @click.option(
     "--limit",
     default=300.0,
     show_default=True,
     type=click.FloatRange(min=0, min_open=True),
-    help="Seconds after which it is ended.",
+    help="Terminate the program after this many seconds.",
 )
-@click.option("--trace", type=_FILE, help="Write everything that happened to this file.")
+@click.option("--trace", type=_FILE, help="Record all messages and logs in this file.")
 @click.option(
     "--replay",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
-    help="Start and answer as in this trace instead, and tell where the program asks differently.",
+    help="Replay a recorded trace and report any requests that differ.",
 )
 @json_option
 @click.argument("command", nargs=-1, type=click.UNPROCESSED)
@@ -55,10 +69,10 @@ def run(
     replay: Path | None,
     as_json: bool,
 ) -> None:
-    """Run one task of COMMAND without Airflow, and show the wire, the log and the result.
+    """Run one task of COMMAND without Airflow, and show its messages, logs and result.
 
-    Exit code 0: the task reported a state; 1: it did not, the program does not have it, it broke the wire,
-    or a replay differs; 2: it could not be run.
+    Exit codes: 0 if the task reported a state; 1 if it did not, does not exist, violated the protocol or
+    differed from the replayed trace; 2 if the program could not be run.
 
     \b
     Examples:
@@ -72,7 +86,7 @@ def run(
     from airflow_handoff.conformance.runner import make_target
 
     if (task is None) == (replay is None):
-        raise click.UsageError("Name what to run: --task DAG.TASK, or --replay TRACE.")
+        raise click.UsageError("Specify either --task DAG.TASK or --replay TRACE.")
     target = make_target(command, env=pairs(env, "--env"), pass_env=pass_env)
     watch = _silent if as_json else _show
     if replay is not None:
@@ -103,18 +117,22 @@ def run(
     if as_json:
         click.echo(json.dumps(_data(done), indent=2, ensure_ascii=False, default=str))
     else:
-        for problem in (*done.record.broken, *done.differences):
-            click.echo(f"WRONG  {problem}")
-        for key, value in (done.record.holdings.get("xcoms") or {}).items():
-            click.echo(f"XCom {key}: {json.dumps(value, ensure_ascii=False)}")
-        click.echo(f"The task ended: {done.ended}.")
+        _print_result(done)
         if done.removed:
-            click.echo(f"Error: {trial.why_removed(target, task or 'the task of the trace')}", err=True)
+            click.echo(f"Error: {trial.why_removed(target, task or 'the recorded task')}", err=True)
     raise SystemExit(0 if done.sound else 1)
 
 
+def _print_result(done: Any) -> None:
+    for problem in (*done.record.broken, *done.differences):
+        click.echo(f"ERROR  {problem}")
+    for key, value in (done.record.holdings.get("xcoms") or {}).items():
+        click.echo(f"XCom {key}: {json.dumps(value, ensure_ascii=False)}")
+    click.echo(f"The task ended: {done.ended}.")
+
+
 def _data(done: Any) -> dict[str, Any]:
-    from airflow_handoff.conformance.record import plain
+    from airflow_handoff.wire.readable import plain
 
     return {
         "ended": done.ended,
@@ -137,17 +155,17 @@ def _silent(entry: Any) -> None:
 def _json(text: str, option: str) -> dict[str, Any]:
     found = _json_or_text(text, option)
     if not isinstance(found, dict):
-        raise click.UsageError(f"{option} takes a JSON object, and {text!r} came.")
+        raise click.UsageError(f"{option} expects a JSON object, got {text!r}.")
     return found
 
 
 def _json_or_text(text: str, option: str) -> Any:
-    """Return a value; what begins like JSON has to be JSON, and anything else may be a text."""
+    """Parse JSON, falling back to a plain string unless the text starts like JSON."""
     try:
         return json.loads(text)
     except ValueError as error:
         if text.lstrip().startswith(("[", "{", '"')):
             raise click.UsageError(
-                f"{option} takes JSON or a text, and {text!r} is broken JSON: {error}."
+                f"{option} expects JSON or a string, got invalid JSON {text!r}: {error}."
             ) from None
         return text

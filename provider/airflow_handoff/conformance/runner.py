@@ -1,4 +1,4 @@
-"""Runs cases side by side, each with a supervisor and a process of its own."""
+"""Run conformance cases in parallel, each with a separate supervisor and process."""
 
 from __future__ import annotations
 
@@ -29,22 +29,23 @@ from airflow_handoff.conformance.target import TASKS
 from airflow_handoff.exceptions import BundleError, ConformanceError
 from airflow_handoff.process.environment import allowed_environment
 
-#: Where programs run: a local time that is sent for one in UTC shows.
+#: Programs run in this time zone, which exposes local times that are sent as UTC.
 ZONE = "Asia/Kathmandu"
 Outcome = Literal["passed", "failed", "absent", "out of schema", "fault"]
-#: Removed from a case's failure where its target does not have the task, an optional one.
+#: The message that a target sends if it does not implement the task.
 _REMOVED = {"type": "TaskState", "state": "removed"}
 
 
 @dataclass(frozen=True)
 class Target:
-    """The program under test.
+    """
+    The program under test.
 
-    :param command: program and arguments; ``--comm`` and ``--logs`` are appended.
-    :param bundle: the artifact that the program is in, one of the arguments or the program itself.
-    :param environment: everything that the program sees; cases add to it.
-    :param directory: where it starts.
-    :param schema: the supervisor schema that the SDK speaks.
+    :param command: The program and its arguments. ``--comm`` and ``--logs`` are appended.
+    :param bundle: The bundle, which is either the program or one of its arguments.
+    :param environment: The complete environment. Cases can add variables.
+    :param directory: The working directory.
+    :param schema: The supervisor schema version that the SDK supports.
     """
 
     command: tuple[str, ...]
@@ -56,12 +57,13 @@ class Target:
 
 @dataclass(frozen=True)
 class CaseResult:
-    """What became of one case.
+    """
+    The result of one case.
 
-    :param problems: what is wrong, one line each; for a fault of the kit its traceback.
-    :param records: of each process that ran.
-    :param seconds: from start to end.
-    :param lacks_task: it failed because the target does not have its task.
+    :param problems: One message per problem, or the traceback of an internal error.
+    :param records: One record per process.
+    :param seconds: The duration.
+    :param lacks_task: Whether the case failed because the target does not implement its task.
     """
 
     case: Case
@@ -81,19 +83,20 @@ def make_target(
     directory: str | None = None,
     schema: str = "2026-06-16",
 ) -> Target:
-    """Return a target, with the environment that a coordinator would give it.
+    """
+    Create a target with the environment that a coordinator would provide.
 
-    :raises ConformanceError: where the program or the bundle cannot be found.
+    :raises ConformanceError: If the program or bundle does not exist.
     """
     if not command:
-        raise ConformanceError("name the command that starts the program behind `--`, such as `-- ./target`")
+        raise ConformanceError("Specify the command after `--`, for example `-- ./target`")
     values = allowed_environment(os.environ, pass_env=pass_env, env=env).values
     base = Path(directory) if directory else Path.cwd()
     program = shutil.which(command[0], path=values.get("PATH")) or shutil.which(str(base / command[0]))
     if program is None:
-        raise ConformanceError(f"{command[0]!r} is no program that can be run here; build the target first")
+        raise ConformanceError(f"{command[0]!r} was not found or is not executable; build the target first")
     if bundle is not None and not bundle.is_file():
-        raise ConformanceError(f"{bundle}: there is no such bundle; pack the target first")
+        raise ConformanceError(f"{bundle}: bundle not found; pack the target first")
     return Target((os.path.abspath(program), *command[1:]), bundle, dict(values), directory, schema)
 
 
@@ -104,25 +107,30 @@ def run_cases(
     jobs: int | None = None,
     done: Callable[[CaseResult], None] = lambda _: None,
 ) -> list[CaseResult]:
-    """Run cases, several at once, and return their results in the cases' order.
+    """
+    Run cases in parallel and return the results in the original order.
 
-    Where the first program does not connect, no other is started: its result is that of all.
+    If the program does not connect in the first case, that result is reused instead of starting it again.
 
-    :param jobs: how many at once; twice the processors by default, since cases wait more than they work.
-    :param done: called with each result as it comes, one at a time.
+    :param jobs: The number of parallel cases. Defaults to twice the CPU count, because cases mostly wait.
+    :param done: Called with each result as it becomes available, never concurrently.
     """
     lock = threading.Lock()
-    silent: CaseResult | None = None
+    startup_failure: CaseResult | None = None
 
     def one(case: Case) -> CaseResult:
-        result = replace(silent, case=case) if silent and case.kind == "run" else run_case(case, target)
+        result = (
+            replace(startup_failure, case=case)
+            if startup_failure and case.kind == "run"
+            else run_case(case, target)
+        )
         with lock:
             done(result)
         for record in result.records:
             record.shorten()
         return result
 
-    # The slow ones first, so that none is left alone at the end; map keeps the order of what it is given.
+    # Start slow cases first to shorten the total run time.
     ordered = list(cases)
     by_cost = sorted(ordered, key=lambda case: -_cost(case))
     results = {}
@@ -130,7 +138,7 @@ def run_cases(
     if plain:
         by_cost.remove(plain[-1])
         first = results[plain[-1].name] = one(plain[-1])
-        silent = first if any(record.startup_failed for record in first.records) else None
+        startup_failure = first if any(record.startup_failed for record in first.records) else None
     with ThreadPoolExecutor(jobs or 2 * (os.cpu_count() or 1), "case") as pool:
         results.update((result.case.name, result) for result in pool.map(one, by_cost))
     return [results[case.name] for case in ordered]
@@ -141,7 +149,7 @@ def _cost(case: Case) -> float:
 
 
 def run_case(case: Case, target: Target) -> CaseResult:
-    """Run one case; whatever the kit itself gets wrong becomes a result, too."""
+    """Run one case. An internal error is returned as a ``fault`` result."""
     began = time.monotonic()
 
     def result(outcome: Outcome, found: Iterable[str] = (), records: Iterable[Record] = ()) -> CaseResult:
@@ -149,46 +157,48 @@ def run_case(case: Case, target: Target) -> CaseResult:
 
     if case.since is not None and target.schema < case.since:
         return result(
-            "out of schema", [f"it needs schema {case.since} and the target speaks {target.schema}"]
+            "out of schema", [f"requires schema {case.since}, but the target supports {target.schema}"]
         )
     try:
         if case.kind == "desk" and find_spec("airflow") is None:
-            return result(
-                "absent", ["there is no Airflow here to run a Dag with: install the extra `airflow`"]
-            )
+            return result("absent", ["running a Dag requires Airflow: install the `airflow` extra"])
         if case.kind in ("desk", "bundle", "moved") and target.bundle is None:
-            return result("absent", ["no bundle was named: pass --bundle FILE"])
-        if case.kind == "bundle" and target.bundle is not None:
-            record = _look(target.bundle)
-        elif case.kind == "desk" and target.bundle is not None:
-            record = _at_the_desk(target.bundle, case.limit)
-        elif case.kind == "moved" and target.bundle is not None:
-            with tempfile.TemporaryDirectory(prefix="handoff-moved-") as folder:
-                record = _run(case, _moved(target, target.bundle, Path(folder)))
-        else:
-            record = _run(case, target)
+            return result("absent", ["requires a bundle: pass --bundle FILE"])
+        record = _execute(case, target)
         found, records = problems(case.expect, record), [record]
         if any(_is_removed(body) for body in record.requests):
             lacks = f"the target does not have the task {case.task!r}"
             if case.optional:
                 return result("absent", [lacks], records)
             if found and case.task in TASKS and case.proves != "removed":
-                told = result("failed", [f"{lacks}: write it, or leave `{case.proves}` unclaimed"])
-                return replace(told, lacks_task=True)
+                failure = result("failed", [f"{lacks}: implement it, or do not claim `{case.proves}`"])
+                return replace(failure, lacks_task=True)
         if case.resume is not None and not found:
             second = _resume(case, target, record)
             records.append(second)
-            found = [f"when it went on: {problem}" for problem in problems(case.then, second)]
+            found = [f"after resuming: {problem}" for problem in problems(case.then, second)]
         return result("failed" if found else "passed", found, records)
     except Exception:
         return result("fault", [traceback.format_exc()])
+
+
+def _execute(case: Case, target: Target) -> Record:
+    if target.bundle is not None:
+        if case.kind == "bundle":
+            return _inspect_bundle(target.bundle)
+        if case.kind == "desk":
+            return _test_dag_locally(target.bundle, case.limit)
+        if case.kind == "moved":
+            with tempfile.TemporaryDirectory(prefix="handoff-moved-") as folder:
+                return _run(case, _moved(target, target.bundle, Path(folder)))
+    return _run(case, target)
 
 
 def _run(case: Case, target: Target, start: Mapping[str, Any] | None = None) -> Record:
     stores = Stores(case.has, case.task)
     changes = {**case.start, **(start or {})}
     details = PARSE_REQUEST if case.kind == "dags" else startup_details(case.task, changes)
-    # No task of a target says much more than it was told.
+    # No target task sends much more data than it receives.
     max_frame = 2**20 + len(f"{case.has} {case.start}".encode())
     supervisor = FakeSupervisor(details, stores, case.misbehave, max_frame=max_frame)
     environment = {**target.environment, "TZ": ZONE, **case.env}
@@ -209,7 +219,7 @@ def _resume(case: Case, target: Target, first: Record) -> Record:
     return _run(case, target, {"next_method": method, "next_kwargs": kwargs})
 
 
-def _look(bundle: Path) -> Record:
+def _inspect_bundle(bundle: Path) -> Record:
     record = Record()
     try:
         record.holdings = {"bundle": described(bundle)}
@@ -219,7 +229,7 @@ def _look(bundle: Path) -> Record:
     return record
 
 
-def _at_the_desk(bundle: Path, limit: float) -> Record:
+def _test_dag_locally(bundle: Path, limit: float) -> Record:
     record = Record()
     command = ["test", str(bundle), "--dag-id", "conformance_dag", "--quiet", "--json"]
     program = "from airflow_handoff.cli import main; main()"
@@ -232,7 +242,7 @@ def _at_the_desk(bundle: Path, limit: float) -> Record:
             check=False,
         )
     except subprocess.TimeoutExpired:
-        record.broken.append(f"its Dag did not end within {limit:g} s")
+        record.broken.append(f"the Dag did not finish within {limit:g} s")
         return record
     record.exit_code = done.returncode
     if done.stdout.startswith("{"):
@@ -249,7 +259,7 @@ def _moved(target: Target, bundle: Path, folder: Path) -> Target:
     base = Path(target.directory) if target.directory else Path.cwd()
     command = tuple(str(copy) if (base / part).resolve() == resolved else part for part in target.command)
     if command == target.command:
-        raise ConformanceError(f"the command does not name the bundle {bundle}: run the bundle itself")
+        raise ConformanceError(f"The command does not include the bundle {bundle}; run the bundle itself")
     return Target(command, copy, target.environment, str(folder), target.schema)
 
 

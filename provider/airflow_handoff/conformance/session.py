@@ -1,4 +1,4 @@
-"""One run of the kit: which cases, against which claims, what is written beside the manifest."""
+"""Run the conformance suite, compare the results with a manifest, and save the evidence."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ from airflow_handoff.conformance.runner import CaseResult, Target, make_target, 
 from airflow_handoff.conformance.verdict import KNOWN, Known, Report, judge, read_known
 from airflow_handoff.exceptions import BundleError, ConformanceError
 
-#: The schema that the cases speak where no manifest says another.
+#: The schema version to use if no manifest specifies one.
 SCHEMA = "2026-06-16"
-#: Who supervised, as the evidence says it.
-#: Development versions go by their release: evidence would be out of date with each commit.
+#: The supervisor name recorded in evidence. It omits the development suffix so that evidence does not go
+#: stale with every commit.
 SUPERVISOR = f"airflow-provider-handoff {__version__.partition('.dev')[0]}"
 
 
 @dataclass(frozen=True)
 class Claimed:
-    """What a manifest says, as far as the kit needs it."""
+    """The parts of a capability manifest that the suite needs."""
 
     sdk: str
     version: str
@@ -38,9 +38,10 @@ class Claimed:
 
 
 def read_manifest(path: Path) -> Claimed:
-    """Read a manifest, with what the nearest ``handoff.toml`` says of its build files.
+    """
+    Read a manifest, using the build files configured in the nearest ``handoff.toml``.
 
-    :raises CapabilitiesError: where it cannot be read.
+    :raises CapabilitiesError: If the manifest cannot be read.
     """
     (source,) = sources_of((path,), find_config(path.resolve().parent))
     subject = read_subject(source)
@@ -54,7 +55,7 @@ def read_manifest(path: Path) -> Claimed:
 
 
 def find_known(manifest: Path | None) -> Path | None:
-    """Return the list of known failures beside a manifest or in its ``conformance`` folder."""
+    """Find the list of known failures next to a manifest or in its ``conformance`` directory."""
     if manifest is None:
         return None
     places = (manifest.parent / "conformance" / KNOWN, manifest.parent / KNOWN)
@@ -76,18 +77,19 @@ def conform(
     patience: float = 1.0,
     done: Callable[[CaseResult], None] = lambda _: None,
 ) -> Report:
-    """Run the cases against a target and compare what they show with what its manifest claims.
+    """
+    Run the cases against a target and compare the results with its manifest.
 
-    :param command: the target's program and arguments.
-    :param manifest: ``capabilities.yaml``; without it nothing is compared.
-    :param only: areas, dimensions or cases; all by default.
-    :param known: the list of known failures; by default the one beside the manifest.
-    :param bundle: the artifact, for the cases that look at it.
-    :param schema: in place of the manifest's.
-    :param patience: how many times as long as the cases say a program may take.
-    :param done: called with each result as it comes.
-    :raises ConformanceError: where something that was named cannot be used.
-    :raises CapabilitiesError: where the manifest cannot be read.
+    :param command: The target program and its arguments.
+    :param manifest: The path of ``capabilities.yaml``. If omitted, no claims are checked.
+    :param only: The areas, dimensions or cases to run. Defaults to all.
+    :param known: The list of known failures. Defaults to the one next to the manifest.
+    :param bundle: The bundle, for cases that inspect it.
+    :param schema: Overrides the schema version in the manifest.
+    :param patience: A multiplier for all timeouts.
+    :param done: Called with each result as it becomes available.
+    :raises ConformanceError: If a command, file or case selection is invalid.
+    :raises CapabilitiesError: If the manifest cannot be read.
     """
     cases = load_cases()
     chosen = choose(cases, only)
@@ -96,11 +98,11 @@ def conform(
     where = known or find_known(manifest)
     if where is not None:
         if not where.is_file():
-            raise ConformanceError(f"{where}: there is no such list of known failures")
+            raise ConformanceError(f"{where}: list of known failures not found")
         listed = read_known(where, cases)
-    spoken = schema or (claimed.schema if claimed else SCHEMA)
+    schema_version = schema or (claimed.schema if claimed else SCHEMA)
     target: Target = make_target(
-        command, bundle=bundle, env=env, pass_env=pass_env, directory=directory, schema=spoken
+        command, bundle=bundle, env=env, pass_env=pass_env, directory=directory, schema=schema_version
     )
     began = time.monotonic()
     results = run_cases([case.with_patience(patience) for case in chosen], target, jobs=jobs, done=done)
@@ -110,27 +112,30 @@ def conform(
         known=listed,
         sdk=claimed.sdk if claimed else "target",
         sdk_version=claimed.version or _packed_version(bundle) if claimed else "",
-        schema=spoken,
+        schema=schema_version,
         complete=len(chosen) == len(cases),
         seconds=time.monotonic() - began,
     )
 
 
 def _packed_version(bundle: Path | None) -> str:
-    """Return the release of the SDK that a bundle names, for one whose own files name none."""
+    """Return the SDK version from the bundle, for SDKs whose build files do not specify one."""
     try:
         return (bundle and described(bundle)["version"]) or ""
-    except BundleError:  # a case tells it
+    except BundleError:  # A conformance case reports this error.
         return ""
 
 
 def write_evidence(report: Report, manifest: Path) -> Path:
-    """Write what a complete run showed beside the manifest and return the file.
+    """
+    Save the results of a complete run next to the manifest and return the path.
 
-    :raises ConformanceError: where only some cases ran, or the kit itself failed.
+    :raises ConformanceError: If the run was partial or had an internal error.
     """
     if not report.complete or report.exit_code == 3:
-        what = "only some cases ran: leave --only out" if not report.complete else "the kit was at fault"
-        raise ConformanceError(f"no evidence is written, {what}")
+        what = (
+            "only some cases ran; omit --only" if not report.complete else "the suite had an internal error"
+        )
+        raise ConformanceError(f"Cannot write evidence: {what}")
     today = datetime.now(timezone.utc).date().isoformat()
     return write_evidence_beside(manifest, report.evidence(SUPERVISOR, today))

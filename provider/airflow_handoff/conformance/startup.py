@@ -1,4 +1,4 @@
-"""The first frame of a run, as schema 2026-06-16 has it."""
+"""Build the first message of a run, using schema 2026-06-16."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ DAG = "conformance"
 TI_ID = "00000000-0000-0000-0000-000000000017"
 
 
-#: What a Dag processor sends in place of the startup details.
+#: The message that a Dag processor sends instead of the startup details.
 PARSE_REQUEST = {
     "type": "DagFileParseRequest", "file": "/dags/prod/team/target", "bundle_path": "/dags/prod",
     "bundle_name": "prod", "callback_requests": [],
@@ -22,9 +22,11 @@ PARSE_REQUEST = {
 def startup_details(
     task_id: str, changes: Mapping[str, Any] | None = None, *, dag_id: str = DAG
 ) -> dict[str, Any]:
-    """Return the body of ``StartupDetails``.
+    """
+    Return the body of ``StartupDetails``.
 
-    :param changes: keys of ``ti``, of ``ti_context`` or of ``dag_run``; others go into ``ti_context``.
+    :param changes: Overrides for keys of ``ti``, ``ti_context`` or ``dag_run``. Unknown keys are added to
+        ``ti_context``.
     """
     ti: dict[str, Any] = {
         "id": TI_ID, "task_id": task_id, "dag_id": dag_id, "run_id": "manual__2026-11-30", "try_number": 1,

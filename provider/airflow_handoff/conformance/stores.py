@@ -1,4 +1,4 @@
-"""What a supervisor without Airflow has, and its answers: the bodies that the real one sends."""
+"""In-memory data for the simulated supervisor, with replies that match Airflow's."""
 
 from __future__ import annotations
 
@@ -12,15 +12,16 @@ from airflow_handoff.conformance.case import Holdings
 
 Body = dict[str, Any]
 _INSTANCE = re.compile(r"(.*)\[(\d+)\]$")
-#: When everything in the kit happened.
+#: The fixed timestamp used in all simulated data.
 MOMENT = datetime(2026, 11, 30, 10, 0, tzinfo=timezone.utc)
 
 
 class Stores:
-    """XComs, variables, connections, state stores, assets and questions of one run.
+    """
+    The XComs, variables, connections, state stores, assets and HITL request of one run.
 
-    :param has: what is in them at the start.
-    :param task_id: the task that runs; XComs of its own are those under this id.
+    :param has: The initial data.
+    :param task_id: The ID of the running task.
     """
 
     def __init__(self, has: Holdings, task_id: str) -> None:
@@ -41,16 +42,17 @@ class Stores:
                 self._xcoms[name, index, key] = value
 
     def answer(self, body: Mapping[str, Any]) -> Body | None:
-        """Return the body of the reply to a request; ``None`` is a reply too.
+        """
+        Return the reply body for a request.
 
-        What nobody here knows is answered as the real supervisor answers a task that it was written without.
+        ``None`` is an empty reply, which is also used for requests that have no handler here.
         """
         handler: Callable[[Mapping[str, Any]], Body | None] | None = getattr(self, f"_{body['type']}", None)
         return handler(body) if handler else None
 
     @property
     def holdings(self) -> Body:
-        """What is in the stores now; ``xcoms`` are those of the running task, by key."""
+        """The current data. ``xcoms`` contains only the running task's XComs, by key."""
         return {
             "variables": self.variables,
             "xcoms": {k: v for (task, _, k), v in self._xcoms.items() if task == self.task_id},
@@ -201,7 +203,7 @@ class Stores:
     def _ValidateInletsAndOutlets(self, body: Mapping[str, Any]) -> Body:
         return {"inactive_assets": [], "type": "InactiveAssetsResult"}
 
-    # -- runs and people
+    # -- Dag runs and HITL requests
 
     def _GetDagRunState(self, body: Mapping[str, Any]) -> Body:
         return {"state": "running", "type": "DagRunStateResult"}
@@ -255,7 +257,7 @@ def _name(uri: str) -> str:
     return uri.removeprefix("kit://")
 
 
-#: A run that an event has started and that still waits; Airflow 3.4 tells of it in the older schema, too.
+#: A queued Dag run created by an asset event. Airflow 3.4 also reports these in the older schema.
 _QUEUED_RUN: Body = {
     "run_id": "asset__1",
     "dag_id": "later",

@@ -1,4 +1,4 @@
-"""The fake supervisor: the supervisor's end of the wire, without Airflow, which does as a case says."""
+"""A simulated supervisor that runs without Airflow and injects the faults that a case specifies."""
 
 from __future__ import annotations
 
@@ -12,7 +12,15 @@ from typing import Any, Protocol
 
 from airflow_handoff.conformance.case import Misbehaviour
 from airflow_handoff.conformance.match import short
-from airflow_handoff.conformance.record import MOST, SHOWN, Entry, Record, frame_text, held, log_fields
+from airflow_handoff.conformance.record import (
+    MOST,
+    SHOWN,
+    Entry,
+    Record,
+    decoded_size,
+    frame_text,
+    log_fields,
+)
 from airflow_handoff.conformance.taken import DroppedLine, parse, parse_dags, taken_body, taken_line
 from airflow_handoff.coordinators.launch import Launch, Prepared, RunSettings
 from airflow_handoff.coordinators.run import Channel, Run, Stream
@@ -25,36 +33,38 @@ from airflow_handoff.wire.session import RequestReceived, RequestRefused
 from airflow_handoff.wire.states import Violation, error_response
 from airflow_handoff.wire.values import Request
 
-#: How many bytes of a reply go one by one, each when the one before was read; the rest goes at once.
+#: The number of leading bytes of a split reply to send individually, each after the previous one is read.
 SPLIT_BYTES = 24
-#: Seconds between two looks whether a byte was read, between two bytes where that cannot be seen, and for
-#: which a byte is waited for.
-SPLIT_LOOK, SPLIT_PAUSE, SPLIT_PATIENCE = 0.0005, 0.02, 15.0
-#: Seconds between TERM and KILL for a program that has to be ended.
+#: In seconds: the interval for polling whether a byte was read, the delay between bytes if polling is not
+#: possible, and the timeout per byte.
+SPLIT_POLL, SPLIT_PAUSE, SPLIT_TIMEOUT = 0.0005, 0.02, 15.0
+#: Seconds between SIGTERM and SIGKILL.
 GRACE = 0.2
-#: A frame of four bytes that are no MessagePack.
+#: A frame whose four-byte payload is invalid MessagePack.
 GARBAGE = b"\x00\x00\x00\x04\xc1\xc1\xc1\xc1"
-#: What is wrong with one run is told in so many lines at most.
+#: The maximum number of problems reported per run.
 REASONS = 20
-#: The id of a reply that nobody asked for.
+#: The ID of an unsolicited reply.
 STRAY_ID = 987_654
 
 
 class Answers(Protocol):
-    """Whoever knows the answers."""
+    """A source of replies to requests."""
 
     def answer(self, body: Mapping[str, Any]) -> dict[str, Any] | None:
         """Return the body of the reply to a request."""
 
 
 class FakeSupervisor:
-    """The :class:`~airflow_handoff.coordinators.run.Supervisor` of one run.
+    """
+    A simulated :class:`~airflow_handoff.coordinators.run.Supervisor` for one run.
 
-    :param startup: the body of the first frame.
-    :param answers: what the requests get.
-    :param misbehaviours: what is done otherwise; the first that fits a request counts.
-    :param watch: called with everything as it happens.
-    :param max_frame: bytes of the largest frame; where it is given the program may not say more than is kept.
+    :param startup: The body of the first frame.
+    :param answers: The source of replies.
+    :param misbehaviours: The faults to inject. The first one that matches a request applies.
+    :param watch: Called with each event as it occurs.
+    :param max_frame: The maximum frame size in bytes. If set, the program is also terminated when the record
+        is full.
     """
 
     def __init__(
@@ -76,7 +86,7 @@ class FakeSupervisor:
         self._frames, self._lines = FrameDecoder(), LineDecoder()
         self._max_frame = max_frame
         self._fatal = False
-        #: By the id of a frame to come: what is done wrong with it, and whether the program may end after it.
+        #: By reply ID: the fault to inject, and whether the program may exit after the reply.
         self._due: dict[int, tuple[Misbehaviour | None, bool]] = {0: (self._rule("StartupDetails"), False)}
         self._held: list[tuple[list[Any], bytes, bool]] = []
         self._outbox: deque[tuple[float, Callable[[], None], bool]] = deque()
@@ -86,9 +96,10 @@ class FakeSupervisor:
     def run(
         self, command: list[str], environment: dict[str, str], directory: str | None, limit: float
     ) -> Record:
-        """Run the program until it has ended, at most ``limit`` seconds, and return what happened.
+        """
+        Run the program for at most ``limit`` seconds and return the record.
 
-        :raises LaunchError: where this machine cannot even start a guard for it.
+        :raises LaunchError: If the watchdog process cannot be started.
         """
         limits = Limits(max_frame=self._max_frame) if self._max_frame else Limits()
         settings = RunSettings(startup_timeout=limit, kill_grace=GRACE, slow_fix="", limits=limits)
@@ -106,28 +117,28 @@ class FakeSupervisor:
         if host.failure is not None:
             record.startup_failed = str(host.failure)
         record.report = ended.report.to_body() if ended.report else None
-        self._note("kit", f"the process ended with {host.exit_code}")
+        self._note("kit", f"the process exited with code {host.exit_code}")
         return record
 
-    def _out_of_time(self) -> None:
-        self._broke(f"it did not end within {self._limit:g} s")
-        self._end(f"the limit of {self._limit:g} s is over; the process is ended")
+    def _timed_out(self) -> None:
+        self._add_problem(f"the program did not exit within {self._limit:g} s")
+        self._terminate(f"timed out after {self._limit:g} s; terminating the process")
 
-    def _end(self, why: str) -> None:
+    def _terminate(self, why: str) -> None:
         self._note("kit", why)
         self.record.stopped = True
         self._run.stop(None)
 
-    # -- what a run hands over
+    # Callbacks from the run loop
 
     def connected(self) -> None:
-        """Begin to send, and to look at the clock: until now the host itself did."""
+        """Start sending, and take over timeout enforcement from the host."""
         self._note("kit", "both channels are connected")
-        self._run.at(self._began + self._limit, self._out_of_time)
+        self._run.at(self._began + self._limit, self._timed_out)
         self._send_due()
 
     def received(self, channel: Channel, data: bytes) -> None:
-        """Write down each frame as it came, and which channel the program closes."""
+        """Record incoming frames, log lines and closed channels."""
         if not data and channel in ("comm", "logs"):
             self._note("kit", f"the task closed the {'comm' if channel == 'comm' else 'log'} channel")
             if channel == "logs":
@@ -136,45 +147,50 @@ class FakeSupervisor:
             for line in self._lines.feed(data) if data else self._lines.end():
                 self._take(line)
         if channel == "comm":
-            with contextlib.suppress(FrameViolation):  # the session says it
+            with contextlib.suppress(FrameViolation):  # The session reports the violation.
                 for frame in self._frames.feed(data):
                     content = decode_payload(frame)
-                    self._note("task", frame_text(content, third="carrier"), content, held(frame.payload))
+                    self._note(
+                        "task", frame_text(content, third="carrier"), content, decoded_size(frame.payload)
+                    )
                     if not self.record.full:
                         self.record.requests.append(taken_body(content[1]))
         if self.record.full and self._max_frame and not self.record.stopped:
-            self._broke(f"it said more than the {MOST >> 20} MiB that the kit holds")
-            self._end("it says too much; the process is ended")
+            self._add_problem(f"the program exceeded the output limit of {MOST >> 20} MiB")
+            self._terminate("too much output; terminating the process")
 
     def _take(self, line: Line) -> None:
         try:
-            self._log("logs", [taken_line(line)], held(line.data))
+            self._log("logs", [taken_line(line)], decoded_size(line.data))
         except DroppedLine as dropped:
             reason = str(dropped)[:SHOWN]
-            self._note("logs", f"(lost in Airflow: {reason})")
+            self._note("logs", f"(Airflow would drop this line: {reason})")
             self.record.dropped = self.record.dropped or reason
             if dropped.fatal and not self._fatal:
                 self._fatal = True
-                self._broke(f"a log line would end Airflow's supervisor: {reason}")
+                self._add_problem(f"a log line would crash Airflow's supervisor: {reason}")
 
     def parse(self, body: Any) -> Request:
-        """Type what the program sends, to a task's supervisor or to a Dag processor."""
+        """Parse a message as either a task supervisor or a Dag processor would."""
         return (parse if self._startup["type"] == "StartupDetails" else parse_dags)(body)
 
     def answer(self, request: RequestReceived) -> tuple[Mapping[str, Any] | None, Mapping[str, Any] | None]:
-        """Return the reply that the case wants."""
+        """Return the reply that the case specifies."""
         rule = self._rule(type(request.message).__name__)
         self._due[request.id] = rule, request.terminal
         do = rule.do if rule else "now"
         if do in ("signal", "abort") and self._run.host.runtime_pid:
-            self._note("kit", "TERM was sent to the runtime")
+            self._note("kit", "sent SIGTERM to the runtime")
             os.kill(self._run.host.runtime_pid, signal.SIGTERM)
             self.record.settled_at = self._now()
         body = self._answers.answer(request.body)
         if rule is None:
             return body, None
         if do == "error":
-            return None, {**error_response("the supervisor refuses", rule.status_code), "error": rule.error}
+            return None, {
+                **error_response("simulated supervisor error", rule.status_code),
+                "error": rule.error,
+            }
         if do == "error_body":
             detail = {"status_code": rule.status_code}
             return {"error": rule.error, "detail": detail, "type": "ErrorResponse"}, None
@@ -183,32 +199,32 @@ class FakeSupervisor:
         return ({**(body or {}), **rule.body} if do == "extend" else body), None
 
     def object_to(self, event: RequestRefused | Violation) -> None:
-        """Write down what no task may send."""
+        """Record an invalid request or a protocol violation."""
         if isinstance(event, RequestRefused):
-            self._broke(f"{event.type_name or 'a message without a type'}: {event.reason}")
+            self._add_problem(f"{event.type_name or 'a message without a type'}: {event.reason}")
             return
-        self._broke(event.reason)
+        self._add_problem(event.reason)
         self.record.stopped = True
-        self._note("kit", f"{event.reason}; nothing more is read, and the process is ended")
+        self._note("kit", f"{event.reason}; terminating the process")
 
-    def _broke(self, reason: str) -> None:
+    def _add_problem(self, reason: str) -> None:
         if reason not in self.record.broken and len(self.record.broken) < REASONS:
             self.record.broken.append(reason)
 
     def log(self, stream: Stream, records: Sequence[LogRecord]) -> None:
-        """Write down what was printed; of log lines what Airflow makes of them was written down before."""
+        """Record stdout and stderr. The log channel is recorded in :meth:`received`."""
         if stream != "logs":
             self._log(stream, records)
 
     def _log(self, stream: Stream, records: Sequence[LogRecord], size: int = 0) -> None:
         for record in records:
-            told = f"{record.level}: {str(record.event)[:200]}"
+            summary = f"{record.level}: {str(record.event)[:200]}"
             if record.fields:
-                told += f" {short(record.fields)}"
-            self._note(stream, told, log_fields(record, stream), size or len(record.event))
+                summary += f" {short(record.fields)}"
+            self._note(stream, summary, log_fields(record, stream), size or len(record.event))
 
     def emit(self, level: int, event: str, fields: Mapping[str, Any]) -> None:
-        """Write down what the run has to say."""
+        """Record a message from the run loop."""
         self._note("kit", event)
 
     def _rule(self, name: str) -> Misbehaviour | None:
@@ -219,7 +235,7 @@ class FakeSupervisor:
     # -- sending
 
     def send(self, host: Host, frame: bytes | bytearray) -> None:
-        """Send a frame, or do wrong with it what the case wants."""
+        """Send a frame, injecting any fault that the case specifies."""
         data = bytes(frame)
         content = decode_payload(next(FrameDecoder().feed(data)))
         rule, settles = self._due.pop(content[0], (None, False))
@@ -241,7 +257,7 @@ class FakeSupervisor:
             self._queue(self._hang_up)
             return
         if do == "garbage":
-            self._queue(lambda: self._write(GARBAGE, "four bytes that are no MessagePack"))
+            self._queue(lambda: self._write(GARBAGE, "four bytes of invalid MessagePack"))
             return
         if do == "slow" and rule:
             self._free_at = max(self._free_at, self._now()) + rule.seconds
@@ -252,8 +268,8 @@ class FakeSupervisor:
             for index in range(min(len(frame), SPLIT_BYTES)):
                 self._queue(lambda one=frame[index : index + 1]: self._write(one, ""), alone=True)  # type: ignore[misc]
             rest = frame[SPLIT_BYTES:]
-            told = frame_text(content) + "  (byte by byte)"
-            self._queue(lambda: self._write(rest, told, content, settles), alone=True)
+            summary = frame_text(content) + "  (byte by byte)"
+            self._queue(lambda: self._write(rest, summary, content, settles), alone=True)
             return
         for _ in range(2 if do == "twice" else 1):
             self._queue(lambda: self._write(frame, frame_text(content), content, settles))
@@ -263,19 +279,19 @@ class FakeSupervisor:
         self._send_due()
 
     def _is_read(self) -> bool:
-        """Say whether the runtime has read all that was sent, or has been waited for long enough."""
+        """Return whether the runtime has read all sent data, or the wait has timed out."""
         waited = self._now() - self._sent_at
         left = self._run.host.unread()
-        if left is None:  # this kernel does not say
+        if left is None:  # The kernel does not report unread bytes.
             return waited >= SPLIT_PAUSE
-        return left == 0 or waited >= SPLIT_PATIENCE
+        return left == 0 or waited >= SPLIT_TIMEOUT
 
     def _send_due(self) -> None:
-        """Do what is due, and come back when the next is."""
+        """Run the actions that are due and schedule the next one."""
         while self._outbox and self._run.started is not None:
             due, act, alone = self._outbox[0]
             if alone and due <= self._now() and not self._is_read():
-                due = self._now() + SPLIT_LOOK
+                due = self._now() + SPLIT_POLL
             if due > self._now():
                 self._run.at(self._began + due, self._send_due)
                 return

@@ -1,6 +1,7 @@
-"""What Airflow's own supervisor makes of what a program sends: it forgives less than this package's.
+"""
+Parse messages and log lines as Airflow's supervisor does, which is stricter than Handoff's.
 
-Followed are the supervisors of Airflow 3.3 and 3.4; where they differ, the stricter one.
+If Airflow 3.3 and 3.4 differ, the stricter behavior applies.
 """
 
 from __future__ import annotations
@@ -16,21 +17,22 @@ from airflow_handoff.wire.logs import LogRecord
 from airflow_handoff.wire.messages import InvalidMessage, parse_request
 from airflow_handoff.wire.values import Request
 
-#: The names that structlog has for levels, without ``notset``, which is dropped.
+#: The structlog level names, except ``notset``, which Airflow drops.
 _LEVELS: Mapping[str, Any] = {
     "debug": "debug", "info": "info", "warn": "warning", "warning": "warning", "error": "error",
     "exception": "error", "critical": "critical",
 }  # fmt: skip
-#: Fields that are parameters of the functions which a line's fields are passed to.
+#: Field names that collide with parameters of Airflow's logging functions.
 _FATAL = frozenset({"msg", "target", "self", "method_name", "positional_args"})
-#: Numbers above this are milliseconds for Airflow's models, and others seconds.
+#: Airflow's models interpret larger numbers as milliseconds and smaller ones as seconds.
 _SECONDS = 2e10
 
 
 class DroppedLine(ValueError):
-    """A line that does not reach the task log.
+    """
+    Raised for a line that would not reach the task log.
 
-    :param fatal: it ends the supervisor, too, and the task with it.
+    :param fatal: Whether the line would also crash the supervisor and fail the task.
     """
 
     def __init__(self, reason: str, *, fatal: bool = False) -> None:
@@ -39,45 +41,48 @@ class DroppedLine(ValueError):
 
 
 def taken_line(line: Line) -> LogRecord:
-    """Return the record that a line of the log channel becomes.
+    """
+    Parse a line from the log channel.
 
-    :raises DroppedLine: where it becomes none.
+    :raises DroppedLine: If Airflow would drop the line.
     """
     if line.missing:
-        raise DroppedLine(f"a line of more than {len(line.data)} bytes; the kit reads no longer ones")
+        raise DroppedLine(f"the line exceeds the test suite's limit of {len(line.data)} bytes")
     try:
         fields = msgspec.json.decode(line.data)
     except (msgspec.DecodeError, RecursionError) as error:
-        raise DroppedLine(f"a line is one JSON object in UTF-8: {error}") from None
+        raise DroppedLine(f"each line must be one JSON object in UTF-8: {error}") from None
     if not isinstance(fields, dict):
-        raise DroppedLine("a line is a JSON object, and something else came", fatal=True)
+        raise DroppedLine("each line must be a JSON object", fatal=True)
     if "level" not in fields:
-        raise DroppedLine("a record has the key `level`, and none came", fatal=True)
+        raise DroppedLine("the key `level` is missing", fatal=True)
     level = fields.pop("level")
     if not isinstance(level, str) or level not in _LEVELS:
         known = ", ".join(_LEVELS)
         fatal = isinstance(level, (list, dict))
-        raise DroppedLine(f"`level` is one of {known}, and {level!r} came", fatal=fatal)
+        raise DroppedLine(f"`level` must be one of {known}, got {level!r}", fatal=fatal)
     clash = _FATAL & fields.keys()
     if clash:
-        raise DroppedLine(f"no field may be called {min(clash)!r}; the text is `event`", fatal=True)
-    moment = fields.pop("timestamp", None)
-    if moment:
+        raise DroppedLine(
+            f"the field name {min(clash)!r} is reserved; put the message in `event`", fatal=True
+        )
+    timestamp = fields.pop("timestamp", None)
+    if timestamp:
         try:
-            moment = msgspec.convert(moment, datetime)
+            timestamp = msgspec.convert(timestamp, datetime)
         except msgspec.ValidationError:
-            reason = f"`timestamp` is a text such as 2026-11-30T10:00:00Z, and {moment!r} came"
+            reason = f"`timestamp` must be a string such as 2026-11-30T10:00:00Z, got {timestamp!r}"
             raise DroppedLine(reason, fatal=True) from None
     event, logger = fields.pop("event", None) or "", fields.pop("logger", None)
-    return LogRecord(event, _LEVELS[level], logger, _aware(moment) if moment else None, fields)
+    return LogRecord(event, _LEVELS[level], logger, _aware(timestamp) if timestamp else None, fields)
 
 
-def _aware(moment: datetime) -> datetime:
-    return moment if moment.tzinfo else moment.replace(tzinfo=timezone.utc)
+def _aware(timestamp: datetime) -> datetime:
+    return timestamp if timestamp.tzinfo else timestamp.replace(tzinfo=timezone.utc)
 
 
 class DagFileParsingResult(Request, frozen=True, kw_only=True):
-    """What a program says of its Dags; Airflow's Dag processor asks for it, and no task may send it."""
+    """The Dags that a program reports to the Dag processor. Tasks must not send this message."""
 
     fileloc: str
     serialized_dags: list[dict[str, Any]]
@@ -85,21 +90,23 @@ class DagFileParsingResult(Request, frozen=True, kw_only=True):
 
 
 def parse_dags(body: Any) -> Request:
-    """Type what a Dag processor is told.
+    """
+    Parse a message to the Dag processor.
 
-    :raises InvalidMessage: for anything else.
+    :raises InvalidMessage: If it is not a ``DagFileParsingResult``.
     """
     try:
         return msgspec.convert(body, DagFileParsingResult)
     except msgspec.ValidationError as error:
         name = body.get("type") if isinstance(body, dict) else None
-        raise InvalidMessage(name, f"DagFileParsingResult was expected: {error}", 422) from error
+        raise InvalidMessage(name, f"expected DagFileParsingResult: {error}", 422) from error
 
 
 def parse(body: Any) -> Request:
-    """Type a request; moments may be numbers, also in milliseconds.
+    """
+    Parse a request, accepting numeric timestamps in seconds or milliseconds.
 
-    :raises InvalidMessage: for one that Airflow drops without a reply.
+    :raises InvalidMessage: If Airflow would drop the request without replying.
     """
     late = {
         key: value / 1000
@@ -110,7 +117,7 @@ def parse(body: Any) -> Request:
 
 
 def taken_body(body: Any) -> Any:
-    """Return a request's body as Airflow's models take it: "3" is 3, and a text a moment."""
+    """Coerce a request body as Airflow's models do, for example from "3" to 3."""
     try:
         message = parse(body)
     except InvalidMessage:

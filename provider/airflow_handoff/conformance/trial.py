@@ -1,4 +1,4 @@
-"""One task against the fake supervisor, for developing; traces and their replay."""
+"""Run a single task against the simulated supervisor, and record or replay traces."""
 
 from __future__ import annotations
 
@@ -13,26 +13,28 @@ from typing import Any
 
 from airflow_handoff.bundles.metadata import parse_manifest
 from airflow_handoff.conformance.case import Holdings
-from airflow_handoff.conformance.record import Entry, Record, plain, revived
+from airflow_handoff.conformance.record import Entry, Record, revived
 from airflow_handoff.conformance.runner import Target
 from airflow_handoff.conformance.startup import startup_details
 from airflow_handoff.conformance.stores import Stores
 from airflow_handoff.conformance.supervisor import Answers, FakeSupervisor
 from airflow_handoff.exceptions import ConformanceError
 from airflow_handoff.wire.frames import encode_frame
+from airflow_handoff.wire.readable import plain
 from airflow_handoff.wire.values import DagRun, TaskInstance, TIRunContext
 
 Watch = Callable[[Entry], None]
-#: Keys that two recordings of the same program may differ in.
-_MOMENTS = ("end_date", "reschedule_date")
+#: Keys that are expected to differ between runs of the same program.
+_TIMESTAMP_KEYS = ("end_date", "reschedule_date")
 
 
 @dataclass(frozen=True)
 class Trial:
-    """What became of one run.
+    """
+    The result of one run.
 
-    :param record: everything that happened.
-    :param differences: of a replay: where the program asked for something else than the trace says.
+    :param record: The recorded events.
+    :param differences: For a replay, the requests that differed from the trace.
     """
 
     record: Record
@@ -45,58 +47,63 @@ class Trial:
             return self.record.startup_failed
         if self.record.report is None:
             code = self.record.exit_code
-            return f"the program ended with {code} and never said what became of the task"
+            return f"the program exited with code {code} without reporting a result"
         return str(self.record.report["state"])
 
     @property
     def sound(self) -> bool:
-        """The program has the task, which reported a state, and nothing that was sent was refused."""
-        told = self.record.report is not None and not self.removed
-        return told and not self.record.broken and not self.differences
+        """Whether the task exists, reported a state and sent only valid, expected messages."""
+        received = self.record.report is not None and not self.removed
+        return received and not self.record.broken and not self.differences
 
     @property
     def removed(self) -> bool:
-        """The program does not have the task."""
+        """Whether the program does not implement the task."""
         return (self.record.report or {}).get("state") == "removed"
 
 
 def split_task(name: str) -> tuple[str, str]:
-    """Return Dag id and task id of ``dag.task``.
+    """
+    Split ``dag.task`` into a Dag ID and a task ID.
 
-    :raises ConformanceError: where there is no dot.
+    :raises ConformanceError: If either part is missing.
     """
     dag_id, _, task_id = name.partition(".")
     if not dag_id or not task_id:
-        raise ConformanceError(f"a task is named DAG.TASK, and {name!r} came")
+        raise ConformanceError(f"Expected a task name in the form DAG.TASK, got {name!r}")
     return dag_id, task_id
 
 
 def why_removed(target: Target, task: str) -> str:
-    """Say that a program does not have a task, and which ones it names when it is asked as our SDKs are."""
+    """Build the error for a missing task, with suggestions if the program supports ``--airflow-metadata``."""
     try:
-        asked = [*target.command, "--airflow-metadata"]
-        told = subprocess.run(  # noqa: S603  # the user's own program, which has just run
-            asked,
+        sent = [*target.command, "--airflow-metadata"]
+        received = subprocess.run(  # noqa: S603  # the user's own program, which has just run
+            sent,
             capture_output=True,
             env=dict(target.environment),
             cwd=target.directory,
             timeout=5,
             check=True,
         ).stdout
-        dags = parse_manifest(told).dags
+        dags = parse_manifest(received).dags
     except (OSError, ValueError, subprocess.SubprocessError):
         return f"the program does not have {task}"
     names = [f"{dag_id}.{name}" for dag_id, dag in dags.items() for name in dag.tasks]
     near = difflib.get_close_matches(task, names, n=1)
-    hint = f"did you mean {near[0]}?" if near else f"it has {', '.join(names)}"
+    hint = f"did you mean {near[0]}?" if near else f"available tasks: {', '.join(names)}"
     return f"the program does not have {task}; {hint}"
 
 
 def misspelt(key: str) -> str | None:
-    """Say which field of the startup details a key nearly is; of later schemas there may be more."""
+    """
+    Return an error if a key looks like a misspelled startup field.
+
+    Other keys may be from newer schemas.
+    """
     names = [name for part in (TaskInstance, TIRunContext, DagRun) for name in part.__struct_fields__]
     near = difflib.get_close_matches(key, names, n=1)
-    return f"there is no {key!r}; did you mean {near[0]!r}?" if near and key not in names else None
+    return f"unknown field {key!r}; did you mean {near[0]!r}?" if near and key not in names else None
 
 
 def try_task(
@@ -108,13 +115,14 @@ def try_task(
     limit: float = 300.0,
     watch: Watch = lambda _: None,
 ) -> Trial:
-    """Run one task.
+    """
+    Run one task.
 
-    :param task: ``DAG.TASK``; a task id may hold dots.
-    :param has: what the supervisor has.
-    :param changes: of the startup details.
-    :param limit: seconds.
-    :param watch: called with everything as it happens.
+    :param task: The task as ``DAG.TASK``. The task ID may contain dots.
+    :param has: The supervisor's initial data.
+    :param changes: Overrides for the startup details.
+    :param limit: The timeout in seconds.
+    :param watch: Called with each event as it occurs.
     """
     dag_id, task_id = split_task(task)
     stores = Stores(has, task_id)
@@ -124,12 +132,12 @@ def try_task(
     return Trial(record)
 
 
-#: JSON may have them in a text, and readers of lines end one there.
+#: Characters that are valid in JSON strings but that line-based readers treat as line breaks.
 _LINE_ENDS = re.compile("[\x85\N{LINE SEPARATOR}\N{PARAGRAPH SEPARATOR}]")
 
 
 def write_trace(record: Record, path: Path) -> None:
-    """Write a record as JSON lines: times, who, what; frames with their bytes in hex."""
+    """Write a record as JSON Lines, including the hex-encoded bytes of each frame."""
     lines = []
     for entry in record.entries:
         frame = entry.source in ("task", "supervisor") and isinstance(entry.content, list)
@@ -146,38 +154,39 @@ def write_trace(record: Record, path: Path) -> None:
 
 @dataclass
 class _Recorded(Answers):
-    """Answers requests in the order in which a trace has them."""
+    """Replies to requests in the order recorded in a trace."""
 
     exchanges: list[tuple[Any, Any, Any]]
     differences: list[str] = field(default_factory=list)
     position: int = 0
 
     def answer(self, body: Mapping[str, Any]) -> dict[str, Any] | None:
-        """Return what the trace says; a request that it does not have at this place is a difference."""
+        """Return the next recorded reply, and note if the request differs from the recorded one."""
         if self.position >= len(self.exchanges):
             self.differences.append(f"the trace has no request {self.position + 1}: {body.get('type')}")
             return None
-        asked, told, error = self.exchanges[self.position]
+        sent, received, error = self.exchanges[self.position]
         self.position += 1
-        if _still(asked) != _still(body):
+        if _comparable(sent) != _comparable(body):
             self.differences.append(
-                f"request {self.position}: the trace has {json.dumps(plain(asked), ensure_ascii=False)} and "
-                f"{json.dumps(plain(dict(body)), ensure_ascii=False)} came"
+                f"request {self.position}: expected {json.dumps(plain(sent), ensure_ascii=False)}, got "
+                f"{json.dumps(plain(dict(body)), ensure_ascii=False)}"
             )
-        found: dict[str, Any] | None = told if error is None else error
+        found: dict[str, Any] | None = received if error is None else error
         return found
 
 
-def _still(body: Any) -> Any:
+def _comparable(body: Any) -> Any:
     if not isinstance(body, Mapping):
         return body
-    return {key: value for key, value in body.items() if key not in _MOMENTS and value is not None}
+    return {key: value for key, value in body.items() if key not in _TIMESTAMP_KEYS and value is not None}
 
 
 def replay(target: Target, trace: Path, *, limit: float = 300.0, watch: Watch = lambda _: None) -> Trial:
-    """Run the program against a recorded trace: the same start, the same answers.
+    """
+    Run the program with the startup details and replies from a trace.
 
-    :raises ConformanceError: where the file is no trace.
+    :raises ConformanceError: If the file is not a valid trace.
     """
     startup, exchanges = _read_trace(trace)
     answers = _Recorded(exchanges)
@@ -187,30 +196,30 @@ def replay(target: Target, trace: Path, *, limit: float = 300.0, watch: Watch = 
     differences = list(answers.differences)
     if answers.position < len(exchanges):
         left = exchanges[answers.position][0]
-        differences.append(f"request {answers.position + 1} of the trace did not come: {left.get('type')}")
+        differences.append(f"request {answers.position + 1} of the trace was not sent: {left.get('type')}")
     return Trial(record, tuple(differences))
 
 
 def _read_trace(path: Path) -> tuple[dict[str, Any], list[tuple[Any, Any, Any]]]:
     startup: dict[str, Any] | None = None
-    asked: list[tuple[int, Any]] = []
-    told: dict[int, list[tuple[Any, Any]]] = {}
+    sent: list[tuple[int, Any]] = []
+    received: dict[int, list[tuple[Any, Any]]] = {}
     try:
         for line in path.read_text(encoding="utf-8").strip().split("\n"):
             entry = json.loads(line)
             content = revived(entry.get("content"))
             if entry["source"] == "task":
-                asked.append((content[0], content[1]))
+                sent.append((content[0], content[1]))
             elif entry["source"] == "supervisor" and startup is None:
                 startup = content[1]
             elif entry["source"] == "supervisor":
-                told.setdefault(content[0], []).append((content[1], content[2]))
+                received.setdefault(content[0], []).append((content[1], content[2]))
     except (ValueError, KeyError, TypeError, IndexError, OSError) as error:
-        raise ConformanceError(f"{path} is no trace of `handoff run --trace`: {error}") from None
+        raise ConformanceError(f"{path} is not a trace from `handoff run --trace`: {error}") from None
     if startup is None:
-        raise ConformanceError(f"{path} is a trace without startup details: nothing was sent to that program")
+        raise ConformanceError(f"The trace {path} has no startup details: nothing was sent to the program")
     exchanges = []
-    for number, body in asked:
-        answers = told.get(number) or [(None, None)]
+    for number, body in sent:
+        answers = received.get(number) or [(None, None)]
         exchanges.append((body, *(answers.pop(0) if len(answers) > 1 else answers[0])))
     return startup, exchanges

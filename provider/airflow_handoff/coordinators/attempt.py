@@ -194,7 +194,7 @@ def run_method(work: Callable[[RunningTask], Terminal], task: Mapping[str, Any])
     :param work: returns how the task ended; an exception fails it, or retries it where a retry is left.
     :param task: Airflow's keyword arguments of ``execute_task``.
     """
-    from airflow_handoff.wire.ending import settle
+    from airflow_handoff.wire.ending import normalize_terminal
 
     supervisor = TaskSupervisor(task, pid=os.getpid())
     running = RunningTask(supervisor, supervisor.begin())
@@ -202,7 +202,7 @@ def run_method(work: Callable[[RunningTask], Terminal], task: Mapping[str, Any])
     if not supervisor.is_gone:  # cleared while it was queued
         try:
             report = work(running)
-            _, body, note = settle(report, report.to_body(), should_retry=supervisor.should_retry)
+            _, body, note = normalize_terminal(report, report.to_body(), should_retry=supervisor.should_retry)
             if note:
                 supervisor.emit(_WARNING, note, {})
             if not supervisor.is_gone:

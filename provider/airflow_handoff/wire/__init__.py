@@ -1,1 +1,1 @@
-"""The wire between a supervisor and a language runtime, Sans-I/O: bytes in, values out."""
+"""Sans-I/O implementation of the wire protocol between a supervisor and a language runtime."""

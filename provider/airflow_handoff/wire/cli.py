@@ -1,4 +1,4 @@
-"""``handoff wire``: the schema of the messages, and frames made readable."""
+"""The ``handoff wire`` commands."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _FILE = click.Path(path_type=Path, dir_okay=False, allow_dash=True)
 
 @click.group("wire")
 def wire() -> None:
-    """What a task and its supervisor say to each other.
+    """Inspect the wire protocol between a task and its supervisor.
 
     \b
     Examples:
@@ -24,7 +24,9 @@ def wire() -> None:
 
 
 @wire.command("schema")
-@click.option("--output", type=click.Path(path_type=Path, dir_okay=False), help="Write to this file instead.")
+@click.option(
+    "--output", type=click.Path(path_type=Path, dir_okay=False), help="Write to this file, not stdout."
+)
 def schema(output: Path | None) -> None:
     """Print the JSON Schema of all messages.
 
@@ -45,12 +47,14 @@ def schema(output: Path | None) -> None:
 
 @wire.command("decode")
 @click.argument("file", type=_FILE)
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON array a frame.")
+@click.option("--json", "as_json", is_flag=True, help="Print one JSON array per frame.")
 def decode(file: Path, as_json: bool) -> None:
-    """Print the frames in FILE readably; `-` is the standard input.
+    """Decode and print the frames in FILE. Use `-` for standard input.
 
-    FILE holds frames one behind the other, their hex, or a trace of `handoff run --trace`. Exit code 0: all
-    frames are sound; 1: one is broken, and what came before it is printed; 2: the file cannot be read.
+    FILE contains binary frames, hex-encoded frames, or a trace from `handoff run --trace`.
+
+    Exit codes: 0 if all frames are valid, 1 if a frame is invalid (earlier frames are still printed), 2 if
+    the file cannot be read.
 
     \b
     Examples:
@@ -63,7 +67,7 @@ def decode(file: Path, as_json: bool) -> None:
     try:
         data = sys.stdin.buffer.read() if str(file) == "-" else file.read_bytes()
     except OSError as error:
-        click.echo(f"Error: {file} cannot be read: {error.strerror}.", err=True)
+        click.echo(f"Error: Cannot read {file}: {error.strerror}.", err=True)
         raise SystemExit(2) from None
     count = 0
     try:
@@ -83,13 +87,13 @@ def decode(file: Path, as_json: bool) -> None:
             if rest and rest[0]:
                 click.echo(f"    third element: {json.dumps(rest[0], ensure_ascii=False)}")
     except WireError as error:
-        click.echo(f"Error: behind {count} sound frames: {error}.", err=True)
+        click.echo(f"Error after {count} valid frames: {error}.", err=True)
         raise SystemExit(1) from None
 
 
-@wire.command("reference", short_help="Print every message with its fields, as Markdown.")
+@wire.command("reference", short_help="Print the message reference as Markdown.")
 def reference() -> None:
-    """Print the sections of `docs/messages.md`: every message with its fields, its reply and an example."""
+    """Print every message with its fields, its reply and an example, as Markdown."""
     from airflow_handoff.wire.reference import index, sections
 
     click.echo(f"{index()}\n{sections()}")

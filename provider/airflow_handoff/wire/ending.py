@@ -1,4 +1,4 @@
-"""How a run ends: the terminal message that counts, or why there is none."""
+"""Determine the outcome of a task from its terminal message and exit code."""
 
 from __future__ import annotations
 
@@ -12,12 +12,13 @@ from airflow_handoff.wire.requests import RetryTask, SucceedTask, TaskState, Ter
 
 @dataclass(frozen=True)
 class Outcome:
-    """What became of the task, once its process has ended.
+    """
+    The outcome of a task after its process has exited.
 
-    :param report: the terminal message that counts, or ``None`` where there is none.
-    :param failure: one line for the task log that says why there is none, else ``None``.
-    :param exit_code: as the caller gave it; negative for a signal.
-    :param should_retry: whether Airflow would try a failed attempt again.
+    :param report: The accepted terminal message, if any.
+    :param failure: A log message that explains why there is no report, otherwise ``None``.
+    :param exit_code: The exit code, negative if a signal killed the process.
+    :param should_retry: Whether Airflow would retry a failed attempt.
     """
 
     report: Terminal | None
@@ -26,9 +27,10 @@ class Outcome:
     should_retry: bool
 
     def terminal(self, now: datetime) -> Terminal:
-        """Return the report, or the message that stands for the failure.
+        """
+        Return the reported terminal message, or build one for the failure.
 
-        :param now: an aware time, the end of a failed attempt.
+        :param now: The timezone-aware end date to use for a failed attempt.
         """
         if self.report is not None:
             return self.report
@@ -37,19 +39,20 @@ class Outcome:
         return TaskState(state="failed", end_date=now)
 
 
-#: How a failure begins where a program ended without a terminal message.
+#: Prefix of the error for a program that exits without a terminal message.
 SILENT = "The program ended without reporting a result"
 
 
-def settle(
+def normalize_terminal(
     message: Terminal, body: dict[str, Any], *, should_retry: bool
 ) -> tuple[Terminal, dict[str, Any], str | None]:
-    """Turn a terminal message into one that Airflow takes.
+    """
+    Convert a terminal message into one that Airflow accepts.
 
-    Lists that the API server refuses as null become empty, and a retry that Airflow would not stop becomes a
-    failure.
+    Null lists become empty because the API server does not accept null. A retry becomes a failure if no
+    retries remain, because Airflow does not enforce the limit itself.
 
-    :returns: the message, its map, and one line for the task log where its meaning changed.
+    :returns: The message, its body, and a log message if the meaning changed.
     """
     if isinstance(message, SucceedTask):
         outlets, events = message.task_outlets or [], message.outlet_events or []
@@ -69,14 +72,14 @@ def settle(
             state="failed", end_date=message.end_date, rendered_map_index=message.rendered_map_index
         )
         reason = f": {message.retry_reason}" if message.retry_reason else ""
-        return failed, failed.to_body(), f"The task asked for a retry and has none left; it failed{reason}."
+        return failed, failed.to_body(), f"The task failed with no retries left{reason}."
     return message, body, None
 
 
 def describe_exit(exit_code: int | None) -> str:
-    """Say in words how a process ended."""
+    """Describe an exit code or the signal that killed the process."""
     if exit_code is None:
-        return "its exit code is not known"
+        return "exit code unknown"
     if exit_code >= 0:
         return f"exit code {exit_code}"
     try:

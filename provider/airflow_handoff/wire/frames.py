@@ -1,7 +1,8 @@
-"""Length-prefixed MessagePack frames: bytes in, payloads out.
+"""
+Encode and decode length-prefixed MessagePack frames.
 
-A frame is a 4-byte big-endian length followed by that many bytes of MessagePack. Memory grows with the bytes
-that were received, never with the length that a peer claims, and every byte is looked at once.
+A frame is a 4-byte big-endian length followed by that many bytes of MessagePack. Decoding takes linear time.
+Memory use depends on the bytes received, not on the length that the peer declares.
 """
 
 from __future__ import annotations
@@ -15,35 +16,37 @@ import msgspec
 from airflow_handoff.exceptions import WireError
 from airflow_handoff.wire.limits import DEFAULT_MAX_FRAME
 
-#: Bytes of the length in front of every frame.
+#: Size of the length prefix, in bytes.
 HEADER_SIZE = 4
-#: The largest payload that the 4-byte length can name, in bytes.
+#: The largest payload size that fits in the length prefix.
 LARGEST_FRAME = 2**32 - 1
-#: A length above the cap that is not above this with its bytes turned round was sent little-endian.
+#: An oversized length was probably sent little-endian if its byte-swapped value is at most this.
 LIKELY_FRAME = 2**16 - 1
 
 
 class FrameViolation(WireError):
-    """The peer broke the framing or the MessagePack inside it; the peer is at fault.
+    """
+    Raised when the peer sends invalid framing or invalid MessagePack.
 
-    :param reason: what was expected and what came, without a full stop.
-    :param offset: bytes of the stream before the first byte of the offending frame.
-    :param in_sync: whether the stream can still be read after this frame.
+    :param reason: A description of the problem, without a final period.
+    :param offset: The byte offset of the invalid frame in the stream.
+    :param in_sync: Whether later frames can still be read.
     """
 
     def __init__(self, reason: str, offset: int, *, in_sync: bool) -> None:
-        super().__init__(f"broken frame at byte {offset} of the comm channel: {reason}")
+        super().__init__(f"Invalid frame at byte {offset} of the comm channel: {reason}")
         self.reason = reason
         self.offset = offset
         self.in_sync = in_sync
 
 
 class UnencodableFrame(WireError):
-    """A value that cannot be sent: too large for a frame, or of a type that MessagePack has no form for.
+    """
+    Raised when a value is too large for a frame or cannot be encoded as MessagePack.
 
-    The sender is at fault, and nothing was written.
+    Nothing has been written to the stream.
 
-    :param reason: what was expected and what came.
+    :param reason: A description of the problem.
     """
 
     def __init__(self, reason: str) -> None:
@@ -52,10 +55,11 @@ class UnencodableFrame(WireError):
 
 
 class Frame(NamedTuple):
-    """One complete payload and where it began.
+    """
+    A complete payload and its position in the stream.
 
-    :param offset: bytes of the stream before the frame's length.
-    :param payload: the MessagePack bytes; owned by the receiver.
+    :param offset: The byte offset of the length prefix.
+    :param payload: The MessagePack bytes, owned by the receiver.
     """
 
     offset: int
@@ -63,44 +67,46 @@ class Frame(NamedTuple):
 
 
 class FrameDecoder:
-    """Cut a byte stream into frames.
+    """
+    Split a byte stream into frames.
 
-    :param max_frame: the largest payload that is accepted, in bytes.
+    :param max_frame: The maximum payload size, in bytes.
     """
 
     def __init__(self, max_frame: int = DEFAULT_MAX_FRAME) -> None:
         self.max_frame = max_frame
         self._offset = 0
-        # A length of zero means that the header is being read; what came of header or body is in _partial.
+        # Zero while the header is being read. _partial buffers an incomplete header or payload.
         self._length = 0
         self._partial = bytearray()
         self._violation: FrameViolation | None = None
 
     @property
     def offset(self) -> int:
-        """Bytes of the stream before the frame that is being read."""
+        """The byte offset of the current frame in the stream."""
         return self._offset
 
     @property
     def pending(self) -> int:
-        """Bytes that were received of a frame that is not complete yet, its length included."""
+        """The number of bytes received for an incomplete frame, including its header."""
         return len(self._partial) + (HEADER_SIZE if self._length else 0)
 
     def feed(self, data: bytes | bytearray | memoryview) -> Iterator[Frame]:
-        """Take bytes as they come and yield every frame that they complete.
+        """
+        Consume bytes and yield each completed frame.
 
         The iterator must be exhausted before the next call.
 
-        :param data: the next bytes of the stream, cut anywhere.
-        :raises FrameViolation: for a length of zero or above ``max_frame``, after the frames in front of it;
-            and again on every later call.
+        :param data: The next chunk of the stream. It does not have to end at a frame boundary.
+        :raises FrameViolation: If a length is zero or exceeds ``max_frame``. Earlier frames are yielded
+            first, and every later call raises again.
         """
         if self._violation is not None and len(data):
             raise self._violation
         size = len(data)
         if not self._partial and not self._length and size > HEADER_SIZE:
             length = int.from_bytes(data[:HEADER_SIZE], "big")
-            if length == size - HEADER_SIZE and length <= self.max_frame:  # most come alone and in one piece
+            if length == size - HEADER_SIZE and length <= self.max_frame:  # Fast path: exactly one frame.
                 frame = Frame(self._offset, bytes(data[HEADER_SIZE:]))
                 self._offset += size
                 yield frame
@@ -114,13 +120,13 @@ class FrameDecoder:
             if len(piece) < wanted:
                 self._partial += piece
                 return
-            # What arrived in one piece is copied once and never joined.
+            # A payload that arrives in one chunk is copied only once.
             whole: bytes | bytearray = bytes(piece)
             if self._partial:
                 self._partial += piece
                 whole, self._partial = self._partial, bytearray()
             if not self._length:
-                self._announce(int.from_bytes(whole, "big"))
+                self._set_length(int.from_bytes(whole, "big"))
                 continue
             frame = Frame(self._offset, whole)
             self._offset += HEADER_SIZE + self._length
@@ -128,41 +134,45 @@ class FrameDecoder:
             del whole
             yield frame
 
-    def _announce(self, length: int) -> None:
+    def _set_length(self, length: int) -> None:
         if length == 0:
-            self._break("a frame holds at least one byte and this one says it holds none")
+            self._fail("expected at least 1 byte, got a length of 0")
         if length > self.max_frame:
-            claims = f"this one claims {length}{_hint(length)}"
-            self._break(f"a frame holds at most {self.max_frame} bytes, {claims}")
+            self._fail(f"expected at most {self.max_frame} bytes, got a length of {length}{_hint(length)}")
         self._length = length
 
-    def _break(self, reason: str) -> None:
+    def _fail(self, reason: str) -> None:
         self._violation = FrameViolation(reason, self._offset, in_sync=False)
         raise self._violation
 
     def end(self) -> None:
-        """Say that the stream has ended.
+        """
+        Signal the end of the stream.
 
-        :raises FrameViolation: where it ended inside a frame.
+        :raises FrameViolation: If the last frame is incomplete.
         """
         if self._violation is None and self.pending:
-            claimed = f"{self._length} bytes were announced" if self._length else "an unfinished length"
-            came = len(self._partial)
-            hint = "; send the length big-endian" if self._length and _turned(self._length) == came else ""
-            self._break(f"the stream ended inside a frame: {claimed}, {came} bytes came{hint}")
+            claimed = f"{self._length} bytes" if self._length else "a 4-byte length"
+            actual = len(self._partial)
+            hint = (
+                "; send the length big-endian"
+                if self._length and _byte_swapped(self._length) == actual
+                else ""
+            )
+            self._fail(f"the stream ended inside a frame: expected {claimed}, got {actual} bytes{hint}")
 
 
 def _hint(length: int) -> str:
-    """Say what a length above the cap probably comes of."""
-    turned, text = _turned(length), length.to_bytes(HEADER_SIZE, "big")
-    if turned <= LIKELY_FRAME:
-        return f"; it is {turned} with the bytes turned round: send the length big-endian"
+    """Suggest the likely cause of an oversized length."""
+    swapped, text = _byte_swapped(length), length.to_bytes(HEADER_SIZE, "big")
+    if swapped <= LIKELY_FRAME:
+        return f" ({swapped} if read as little-endian); send the length big-endian"
     if text.isascii() and text.decode().isprintable():
-        return f", the text {text.decode()!r}: nothing but frames may be written to this channel"
-    return "; store so much elsewhere, and send where it is" if length < 2**31 else ""
+        return f" (the text {text.decode()!r}); write only frames to this channel"
+    return "; store large values externally and send a reference" if length < 2**31 else ""
 
 
-def _turned(length: int) -> int:
+def _byte_swapped(length: int) -> int:
     return int.from_bytes(length.to_bytes(HEADER_SIZE, "little"), "big")
 
 
@@ -170,9 +180,10 @@ _SCALARS: tuple[Any, ...] = (str, int, float, bytes)
 
 
 def plain(value: Any) -> Any:
-    """Reduce a subclass of a builtin, a mapping, a sequence or a pydantic model to what MessagePack can hold.
+    """
+    Convert a builtin subclass, mapping, sequence or Pydantic model to a MessagePack type.
 
-    :raises TypeError: for anything else.
+    :raises TypeError: If the value has any other type.
     """
     if isinstance(value, datetime.datetime):
         return datetime.datetime.combine(value.date(), value.timetz())
@@ -197,40 +208,42 @@ _decoder = msgspec.msgpack.Decoder()
 
 
 def encode_frame(content: Sequence[Any], max_frame: int = DEFAULT_MAX_FRAME) -> bytearray:
-    """Return the bytes of one frame, its length included.
+    """
+    Encode one frame, including its length prefix.
 
     :param content: ``[id, body]``, ``[id, body, carrier]`` or ``[id, body, error]``.
-    :param max_frame: the largest payload to produce, in bytes; never more than 2**32 - 1.
-    :raises UnencodableFrame: for a larger payload or a value that MessagePack cannot hold.
+    :param max_frame: The maximum payload size in bytes, capped at 2**32 - 1.
+    :raises UnencodableFrame: If the payload is too large or cannot be encoded as MessagePack.
     """
     buffer = bytearray(256)
     try:
         _encoder.encode_into(content, buffer, HEADER_SIZE)
     except (TypeError, ValueError, OverflowError, RecursionError, NotImplementedError) as error:
-        raise UnencodableFrame(f"only what MessagePack can hold is sent: {error}") from error
+        raise UnencodableFrame(f"cannot encode the value as MessagePack: {error}") from error
     length = len(buffer) - HEADER_SIZE
     limit = min(max_frame, LARGEST_FRAME)
     if length > limit:
-        raise UnencodableFrame(f"a frame holds at most {limit} bytes, this one would hold {length}")
+        raise UnencodableFrame(f"the frame is too large: expected at most {limit} bytes, got {length}")
     buffer[:HEADER_SIZE] = length.to_bytes(HEADER_SIZE, "big")
     return buffer
 
 
 def decode_payload(frame: Frame) -> list[Any]:
-    """Return the array in a frame, whose first element is an integer id and which has at least two elements.
+    """
+    Decode a frame into an array of at least two elements that starts with an integer ID.
 
-    :raises FrameViolation: for anything else; the stream stays readable.
+    :raises FrameViolation: If the payload is anything else. Later frames can still be read.
     """
     try:
         content = _decoder.decode(frame.payload)
     except (msgspec.MsgspecError, RecursionError, ValueError, OverflowError) as error:
         raise FrameViolation(f"not MessagePack: {error}", frame.offset, in_sync=True) from error
     if not isinstance(content, list):
-        raise _shape(frame, f"an array was expected and {_kind(content)} came")
+        raise _shape(frame, f"expected an array, got {_kind(content)}")
     if len(content) < 2:
-        raise _shape(frame, f"an array of two or three was expected and one of {len(content)} came")
+        raise _shape(frame, f"expected an array of 2 or 3 elements, got {len(content)}")
     if type(content[0]) is not int:
-        raise _shape(frame, f"an integer id was expected and {_kind(content[0])} came")
+        raise _shape(frame, f"expected an integer id, got {_kind(content[0])}")
     return content
 
 
@@ -241,7 +254,7 @@ def _shape(frame: Frame, reason: str) -> FrameViolation:
 _KINDS = {
     dict: "a map",
     list: "an array",
-    str: "a text",
+    str: "a string",
     bytes: "binary",
     bool: "a boolean",
     float: "a float",

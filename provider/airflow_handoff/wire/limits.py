@@ -1,26 +1,28 @@
-"""The schema and how much of a peer's data is held; light, for those who launch a program."""
+"""Schema versions and size limits, in a module that is cheap to import before a launch."""
 
 from __future__ import annotations
 
 import msgspec
 
-#: The newest supervisor schema that this package speaks; it has all messages and fields of the older one.
+#: The newest supported supervisor schema. It is a superset of the older one.
 SCHEMA_VERSION = "2026-10-30"
-#: The oldest, which Airflow 3.3 speaks.
+#: The oldest supported schema, used by Airflow 3.3.
 OLDEST_SCHEMA_VERSION = "2026-06-16"
-#: The largest payload that is read or written unless the caller says otherwise, in bytes.
+#: The default maximum payload size, in bytes.
 DEFAULT_MAX_FRAME = 512 * 1024 * 1024
-#: The longest line that is kept whole unless the caller says otherwise, in bytes.
+#: The default maximum line length, in bytes.
 DEFAULT_MAX_LINE = 1024 * 1024
-#: How deep lists and maps may lie in each other in a request: Airflow's own models take 250 levels.
+#: The maximum nesting depth of lists and maps in a request. Airflow's models accept 250 levels.
 MAX_NESTING = 200
 
 
 class Limits(msgspec.Struct, frozen=True):
-    """How much of a peer's data is held at once.
+    """
+    Limits on the data buffered for a peer.
 
-    :param max_frame: the largest payload of a frame, in bytes, both ways.
-    :param max_line: the longest log or output line, in bytes; the rest is cut with a mark.
+    :param max_frame: The maximum payload size in either direction, in bytes.
+    :param max_line: The maximum length of a log or output line, in bytes. Longer lines are truncated and
+        marked.
     """
 
     max_frame: int = DEFAULT_MAX_FRAME

@@ -1,4 +1,4 @@
-"""Cut a byte stream into lines, each kept up to a cap, in time linear in the bytes received."""
+"""Split a byte stream into lines of bounded length, in linear time."""
 
 from __future__ import annotations
 
@@ -8,25 +8,27 @@ from airflow_handoff.wire.limits import DEFAULT_MAX_LINE
 
 
 class Line(NamedTuple):
-    """One line without its newline.
+    """
+    A line without its trailing newline.
 
-    :param data: its bytes, at most the cap.
-    :param missing: how many more bytes it had.
+    :param data: The bytes of the line, up to the length limit.
+    :param missing: The number of truncated bytes.
     """
 
     data: bytes
     missing: int = 0
 
     def text(self) -> str:
-        """Return the line as text: bytes that are not UTF-8 as ``\\xNN``, and a mark where it was cut."""
+        r"""Decode the line, escaping invalid UTF-8 as ``\xNN`` and marking any truncation."""
         text = self.data.decode("utf-8", "backslashreplace")
-        return f"{text}... [cut: {self.missing} more bytes]" if self.missing else text
+        return f"{text}... [truncated: {self.missing} more bytes]" if self.missing else text
 
 
 class LineDecoder:
-    """Cut bytes into lines.
+    """
+    Split a byte stream into lines.
 
-    :param max_line: how many bytes of a line are kept.
+    :param max_line: The length in bytes at which lines are truncated.
     """
 
     def __init__(self, max_line: int = DEFAULT_MAX_LINE) -> None:
@@ -35,7 +37,7 @@ class LineDecoder:
         self._missing = 0
 
     def feed(self, data: bytes | bytearray | memoryview) -> list[Line]:
-        """Take bytes as they come and return the lines that they complete."""
+        """Consume bytes and return the completed lines."""
         first, *rest = bytes(data).split(b"\n")
         self._keep(first)
         if not rest:
@@ -45,7 +47,7 @@ class LineDecoder:
         return lines
 
     def end(self) -> list[Line]:
-        """Return the last line where it had no newline."""
+        """Return the last line if it has no trailing newline."""
         return [self._take()] if self._partial or self._missing else []
 
     def _keep(self, piece: bytes) -> None:

@@ -1,4 +1,4 @@
-"""A runtime's half of the log channel: which records are sent, and their bytes."""
+"""Filter and encode log records on the runtime side of the log channel."""
 
 from __future__ import annotations
 
@@ -24,12 +24,13 @@ def encode_record(
     timestamp: datetime | None = None,
     fields: Mapping[str, Any] | None = None,
 ) -> bytes:
-    """Return one line of the log channel, its newline included.
+    """
+    Encode a log record as one line, including the newline.
 
-    A value that JSON cannot hold is sent as its ``repr``.
+    Values that are not JSON serializable are sent as their ``repr``.
 
-    :param timestamp: aware; left out where ``None``.
-    :param fields: anything else; a key that the channel uses itself gets a ``_`` behind it.
+    :param timestamp: A timezone-aware timestamp, omitted if ``None``.
+    :param fields: Additional fields. Reserved keys get a ``_`` suffix.
     """
     record: dict[str, Any] = {"event": event, "level": level}
     if logger is not None:
@@ -51,10 +52,11 @@ def _safe(value: Any) -> str:
 
 @dataclass(frozen=True)
 class Threshold:
-    """Which records a runtime sends.
+    """
+    The log levels that determine which records a runtime sends.
 
-    :param level: the least level, as a number.
-    :param loggers: the least level below a logger's name; the longest name that fits counts.
+    :param level: The minimum numeric level.
+    :param loggers: Minimum levels by logger name. The most specific name applies.
     """
 
     level: int = LEVELS["info"]
@@ -62,9 +64,10 @@ class Threshold:
 
     @classmethod
     def from_environ(cls, environ: Mapping[str, str]) -> Threshold:
-        """Read ``AIRFLOW__LOGGING__LOGGING_LEVEL`` and ``AIRFLOW__LOGGING__NAMESPACE_LEVELS``.
+        """
+        Read ``AIRFLOW__LOGGING__LOGGING_LEVEL`` and ``AIRFLOW__LOGGING__NAMESPACE_LEVELS``.
 
-        What cannot be read is passed over.
+        Invalid values are ignored.
         """
         found = _number(environ.get("AIRFLOW__LOGGING__LOGGING_LEVEL", ""))
         loggers = {}
@@ -76,7 +79,7 @@ class Threshold:
         return cls(LEVELS["info"] if found is None else found, loggers)
 
     def sends(self, level: LevelName | int, logger: str | None = None) -> bool:
-        """Say whether a record of this level and logger is sent."""
+        """Return whether a record with this level and logger should be sent."""
         number = level if isinstance(level, int) else LEVELS[level]
         name = logger or ""
         while name:

@@ -1,7 +1,8 @@
-"""The log channel both ways: bytes to records, and records to bytes.
+"""
+Decode the log channel and process output into log records.
 
-One JSON object per line. Every line becomes a record: what is not understood is kept as text, and a line
-above the cap is cut with a mark that says how much is missing.
+The log channel carries one JSON object per line. No line is dropped: invalid lines are logged as plain text,
+and long lines are truncated with a marker that gives the number of missing bytes.
 """
 
 from __future__ import annotations
@@ -29,10 +30,10 @@ __all__ = [
 
 LevelName = Literal["debug", "info", "warning", "error", "critical"]
 
-#: The levels that Airflow shows, with their numbers.
+#: Airflow's log levels and their numeric values.
 LEVELS: dict[LevelName, int] = {"debug": 10, "info": 20, "warning": 30, "error": 40, "critical": 50}
 
-#: Keys that loggers' own parameters or log processors take; a field of this name gets a ``_`` behind it.
+#: Keys reserved by logger methods and log processors. Fields with these names get a ``_`` suffix.
 RESERVED = frozenset(
     {
         "_from_structlog", "_logger", "_name", "_record", "args", "event", "exc_info", "level", "logger",
@@ -51,13 +52,14 @@ _ALIASES: dict[str, LevelName] = {alias: level for level, names in _NAMES.items(
 
 
 class LogRecord(msgspec.Struct, frozen=True):
-    """One line of a log.
+    """
+    A decoded log line.
 
-    :param event: the text.
-    :param level: the nearest level that Airflow shows.
-    :param logger: the name the program gave, where it gave one.
-    :param timestamp: aware; ``None`` where the line had none that could be read.
-    :param fields: everything else, safe to pass as keyword arguments to a structlog logger.
+    :param event: The log message.
+    :param level: The closest Airflow log level.
+    :param logger: The logger name, if the program sent one.
+    :param timestamp: A timezone-aware timestamp, or ``None`` if it was missing or invalid.
+    :param fields: The remaining fields, safe to pass to a structlog logger as keyword arguments.
     """
 
     event: str
@@ -73,9 +75,10 @@ class LogRecord(msgspec.Struct, frozen=True):
 
 
 def nearest_level(value: Any) -> LevelName | None:
-    """Return the level that is nearest to a name or a number, or ``None`` where the value is neither.
+    """
+    Return the closest Airflow log level for a name or number, or ``None`` if it is not recognized.
 
-    Of two that are equally near it is the graver one.
+    A tie resolves to the more severe level.
     """
     if isinstance(value, str):
         name = _ALIASES.get(value.strip().lower())
@@ -94,7 +97,7 @@ _LEVEL_OF_CUT = re.compile(rb'"level"\s*:\s*"?(\w{1,20})')
 
 
 def parse_line(line: Line) -> LogRecord:
-    """Read one line of the log channel; whatever it holds, a record comes out."""
+    """Parse a line from the log channel, falling back to plain text if it is invalid."""
     data, missing = line
     if missing:
         return _cut(line)
@@ -113,10 +116,7 @@ def parse_line(line: Line) -> LogRecord:
             fields[_free_name(key, fields)] = fields.pop(key)
     level: LevelName | None = _ALIASES.get(sent_level) if type(sent_level) is str else None
     if level is None:
-        level = nearest_level(sent_level)
-        if level is None:
-            level = "info"
-            _keep(fields, "level", sent_level)
+        level = _fallback_level(sent_level, fields)
     time = None
     if sent_time is not None:
         time = _time(sent_time)
@@ -126,6 +126,13 @@ def parse_line(line: Line) -> LogRecord:
         _keep(fields, "logger", logger)
         logger = None
     return LogRecord(event if type(event) is str else _as_text(event), level, logger, time, fields)
+
+
+def _fallback_level(value: Any, fields: dict[str, Any]) -> LevelName:
+    level = nearest_level(value)
+    if level is None:
+        _keep(fields, "level", value)
+    return level or "info"
 
 
 def _cut(line: Line) -> LogRecord:
@@ -142,7 +149,7 @@ def _free_name(name: str, taken: dict[str, Any]) -> str:
 
 
 def _keep(fields: dict[str, Any], name: str, value: Any) -> None:
-    """Keep a value that was not understood, as text."""
+    """Preserve an unrecognized value as a string field."""
     if value is not None:
         fields[_free_name(name, fields)] = _as_text(value)
 
@@ -158,7 +165,7 @@ def _time(value: Any) -> datetime | None:
         time = msgspec.convert(value, datetime)
     except msgspec.ValidationError:
         try:
-            # Wider than RFC 3339 from Python 3.11 on, which still is ISO 8601.
+            # Python 3.11 and later also accept ISO 8601 formats outside RFC 3339.
             time = datetime.fromisoformat(value)
         except ValueError:
             return None
@@ -166,25 +173,26 @@ def _time(value: Any) -> datetime | None:
 
 
 class LogDecoder:
-    """Turn the bytes of the log channel into records.
+    """
+    Decode the log channel into records.
 
-    :param max_line: how many bytes of a line are kept.
+    :param max_line: The length in bytes at which lines are truncated.
     """
 
     def __init__(self, max_line: int = DEFAULT_MAX_LINE) -> None:
         self._lines = LineDecoder(max_line)
 
     def feed(self, data: bytes | bytearray | memoryview) -> list[LogRecord]:
-        """Take bytes as they come and return a record for each line that they complete."""
+        """Consume bytes and return a record for each completed line."""
         return [parse_line(line) for line in self._lines.feed(data)]
 
     def end(self) -> list[LogRecord]:
-        """Return the record of the last line where it had no newline."""
+        """Return a record for the last line if it has no trailing newline."""
         return [parse_line(line) for line in self._lines.end()]
 
 
-# A level in capitals at the head of a line, after at most a date, a time and one bracketed name: what SLF4J,
-# java.util.logging, Go and most shell scripts print.
+# An uppercase level at the start of a line, optionally after a date, a time and a name in brackets. This
+# covers SLF4J, java.util.logging, Go and most shell scripts.
 _MARKED = re.compile(
     r"(?:\d[\d:.,/TZ+-]{0,40}\s+){0,2}(?:\[[^\]]{1,80}\]\s+)?\[?"
     r"(TRACE|DEBUG|INFO|NOTICE|WARN|WARNING|ERROR|SEVERE|FATAL|CRITICAL|CONFIG|FINE|FINER|FINEST)\b[\]:]?(?=\s|$)"
@@ -192,13 +200,14 @@ _MARKED = re.compile(
 
 
 class OutputDecoder:
-    """Turn what a program prints into records.
+    """
+    Decode a program's stdout or stderr into log records.
 
-    A line that begins with a level in capitals, as many loggers print it, gets that level.
+    A line that starts with an uppercase level name is logged at that level.
 
-    :param stream: ``stdout`` or ``stderr``; the records' logger is ``task.<stream>``.
-    :param level: of lines that name none.
-    :param max_line: how many bytes of a line are kept.
+    :param stream: ``stdout`` or ``stderr``. Records use the logger ``task.<stream>``.
+    :param level: The level for all other lines.
+    :param max_line: The length in bytes at which lines are truncated.
     """
 
     def __init__(self, stream: str, level: LevelName, max_line: int = DEFAULT_MAX_LINE) -> None:
@@ -207,11 +216,11 @@ class OutputDecoder:
         self._level = level
 
     def feed(self, data: bytes | bytearray | memoryview) -> list[LogRecord]:
-        """Take bytes as they come and return a record for each line that they complete."""
+        """Consume bytes and return a record for each completed line."""
         return [self._record(line) for line in self._lines.feed(data)]
 
     def end(self) -> list[LogRecord]:
-        """Return the record of the last line where it had no newline."""
+        """Return a record for the last line if it has no trailing newline."""
         return [self._record(line) for line in self._lines.end()]
 
     def _record(self, line: Line) -> LogRecord:

@@ -1,8 +1,9 @@
-"""From the maps inside frames to typed messages and back.
+"""
+Parse frame bodies into typed messages.
 
-What a task sends is in ``requests.py``, what it receives in ``responses.py``; the class name is the value of
-the message's ``type`` key. Fields that the schema does not know are ignored, except where a message forbids
-them. Times travel as MessagePack timestamps or RFC 3339 texts, durations as ISO 8601 texts, UUIDs as texts.
+``requests.py`` defines the messages that a task sends, and ``responses.py`` those that it receives. The
+``type`` key contains the class name. Unknown fields are ignored unless the message forbids them. Timestamps
+are MessagePack timestamps or RFC 3339 strings, durations are ISO 8601 strings, and UUIDs are strings.
 """
 
 from __future__ import annotations
@@ -23,21 +24,20 @@ from airflow_handoff.wire.values import Message, Request, Response
 
 
 class InvalidMessage(WireError):
-    """A message of an unknown type, or a known one whose fields break the schema; its sender is at fault.
+    """
+    Raised when a message has an unknown type or does not match the schema.
 
-    :param type_name: what the message said its type was, or ``None`` where it said nothing usable.
-    :param reason: what was expected and what came.
-    :param status_code: 400 for an unknown type, 422 for wrong fields, as an HTTP server would say it.
+    :param type_name: The message type, or ``None`` if it is missing or not a string.
+    :param reason: A description of the problem.
+    :param status_code: An HTTP-style status: 400 for an unknown type, 422 for invalid fields.
     """
 
     def __init__(self, type_name: str | None, reason: str, status_code: int) -> None:
-        super().__init__(f"{type_name or 'message without a type'}: {reason}")
+        super().__init__(f"{type_name or 'Invalid message'}: {reason}")
         self.type_name = type_name
         self.reason = reason
         self.status_code = status_code
 
-
-# -- from and to bodies -------------------------------------------------------------------------------
 
 _M = TypeVar("_M", bound=Message)
 
@@ -50,28 +50,29 @@ def _public(module: Any, base: type[_M]) -> dict[str, type[_M]]:
     }
 
 
-#: What a task sends, by type name.
+#: The messages that a task sends, by type name.
 REQUESTS: Mapping[str, type[Request]] = _public(requests, Request)
-#: What a task receives, by type name.
+#: The messages that a task receives, by type name.
 RESPONSES: Mapping[str, type[Message]] = {
     **_public(responses, Response),
-    # Airflow's schema lists the question itself among the answers, too.
+    # Airflow's schema also lists this request as a response.
     "CreateHITLDetailPayload": requests.CreateHITLDetailPayload,
 }
 
 
 @functools.cache
 def _json_fields(cls: type[Request]) -> tuple[str, ...]:
-    """Return the fields of a request that its class says hold JSON."""
+    """Return the names of the fields that are annotated as JSON."""
     hints = (item for base in cls.__mro__ for item in inspect.get_annotations(base).items())
     return tuple(name for name, hint in hints if "Json" in str(hint))
 
 
 def parse_request(body: Any) -> Request:
-    """Type what a task sent.
+    """
+    Parse a message from a task.
 
-    :param body: the second element of its frame.
-    :raises InvalidMessage: for anything that is not one of :data:`REQUESTS`.
+    :param body: The second element of the frame.
+    :raises InvalidMessage: If the body is not one of :data:`REQUESTS`.
     """
     request = _parse(body, REQUESTS)
     for field in _json_fields(type(request)):
@@ -82,25 +83,27 @@ def parse_request(body: Any) -> Request:
 
 
 def parse_response(body: Any) -> Message:
-    """Type what a task received.
+    """
+    Parse a message from the supervisor.
 
-    :param body: the second or third element of the supervisor's frame.
-    :raises InvalidMessage: for anything that is not one of :data:`RESPONSES`.
+    :param body: The second or third element of the frame.
+    :raises InvalidMessage: If the body is not one of :data:`RESPONSES`.
     """
     return _parse(body, RESPONSES)
 
 
 def type_of(body: Any) -> str:
-    """Return the type that a body claims.
+    """
+    Return the ``type`` of a message body.
 
-    :raises InvalidMessage: where it claims none.
+    :raises InvalidMessage: If the body has no valid ``type`` key.
     """
     if not isinstance(body, dict):
-        came = "nil" if body is None else type(body).__name__
-        raise InvalidMessage(None, f"a map with the key `type` was expected and {came} came", 400)
+        actual = "nil" if body is None else type(body).__name__
+        raise InvalidMessage(None, f"expected a map with the key `type`, got {actual}", 400)
     name = body.get("type")
     if not isinstance(name, str):
-        raise InvalidMessage(None, f"`type` must be a text and {type(name).__name__} came", 400)
+        raise InvalidMessage(None, f"`type` must be a string, got {type(name).__name__}", 400)
     return name
 
 
@@ -108,44 +111,51 @@ def _parse(body: Any, known: Mapping[str, type[_M]]) -> _M:
     name = type_of(body)
     cls = known.get(name)
     if cls is None:
-        raise InvalidMessage(name[:100], f"no message of this type is known in schema {SCHEMA_VERSION}", 400)
+        raise InvalidMessage(name[:100], f"unknown message type in schema {SCHEMA_VERSION}", 400)
     try:
-        # Not strict: Airflow's own models take "1" for 1 and seconds for a duration, too.
+        # Match Airflow's models, which accept "1" for 1 and a number of seconds for a duration.
         return msgspec.convert(body, cls, strict=False)
     except (msgspec.MsgspecError, RecursionError, ValueError, OverflowError) as error:
         raise InvalidMessage(name, str(error), 422) from error
 
 
 def not_json(value: Any, path: str = "$") -> str | None:
-    """Say where a decoded value is too deep or holds what JSON cannot, or ``None`` where it is all JSON.
-
-    :param path: how the reason names the place of ``value``.
     """
-    # A stack of iterators and not recursion: depth is the peer's choice.
+    Return an error message if a decoded value is not valid JSON or is nested too deeply.
+
+    :param path: The name to use for ``value`` in the message.
+    """
+    # Use an explicit stack instead of recursion, because the peer controls the depth.
     stack: list[Iterator[tuple[Any, Any]]] = [iter(((path, value),))]
     while stack:
         if len(stack) > MAX_NESTING + 1:
-            return f"{path}: at most {MAX_NESTING} levels of lists and maps were expected and more came"
+            return f"{path}: expected at most {MAX_NESTING} levels of nested lists and maps"
         for where, item in stack[-1]:
             kind = type(item)
             if kind is str or kind is int or kind is bool or item is None:
                 continue
-            if kind is float:
-                if not math.isfinite(item):
-                    return f"{_path(path, where)}: a finite number was expected and {item} came"
-            elif kind is list or kind is tuple:
-                stack.append(iter(enumerate(item)))
+            if kind is list or kind is tuple:
+                stack.append(enumerate(item))
                 break
-            elif kind is dict:
-                for key in item:
-                    if type(key) is not str:
-                        return f"{_path(path, where)}: keys must be texts and {type(key).__name__} came"
+            if problem := _shallow_problem(item):
+                return f"{_path(path, where)}: {problem}"
+            if kind is dict:
                 stack.append(iter(item.items()))
                 break
-            else:
-                return f"{_path(path, where)}: JSON was expected and {kind.__name__} came"
         else:
             stack.pop()
+    return None
+
+
+def _shallow_problem(item: Any) -> str | None:
+    """Validate a float or the keys of a map, and report any other type as invalid."""
+    if type(item) is float:
+        return None if math.isfinite(item) else f"expected a finite number, got {item}"
+    if type(item) is not dict:
+        return f"expected JSON, got {type(item).__name__}"
+    for key in item:
+        if type(key) is not str:
+            return f"keys must be strings, got {type(key).__name__}"
     return None
 
 

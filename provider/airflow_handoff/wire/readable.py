@@ -1,23 +1,25 @@
-"""Frames for readers: out of a stream of bytes, hex, a list of vectors or a recorded trace."""
+"""Read frames from binary data, hex, test vectors or traces, and convert them for display."""
 
 from __future__ import annotations
 
 import binascii
 import json
-from collections.abc import Iterator
-from datetime import datetime
+from collections.abc import Iterator, Mapping
+from datetime import datetime, timedelta
 from typing import Any
+from uuid import UUID
 
 from airflow_handoff.exceptions import WireError
 from airflow_handoff.wire.frames import FrameDecoder, decode_payload
 
 
 def frames_in(data: bytes) -> Iterator[tuple[str, list[Any]]]:
-    """Yield who sent each frame, where the file says so, and the array in it.
+    """
+    Yield the sender (if recorded) and the content of each frame.
 
-    :param data: the content of a file: frames one behind the other, their hex, or JSON (lines) whose items
-        have ``hex`` and ``direction`` or ``source``.
-    :raises WireError: where it is none of these, or a frame is broken.
+    :param data: Binary frames, hex-encoded frames, or JSON or JSON Lines whose items have ``hex`` and either
+        ``direction`` or ``source``.
+    :raises WireError: If the format is not recognized or a frame is invalid.
     """
     for who, frame in _pieces(data):
         decoder = FrameDecoder()
@@ -57,15 +59,17 @@ def _items(text: str) -> list[Any]:
     except ValueError:
         pass
     try:
-        # Not splitlines(): a text in JSON may hold other signs that end a line.
+        # splitlines() would also split at Unicode line separators inside JSON strings.
         return [json.loads(line) for line in text.split("\n") if line.strip()]
     except ValueError as error:
-        raise WireError(f"expected frames, their hex, or JSON with `hex` in it: {error}") from None
+        raise WireError(
+            f"expected binary frames, hex-encoded frames, or JSON with a `hex` key: {error}"
+        ) from None
 
 
 def plain(value: Any) -> Any:
-    """Return what a frame holds as JSON: ``{"$ts": ...}`` is a timestamp, ``{"$bin": ...}`` binary."""
-    if isinstance(value, dict):
+    """Convert frame content to JSON types, using ``$ts`` for timestamps and ``$bin`` for binary data."""
+    if isinstance(value, Mapping):
         return {str(key): plain(item) for key, item in value.items()}
     if isinstance(value, (list, tuple)):
         return [plain(item) for item in value]
@@ -73,4 +77,4 @@ def plain(value: Any) -> Any:
         return {"$ts": value.isoformat()}
     if isinstance(value, (bytes, bytearray)):
         return {"$bin": bytes(value).hex()}
-    return value
+    return str(value) if isinstance(value, (UUID, timedelta)) else value

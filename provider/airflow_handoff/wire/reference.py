@@ -1,4 +1,4 @@
-"""Every message in words, out of the classes: the Markdown of ``docs/messages.md`` and the JSON Schema."""
+"""Generate the Markdown message reference and the JSON Schema from the message classes."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ from airflow_handoff.wire.readable import plain
 from airflow_handoff.wire.requests import TERMINAL
 from airflow_handoff.wire.values import Message, Request
 
-#: What a supervisor sends and a task does not.
+#: The messages that only a supervisor sends.
 REPLIES: Mapping[str, type[Message]] = {name: cls for name, cls in RESPONSES.items() if name not in REQUESTS}
-_MOMENT = datetime(2026, 11, 30, 10, 0, tzinfo=timezone.utc)
+_TIMESTAMP = datetime(2026, 11, 30, 10, 0, tzinfo=timezone.utc)
 _EXAMPLES: Mapping[str, Any] = {
     "key": "region", "dag_id": "sales", "run_id": "manual__1", "task_id": "load", "conn_id": "db",
     "conn_type": "postgres", "subject": "Publish?", "options": ["yes", "no"], "chosen_options": ["yes"],
@@ -31,10 +31,11 @@ _EXAMPLES: Mapping[str, Any] = {
 
 
 def json_schema() -> dict[str, Any]:
-    """Return a JSON Schema of every message, one definition each; two lists say which way they go.
+    """
+    Return a JSON Schema with one definition per message and a list of messages for each direction.
 
-    Times and UUIDs are texts in it, as a task may send them; a supervisor sends times as MessagePack
-    timestamps.
+    The schema describes timestamps and UUIDs as strings, which a task may send. A supervisor sends
+    MessagePack timestamps.
     """
     classes = [*REQUESTS.values(), *(cls for name, cls in RESPONSES.items() if name not in REQUESTS)]
     _, definitions = msgspec.json.schema_components(classes, ref_template="#/$defs/{name}")
@@ -51,13 +52,13 @@ def json_schema() -> dict[str, Any]:
 
 
 def fields_of(cls: type[Any]) -> tuple[inspect.Field, ...]:
-    """Return the fields of a message, without ``type``, those first that must be there."""
+    """Return the fields of a message except ``type``, with required fields first."""
     fields = inspect.type_info(cls).fields  # type: ignore[attr-defined]
     return tuple(sorted(fields, key=lambda field: not field.required))
 
 
 def values_in(messages: Iterable[type[Any]]) -> dict[str, type[Any]]:
-    """Return what is inside of messages and no message itself, by name."""
+    """Return the types nested in the messages, by name."""
     found: dict[str, type[Any]] = {}
 
     def visit(kind: Any) -> None:
@@ -81,26 +82,26 @@ def values_in(messages: Iterable[type[Any]]) -> dict[str, type[Any]]:
 
 
 def index() -> str:
-    """Return a line for each message that a task sends, as a Markdown table."""
-    lines = ["| a task sends | what for | since |", "| --- | --- | --- |"]
+    """Return a Markdown table of all requests."""
+    lines = ["| Request | Description | Since |", "| --- | --- | --- |"]
     for cls in REQUESTS.values():
         lines.append(f"| {_link(cls)} | {first_line(cls)} | {_later(cls.since)} |")
     return "\n".join(lines) + "\n"
 
 
 def sections() -> str:
-    """Return a section for each message, and for each value inside of them, as Markdown."""
+    """Return a Markdown section for each message and nested type."""
     return "\n".join(_sections())
 
 
 def _sections() -> Iterator[str]:
-    yield "## What a task sends\n"
+    yield "## Requests\n"
     for name, cls in REQUESTS.items():
         yield from _section(name, cls)
-    yield "## What a task gets\n"
+    yield "## Responses\n"
     for name, reply in REPLIES.items():
         yield from _section(name, reply)
-    yield "## Values inside of messages\n"
+    yield "## Nested types\n"
     for name, value in values_in([*REQUESTS.values(), *REPLIES.values()]).items():
         yield f"### {name}\n\n{first_line(value)}\n"
         yield from _fields(value)
@@ -109,11 +110,11 @@ def _sections() -> Iterator[str]:
 def _section(name: str, cls: type[Message]) -> Iterator[str]:
     yield f"### {name}\n"
     frame: list[Any] = [0, example(cls), None]
-    told = first_line(cls)
+    description = first_line(cls)
     if issubclass(cls, Request):
         frame = [1, example(cls)]
-        told += f" Reply: {_link(cls.reply) if cls.reply else 'an empty body'}, or an error."
-    yield f"{told}{' It ends the task.' if issubclass(cls, TERMINAL) else ''}\n"
+        description += f" Reply: {_link(cls.reply) if cls.reply else 'an empty body'}, or an error."
+    yield f"{description}{' This is a terminal message.' if issubclass(cls, TERMINAL) else ''}\n"
     yield from _fields(cls)
     text = json.dumps(plain(frame), ensure_ascii=False)
     shown = f"{text}<br>{bytes(encode_frame(frame)).hex()}"
@@ -129,16 +130,16 @@ def _later(schema: str) -> str:
 
 
 def first_line(cls: type[Any]) -> str:
-    """Return what a message is for, as its class says it."""
+    """Return the summary line of a class docstring as Markdown."""
     return (cls.__doc__ or "").strip().splitlines()[0].replace("``", "`")
 
 
 def _fields(cls: type[Any]) -> Iterator[str]:
     fields = fields_of(cls)
     if not fields:
-        yield "No fields but `type`.\n"
+        yield "This message has no fields other than `type`.\n"
         return
-    yield "| field | type | required | since |"
+    yield "| Field | Type | Required | Since |"
     yield "| --- | --- | --- | --- |"
     for field in fields:
         default = (
@@ -165,19 +166,19 @@ def _type(kind: inspect.Type) -> str:
         return " / ".join(f"`{value}`" for value in kind.values)
     if isinstance(kind, inspect.StructType):
         return _link(kind.cls)
-    return _WORDS[type(kind)]
+    return _TYPE_NAMES[type(kind)]
 
 
-_WORDS: Mapping[type[inspect.Type], str] = {
+_TYPE_NAMES: Mapping[type[inspect.Type], str] = {
     inspect.AnyType: "any JSON", inspect.NoneType: "null", inspect.BoolType: "boolean",
     inspect.IntType: "integer",
-    inspect.FloatType: "number", inspect.StrType: "text", inspect.DateTimeType: "time",
+    inspect.FloatType: "number", inspect.StrType: "string", inspect.DateTimeType: "timestamp",
     inspect.TimeDeltaType: "duration", inspect.UUIDType: "uuid",
 }  # fmt: skip
 
 
 def example(cls: type[Message]) -> dict[str, Any]:
-    """Return the body of a message with every required field, and nothing else."""
+    """Return an example message body with only the required fields."""
     body: dict[str, Any] = {"type": cls.__name__}
     body.update(_example_fields(cls))
     return body
@@ -207,7 +208,7 @@ def _example(name: str, kind: inspect.Type) -> Any:
         return _EXAMPLES[name]
     samples: Mapping[type[inspect.Type], Any] = {
         inspect.IntType: 1, inspect.FloatType: 1.5, inspect.BoolType: True, inspect.StrType: "text",
-        inspect.AnyType: "eu", inspect.DateTimeType: _MOMENT, inspect.TimeDeltaType: timedelta(seconds=5),
+        inspect.AnyType: "eu", inspect.DateTimeType: _TIMESTAMP, inspect.TimeDeltaType: timedelta(seconds=5),
         inspect.UUIDType: str(UUID(int=17)), inspect.ListType: [], inspect.DictType: {},
     }  # fmt: skip
     return samples[type(kind)]

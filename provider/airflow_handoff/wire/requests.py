@@ -49,7 +49,7 @@ from airflow_handoff.wire.values import (
     TaskInstanceState,
 )
 
-# -- how a task ends ----------------------------------------------------------------------------------
+# Terminal messages
 
 
 class SucceedTask(Request, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -64,7 +64,7 @@ class SucceedTask(Request, frozen=True, kw_only=True, forbid_unknown_fields=True
 
 
 class TaskState(Request, frozen=True, kw_only=True):
-    """The task failed for good, was skipped, or was removed."""
+    """The task failed without retries, was skipped, or was removed."""
 
     state: Literal["failed", "skipped", "removed"]
     end_date: Aware | None = None
@@ -74,7 +74,7 @@ class TaskState(Request, frozen=True, kw_only=True):
 
 
 class RetryTask(Request, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The attempt failed and the task is to be tried again."""
+    """The attempt failed and the task should be retried."""
 
     state: Literal["up_for_retry"] = "up_for_retry"
     end_date: Aware
@@ -84,7 +84,7 @@ class RetryTask(Request, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 class RescheduleTask(Request, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The same attempt is to run again at a later time."""
+    """Reschedule the current attempt for a later time."""
 
     state: Literal["up_for_reschedule"] = "up_for_reschedule"
     reschedule_date: Aware
@@ -92,7 +92,7 @@ class RescheduleTask(Request, frozen=True, kw_only=True, forbid_unknown_fields=T
 
 
 class DeferTask(Request, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The task waits for a trigger; a new process resumes it with ``next_method``."""
+    """Defer the task until a trigger fires. A new process resumes it with ``next_method``."""
 
     state: Literal["deferred"] = "deferred"
     classpath: str
@@ -105,7 +105,7 @@ class DeferTask(Request, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 class AwaitInputTask(Request, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The task waits for a person; a new process resumes it with ``next_method``."""
+    """Suspend the task to await human input. A new process resumes it with ``next_method``."""
 
     state: Literal["awaiting_input"] = "awaiting_input"
     timeout: timedelta | None = None
@@ -115,13 +115,13 @@ class AwaitInputTask(Request, frozen=True, kw_only=True, forbid_unknown_fields=T
 
 
 Terminal = SucceedTask | TaskState | RetryTask | RescheduleTask | DeferTask | AwaitInputTask
-#: The messages that say how a task ended.
+#: The messages that report the outcome of a task.
 TERMINAL: tuple[type[Terminal], ...] = (
     SucceedTask, TaskState, RetryTask, RescheduleTask, DeferTask, AwaitInputTask,
 )  # fmt: skip
 
 
-# -- XComs --------------------------------------------------------------------------------------------
+# XComs
 
 
 class _XComKey(Request, frozen=True, kw_only=True):
@@ -136,7 +136,7 @@ class _XComRead(_XComKey, frozen=True, kw_only=True):
 
 
 class GetXCom(_XComRead, frozen=True, kw_only=True):
-    """Ask for one XCom; the reply's value is null where there is none."""
+    """Get an XCom. The value in the reply is null if the XCom does not exist."""
 
     reply = XComResult
     map_index: int | None = None
@@ -144,20 +144,20 @@ class GetXCom(_XComRead, frozen=True, kw_only=True):
 
 
 class GetXComCount(_XComRead, frozen=True, kw_only=True):
-    """Ask how many mapped task instances pushed this key."""
+    """Count the mapped task instances that pushed this key."""
 
     reply = XComCountResponse
 
 
 class GetXComSequenceItem(_XComRead, frozen=True, kw_only=True):
-    """Ask for one item of a mapped task's XComs."""
+    """Get one item of a mapped task's XComs."""
 
     reply = XComSequenceIndexResult
     offset: int
 
 
 class GetXComSequenceSlice(_XComRead, frozen=True, kw_only=True):
-    """Ask for some items of a mapped task's XComs."""
+    """Get a slice of a mapped task's XComs."""
 
     reply = XComSequenceSliceResult
     start: int | None
@@ -181,18 +181,18 @@ class DeleteXCom(_XComKey, frozen=True, kw_only=True):
     map_index: int | None = None
 
 
-# -- variables and connections ------------------------------------------------------------------------
+# Variables and connections
 
 
 class GetVariable(Request, frozen=True, kw_only=True):
-    """Ask for a variable."""
+    """Get a variable."""
 
     reply = VariableResult
     key: str
 
 
 class GetVariableKeys(Request, frozen=True, kw_only=True):
-    """Ask for the names of variables."""
+    """Get the names of variables."""
 
     reply = VariableKeysResult
     prefix: str | None = None
@@ -216,31 +216,31 @@ class DeleteVariable(Request, frozen=True, kw_only=True):
 
 
 class GetConnection(Request, frozen=True, kw_only=True):
-    """Ask for a connection."""
+    """Get a connection."""
 
     reply = ConnectionResult
     conn_id: str
 
 
 class MaskSecret(Request, frozen=True, kw_only=True):
-    """Name a value that must not be readable in logs."""
+    """Mask a secret value in logs."""
 
     value: Json
     name: str | None = None
 
 
-# -- runs and task instances --------------------------------------------------------------------------
+# Dag runs and task instances
 
 
 class GetDag(Request, frozen=True, kw_only=True):
-    """Ask for a Dag."""
+    """Get a Dag."""
 
     reply = DagResult
     dag_id: str
 
 
 class GetDagRun(Request, frozen=True, kw_only=True):
-    """Ask for a Dag run."""
+    """Get a Dag run."""
 
     reply = DagRunResult
     dag_id: str
@@ -248,7 +248,7 @@ class GetDagRun(Request, frozen=True, kw_only=True):
 
 
 class GetDagRunState(Request, frozen=True, kw_only=True):
-    """Ask for a Dag run's state."""
+    """Get a Dag run's state."""
 
     reply = DagRunStateResult
     dag_id: str
@@ -266,7 +266,7 @@ class GetDRCount(Request, frozen=True, kw_only=True):
 
 
 class GetPreviousDagRun(Request, frozen=True, kw_only=True):
-    """Ask for the run before a date."""
+    """Get the run before a date."""
 
     reply = PreviousDagRunResult
     dag_id: str
@@ -275,7 +275,7 @@ class GetPreviousDagRun(Request, frozen=True, kw_only=True):
 
 
 class GetPrevSuccessfulDagRun(Request, frozen=True, kw_only=True):
-    """Ask for the last successful run."""
+    """Get the last successful run."""
 
     reply = PrevSuccessfulDagRunResult
     ti_id: UUID
@@ -296,7 +296,7 @@ class TriggerDagRun(Request, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
 
 class UpdateDagRunNote(Request, frozen=True, kw_only=True):
-    """Write the note of the task's Dag run; an empty one removes it, and null leaves it as it is."""
+    """Set the note of the task's Dag run. An empty string removes it, and null leaves it unchanged."""
 
     since = "2026-10-30"
     reply = OKResponse
@@ -305,7 +305,7 @@ class UpdateDagRunNote(Request, frozen=True, kw_only=True):
 
 
 class GetPreviousTI(Request, frozen=True, kw_only=True):
-    """Ask for an earlier task instance."""
+    """Get an earlier task instance."""
 
     reply = PreviousTIResult
     dag_id: str
@@ -329,7 +329,7 @@ class GetTICount(Request, frozen=True, kw_only=True):
 
 
 class GetTaskStates(Request, frozen=True, kw_only=True):
-    """Ask for states of task instances."""
+    """Get states of task instances."""
 
     reply = TaskStatesResult
     dag_id: str
@@ -341,7 +341,7 @@ class GetTaskStates(Request, frozen=True, kw_only=True):
 
 
 class GetTaskBreadcrumbs(Request, frozen=True, kw_only=True):
-    """Ask for the trail of a run's task instances."""
+    """Get the breadcrumbs of the task instances in a Dag run."""
 
     reply = TaskBreadcrumbsResult
     dag_id: str
@@ -349,7 +349,7 @@ class GetTaskBreadcrumbs(Request, frozen=True, kw_only=True):
 
 
 class GetTaskRescheduleStartDate(Request, frozen=True, kw_only=True):
-    """Ask when the first reschedule began."""
+    """Get the start date of the first reschedule."""
 
     reply = TaskRescheduleStartDate
     ti_id: UUID
@@ -363,25 +363,25 @@ class SkipDownstreamTasks(Request, frozen=True, kw_only=True, forbid_unknown_fie
 
 
 class SetExecutionTimeout(Request, frozen=True, kw_only=True):
-    """Say for how long the task may take, above zero: the supervisor ends what goes on for longer."""
+    """Set a positive execution timeout, after which the supervisor terminates the task."""
 
     since = "2026-10-30"
     timeout_seconds: float
 
 
 class SetRenderedFields(Request, frozen=True, kw_only=True):
-    """Show these values as the task's rendered fields."""
+    """Set the task's rendered fields."""
 
     rendered_fields: dict[str, Json]
 
 
 class SetRenderedMapIndex(Request, frozen=True, kw_only=True):
-    """Show this text in place of the map index."""
+    """Set the label that the UI shows instead of the map index."""
 
     rendered_map_index: str
 
 
-# -- assets -------------------------------------------------------------------------------------------
+# Assets
 
 
 class _NamedAsset(Request, frozen=True, kw_only=True):
@@ -393,19 +393,19 @@ class _LocatedAsset(Request, frozen=True, kw_only=True):
 
 
 class GetAssetByName(_NamedAsset, frozen=True, kw_only=True):
-    """Ask for an asset by name."""
+    """Get an asset by name."""
 
     reply = AssetResult
 
 
 class GetAssetByUri(_LocatedAsset, frozen=True, kw_only=True):
-    """Ask for an asset by exact URI."""
+    """Get an asset by exact URI."""
 
     reply = AssetResult
 
 
 class GetAssetsByAlias(Request, frozen=True, kw_only=True):
-    """Ask for the assets behind an alias."""
+    """Get the assets that an alias resolves to."""
 
     reply = AssetsByAliasResult
     alias_name: str
@@ -422,7 +422,7 @@ class _EventFilter(Request, frozen=True, kw_only=True):
 
 
 class GetAssetEventByAsset(_EventFilter, frozen=True, kw_only=True):
-    """Ask for an asset's events."""
+    """Get an asset's events."""
 
     reply = AssetEventsResult
     name: str | None
@@ -430,20 +430,20 @@ class GetAssetEventByAsset(_EventFilter, frozen=True, kw_only=True):
 
 
 class GetAssetEventByAssetAlias(_EventFilter, frozen=True, kw_only=True):
-    """Ask for the events behind an alias."""
+    """Get the events of an asset alias."""
 
     reply = AssetEventsResult
     alias_name: str
 
 
 class ValidateInletsAndOutlets(Request, frozen=True, kw_only=True):
-    """Ask which inlets and outlets are inactive."""
+    """Get the task's inactive inlets and outlets."""
 
     reply = InactiveAssetsResult
     ti_id: UUID
 
 
-# -- state stores -------------------------------------------------------------------------------------
+# State stores
 
 
 class _TaskStore(Request, frozen=True, kw_only=True):
@@ -451,7 +451,7 @@ class _TaskStore(Request, frozen=True, kw_only=True):
 
 
 class GetTaskStateStore(_TaskStore, frozen=True, kw_only=True):
-    """Ask for a stored value of this task."""
+    """Get a stored value of this task."""
 
     reply = TaskStateStoreResult
     key: str
@@ -480,14 +480,14 @@ class ClearTaskStateStore(_TaskStore, frozen=True, kw_only=True):
 
 
 class GetAssetStateStoreByName(_NamedAsset, frozen=True, kw_only=True):
-    """Ask for a stored value of an asset."""
+    """Get a stored value of an asset."""
 
     reply = AssetStateStoreResult
     key: str
 
 
 class GetAssetStateStoreByUri(_LocatedAsset, frozen=True, kw_only=True):
-    """Ask for a stored value of an asset."""
+    """Get a stored value of an asset."""
 
     reply = AssetStateStoreResult
     key: str
@@ -535,17 +535,17 @@ class ClearAssetStateStoreByUri(_LocatedAsset, frozen=True, kw_only=True):
     reply = OKResponse
 
 
-# -- people -------------------------------------------------------------------------------------------
+# Human-in-the-loop
 
 
 class CreateHITLDetailPayload(Question, Request, frozen=True, kw_only=True):
-    """Write the question that a person will answer."""
+    """Create a human-in-the-loop (HITL) request."""
 
     reply = HITLDetailRequestResult
 
 
 class UpdateHITLDetail(Request, frozen=True, kw_only=True):
-    """Answer a question; Airflow refuses it to a task."""
+    """Answer a HITL request. Airflow does not allow tasks to send this message."""
 
     reply = ErrorResponse
     ti_id: UUID
@@ -554,13 +554,13 @@ class UpdateHITLDetail(Request, frozen=True, kw_only=True):
 
 
 class GetHITLDetailResponse(Request, frozen=True, kw_only=True):
-    """Ask for the answer; Airflow refuses it to a task."""
+    """Get the answer to a HITL request. Airflow does not allow tasks to send this message."""
 
     reply = ErrorResponse
     ti_id: UUID
 
 
 class ResendLoggingFD(Request, frozen=True, kw_only=True):
-    """Ask for the log socket again; of no use over TCP."""
+    """Request the log socket again. This is not supported over TCP."""
 
     reply = SentFDs

@@ -25,7 +25,7 @@ from airflow_handoff.wire.values import (
 
 
 class StartupDetails(Response, frozen=True, kw_only=True):
-    """The first frame of every run, never asked for."""
+    """The first message of every run, which the supervisor sends without a request."""
 
     ti: TaskInstance
     dag_rel_path: str
@@ -36,14 +36,14 @@ class StartupDetails(Response, frozen=True, kw_only=True):
 
 
 class ErrorResponse(Response, frozen=True, kw_only=True):
-    """Why a request was not fulfilled."""
+    """The reason that a request failed."""
 
     error: ErrorType = "GENERIC_ERROR"
     detail: dict[str, Any] | None = None
 
 
 class OKResponse(Response, frozen=True, kw_only=True):
-    """Whether a request was fulfilled."""
+    """Whether a request succeeded."""
 
     ok: bool
 
@@ -56,7 +56,7 @@ class XComResult(Response, frozen=True, kw_only=True):
 
 
 class XComCountResponse(Response, frozen=True, kw_only=True):
-    """How many mapped task instances pushed a key."""
+    """The number of mapped task instances that pushed a key."""
 
     len: int
 
@@ -68,7 +68,7 @@ class XComSequenceIndexResult(Response, frozen=True, kw_only=True):
 
 
 class XComSequenceSliceResult(Response, frozen=True, kw_only=True):
-    """Some items of a mapped task's XComs."""
+    """A slice of a mapped task's XComs."""
 
     root: list[Json]
 
@@ -120,13 +120,13 @@ class DRCount(Response, frozen=True, kw_only=True):
 
 
 class PreviousDagRunResult(Response, frozen=True, kw_only=True):
-    """The run before a date, where there is one."""
+    """The last Dag run before a date, if any."""
 
     dag_run: DagRun | None = None
 
 
 class PrevSuccessfulDagRunResult(Response, frozen=True, kw_only=True):
-    """The last successful run, where there is one."""
+    """The last successful Dag run, if any."""
 
     data_interval_start: Aware | None = None
     data_interval_end: Aware | None = None
@@ -135,7 +135,7 @@ class PrevSuccessfulDagRunResult(Response, frozen=True, kw_only=True):
 
 
 class PreviousTIResult(Response, frozen=True, kw_only=True):
-    """An earlier task instance, where there is one."""
+    """The previous task instance, if any."""
 
     task_instance: PreviousTIResponse | None = None
 
@@ -153,13 +153,13 @@ class TaskStatesResult(Response, frozen=True, kw_only=True):
 
 
 class TaskBreadcrumbsResult(Response, frozen=True, kw_only=True):
-    """The trail of a run's task instances."""
+    """The breadcrumbs of the task instances in a Dag run."""
 
     breadcrumbs: list[dict[str, Any]]
 
 
 class TaskRescheduleStartDate(Response, frozen=True, kw_only=True):
-    """When the first reschedule began, where there was one."""
+    """The start date of the first reschedule, if any."""
 
     start_date: Aware | None
 
@@ -169,7 +169,7 @@ class AssetResult(AssetResponse, Response, frozen=True, kw_only=True):
 
 
 class AssetsByAliasResult(Response, frozen=True, kw_only=True):
-    """The assets behind an alias."""
+    """The assets that an alias resolves to."""
 
     assets: list[AssetResult]
 
@@ -199,10 +199,10 @@ class AssetStateStoreResult(Response, frozen=True, kw_only=True, forbid_unknown_
 
 
 class HITLDetailRequestResult(Question, Response, frozen=True, kw_only=True):
-    """The question as Airflow stored it."""
+    """The HITL request as Airflow stored it."""
 
 
 class SentFDs(Response, frozen=True, kw_only=True):
-    """File descriptors that follow; of no use over TCP."""
+    """File descriptors sent with this message. This is not supported over TCP."""
 
     fds: list[int]

@@ -1,7 +1,8 @@
-"""The supervisor's end of one run: bytes in; requests, log records and an outcome out.
+"""
+The supervisor side of the protocol, which turns bytes into requests, log records and an outcome.
 
-Sockets, clocks, processes, masking and Airflow's models stay outside. What may happen in which state is in
-:data:`airflow_handoff.wire.states.SUPERVISOR_TABLE`; the mirror for a runtime is ``task_session.py``.
+The caller handles sockets, clocks, processes, masking and Airflow's models. State transitions are defined in
+:data:`airflow_handoff.wire.states.SUPERVISOR_TABLE`. See ``task_session.py`` for the runtime side.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from typing import Any, Literal, TypeGuard
 
 from msgspec import Struct
 
-from airflow_handoff.wire.ending import SILENT, Outcome, describe_exit, settle
+from airflow_handoff.wire.ending import SILENT, Outcome, describe_exit, normalize_terminal
 from airflow_handoff.wire.frames import (
     FrameDecoder,
     FrameViolation,
@@ -39,15 +40,17 @@ from airflow_handoff.wire.values import Message, Request
 
 
 class RequestReceived(Struct, frozen=True, eq=False):
-    """A request that the caller must answer with :meth:`SupervisorSession.reply`, exactly once.
+    """
+    A request that the caller must answer exactly once with :meth:`SupervisorSession.reply`.
 
-    :param id: as the task numbered it; two open requests may share one.
-    :param message: typed, with lists filled that the API server wants filled.
-    :param body: the same as a map; hand this to Airflow's models.
-    :param carrier: W3C trace context, where the task sent one.
-    :param terminal: whether it says how the task ended; its reply decides whether it counts.
-    :param late: whether the task had already reported when it sent this.
-    :param note: one line for the task log where the session changed the message, else ``None``.
+    :param id: The ID that the task assigned. It is not necessarily unique.
+    :param message: The typed message, with null lists replaced as the API server requires.
+    :param body: The message as a dictionary, for use with Airflow's models.
+    :param carrier: The W3C trace context, if the task sent one.
+    :param terminal: Whether the message reports the task's outcome. The reply determines whether it is
+        accepted.
+    :param late: Whether the task had already reported its outcome.
+    :param note: A message for the task log if the session changed the request.
     """
 
     id: int
@@ -60,11 +63,12 @@ class RequestReceived(Struct, frozen=True, eq=False):
 
 
 class RequestRefused(Struct, frozen=True):
-    """A request that the session answered itself with an ``ErrorResponse``; the connection stays usable.
+    """
+    An invalid request that the session answered with an ``ErrorResponse``. The connection remains usable.
 
-    :param id: as the task numbered it.
-    :param type_name: the type that the request claimed, where it claimed one.
-    :param reason: what was expected and what came.
+    :param id: The ID that the task assigned.
+    :param type_name: The message type, if any.
+    :param reason: A description of the problem.
     """
 
     id: int
@@ -76,19 +80,21 @@ SupervisorEvent = RequestReceived | RequestRefused | Violation
 
 
 class SupervisorSession:
-    """The supervisor's end of one run.
+    """
+    The supervisor side of one task run.
 
-    Give it what the sockets read, act on the events it returns, and write :meth:`data_to_send` after each
-    call.
+    Pass in the data read from the sockets, handle the returned events, and write :meth:`data_to_send` after
+    each call.
 
-    :param should_retry: whether Airflow would try again; a ``RetryTask`` becomes ``failed`` where not.
-    :param terminal: ``"final"``: a terminal message is handed out like any request and counts as soon as the
-        caller's reply accepts it, whatever happens afterwards. ``"provisional"``: the session acknowledges it
-        itself and holds it; a violation before the end takes it back.
-    :param on_violation: ``"end"``: nothing is read after one. ``"record"``: reading goes on where the stream
-        is still in step.
-    :param limits: of what a peer can make this end hold.
-    :param parse: types a request's body, raising :class:`InvalidMessage`; replace it to serve another schema.
+    :param should_retry: Whether Airflow would retry the task. If not, ``RetryTask`` becomes ``failed``.
+    :param terminal: With ``"final"``, the caller replies to a terminal message, and an accepted message is
+        final. With ``"provisional"``, the session acknowledges the message and discards it if a protocol
+        violation follows.
+    :param on_violation: ``"end"`` stops reading after a violation. ``"record"`` continues if the stream is
+        still synchronized.
+    :param limits: The frame and line size limits.
+    :param parse: Parses a request body or raises :class:`InvalidMessage`. Override it to support another
+        schema.
     """
 
     def __init__(
@@ -106,7 +112,7 @@ class SupervisorSession:
         self.violation: Violation | None = None
         self.report: Terminal | None = None
         self._final = terminal == "final"
-        self._read_on = on_violation == "record"
+        self._continue_reading = on_violation == "record"
         self._parse = parse
         self._frames = FrameDecoder(limits.max_frame)
         self._logs = LogDecoder(limits.max_line)
@@ -120,10 +126,11 @@ class SupervisorSession:
         return tuple(self._open)
 
     def start(self, details: StartupDetails | Mapping[str, Any]) -> None:
-        """Send the startup details; ``should_retry`` is taken from them where they hold it.
+        """
+        Send the startup details, and read ``should_retry`` from them if present.
 
-        :raises SessionMisuse: where they were sent already.
-        :raises UnencodableFrame: where they cannot be sent.
+        :raises SessionMisuse: If they were already sent.
+        :raises UnencodableFrame: If they cannot be encoded.
         """
         body = to_body(details)
         frame = encode_frame([0, body, None], self.limits.max_frame)
@@ -136,10 +143,7 @@ class SupervisorSession:
         self._outgoing.append(frame)
 
     def receive_comm(self, data: bytes | bytearray | memoryview) -> list[SupervisorEvent]:
-        """Take bytes of the comm channel; an empty value is its end.
-
-        :returns: what the caller must act on, in order.
-        """
+        """Consume bytes from the comm channel and return the resulting events. Empty data signals EOF."""
         if self.state is State.BROKEN or self.state is State.ENDED:
             return []
         events: list[SupervisorEvent] = []
@@ -165,31 +169,33 @@ class SupervisorSession:
         body: Message | Mapping[str, Any] | None = None,
         error: ErrorResponse | Mapping[str, Any] | None = None,
     ) -> None:
-        """Answer a request; for a terminal one, ``error`` means that it does not count.
+        """
+        Reply to a request. An error reply to a terminal message means that it was not accepted.
 
-        A reply that cannot be encoded is replaced by an ``ErrorResponse`` that says so. After the channel has
-        broken the reply is dropped; after its end it is still encoded, for a peer that only closed its half.
+        A reply that cannot be encoded is replaced with an ``ErrorResponse``. Replies are dropped after a
+        fatal violation, but not after EOF, because the peer may have only half-closed the connection.
 
-        :param error: a failure as the third element; a body of type ``ErrorResponse`` is sent as a body.
-        :raises SessionMisuse: where the request is not open.
+        :param error: An error to send as the third frame element. An ``ErrorResponse`` passed as ``body`` is
+            sent as the body.
+        :raises SessionMisuse: If the request is not open.
         """
         if request not in self._open:
             raise SessionMisuse(
-                f"request {request.id} ({type(request.message).__name__}) already has its reply"
+                f"Request {request.id} ({type(request.message).__name__}) already has a reply"
             )
         self._open.remove(request)
         if request.terminal:
-            self._settled(request, accepted=error is None and not _is_error(body))
+            self._record_terminal(request, accepted=error is None and not _is_error(body))
         self._send(request.id, body, error)
 
     def receive_logs(self, data: bytes | bytearray | memoryview) -> list[LogRecord]:
-        """Take bytes of the log channel; an empty value is its end and releases an unfinished line."""
+        """Consume bytes from the log channel. Empty data signals EOF and flushes an incomplete line."""
         return self._logs.feed(data) if data else self._logs.end()
 
     def receive_output(
         self, stream: Literal["stdout", "stderr"], data: bytes | bytearray | memoryview
     ) -> list[LogRecord]:
-        """Take what the process printed; an empty value is the stream's end."""
+        """Consume bytes from stdout or stderr. Empty data signals EOF."""
         decoder = self._outputs.get(stream)
         if decoder is None:
             level: LevelName = "info" if stream == "stdout" else "error"
@@ -197,20 +203,21 @@ class SupervisorSession:
         return decoder.feed(data) if data else decoder.end()
 
     def data_to_send(self) -> list[bytes | bytearray]:
-        """Return what must be written to the comm channel, in order, and forget it."""
+        """Return and clear the frames queued for the comm channel."""
         data, self._outgoing = self._outgoing, []
         return data
 
     def break_off(self, reason: str) -> Violation:
-        """Let the caller declare a violation that it saw itself, a flood or a stray peer say."""
+        """Record a violation that the caller detected, such as flooding or an untrusted peer."""
         violation = Violation(reason, self._frames.offset)
         self._record(violation)
         return violation
 
     def finish(self, exit_code: int | None = None) -> Outcome:
-        """Say how the process ended and return what became of the task.
+        """
+        Return the outcome of the task after its process has exited.
 
-        :param exit_code: negative for a signal, ``None`` where it is not known.
+        :param exit_code: The exit code, negative for a signal or ``None`` if unknown.
         """
         report = self.report
         if self.violation is not None and self.violation.fatal and not self._final:
@@ -220,13 +227,11 @@ class SupervisorSession:
             failure = self.violation.reason if self.violation else f"{SILENT} ({describe_exit(exit_code)})."
         return Outcome(report, failure, exit_code, self.should_retry)
 
-    # -- inside ---------------------------------------------------------------------------------------
-
     def _move(self, event: Input) -> None:
         self.state = after(SUPERVISOR_TABLE, self.state, event)
 
     def _broken(self, violation: FrameViolation) -> Violation:
-        seen = Violation(str(violation), violation.offset, not (self._read_on and violation.in_sync))
+        seen = Violation(str(violation), violation.offset, not (self._continue_reading and violation.in_sync))
         self._record(seen)
         return seen
 
@@ -240,25 +245,27 @@ class SupervisorSession:
     def _request(self, content: list[Any], offset: int) -> SupervisorEvent:
         number, body = content[0], content[1]
         if self.state is State.NEW:
-            raise FrameViolation("a request came before the startup details were sent", offset, in_sync=True)
+            raise FrameViolation(
+                "received a request before the startup details were sent", offset, in_sync=True
+            )
         try:
             message = self._parse(body)
         except InvalidMessage as invalid:
-            return self._refuse(number, invalid.type_name, invalid.reason, invalid.status_code)
+            return self._reply_invalid(number, invalid.type_name, invalid.reason, invalid.status_code)
         carrier = _carrier(content)
-        if not _ends(message):
+        if not _is_terminal(message):
             late = self.state is State.REPORTED
             return self._open_request(RequestReceived(number, message, body, carrier, late=late))
         if (self.state, Input.TERMINAL) not in SUPERVISOR_TABLE:
-            return self._refuse(
-                number, type(message).__name__, "the task has already reported how it ended", 409
+            return self._reply_invalid(
+                number, type(message).__name__, "the task has already reported its outcome", 409
             )
         return self._terminal(number, message, body, carrier)
 
     def _terminal(
         self, number: int, message: Terminal, body: dict[str, Any], carrier: dict[str, str] | None
     ) -> SupervisorEvent:
-        message, body, note = settle(message, body, should_retry=self.should_retry)
+        message, body, note = normalize_terminal(message, body, should_retry=self.should_retry)
         self._move(Input.TERMINAL)
         request = self._open_request(
             RequestReceived(number, message, body, carrier, terminal=True, note=note)
@@ -267,17 +274,19 @@ class SupervisorSession:
             self.reply(request)
         return request
 
-    def _settled(self, request: RequestReceived, *, accepted: bool) -> None:
+    def _record_terminal(self, request: RequestReceived, *, accepted: bool) -> None:
         if self.state is State.REPORTING:
             self._move(Input.ACCEPT if accepted else Input.REFUSE)
-        if accepted and _ends(request.message):
+        if accepted and _is_terminal(request.message):
             self.report = request.message
 
     def _open_request(self, request: RequestReceived) -> RequestReceived:
         self._open.append(request)
         return request
 
-    def _refuse(self, number: int, type_name: str | None, reason: str, status_code: int) -> RequestRefused:
+    def _reply_invalid(
+        self, number: int, type_name: str | None, reason: str, status_code: int
+    ) -> RequestRefused:
         self._send(number, None, error_response(f"{type_name or 'request'}: {reason}", status_code))
         return RequestRefused(number, type_name, reason)
 
@@ -293,8 +302,8 @@ class SupervisorSession:
         self._outgoing.append(frame)
 
 
-def _ends(message: Request) -> TypeGuard[Terminal]:
-    return type(message) in TERMINAL  # isinstance is slow with these classes, and every request is asked
+def _is_terminal(message: Request) -> TypeGuard[Terminal]:
+    return type(message) in TERMINAL  # This runs for every request, and isinstance is slow for structs.
 
 
 def _is_error(body: Any) -> bool:

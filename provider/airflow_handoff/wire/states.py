@@ -1,4 +1,4 @@
-"""What both ends of a session share: states, the table between them, limits and violations."""
+"""The state machine and errors shared by both sides of a session."""
 
 from __future__ import annotations
 
@@ -14,24 +14,24 @@ from airflow_handoff.wire.values import Message
 
 
 class State(enum.Enum):
-    """Where a session stands."""
+    """The state of a session."""
 
     NEW = "new"
     """The startup details have not been sent (supervisor) or received (task)."""
     RUNNING = "running"
-    """Requests and replies go back and forth."""
+    """Requests and replies are being exchanged."""
     REPORTING = "reporting"
-    """A terminal message is on its way and not acknowledged."""
+    """A terminal message has been sent but not yet acknowledged."""
     REPORTED = "reported"
-    """A terminal message was acknowledged; later requests are still served, a second terminal is refused."""
+    """A terminal message was acknowledged. Only non-terminal requests are still accepted."""
     BROKEN = "broken"
-    """The peer broke the wire; nothing more is read or written."""
+    """The peer violated the protocol. Nothing more is read or written."""
     ENDED = "ended"
-    """The comm channel has ended."""
+    """The comm channel is closed."""
 
 
 class Input(enum.Enum):
-    """What can happen to a session."""
+    """An event that can change the state of a session."""
 
     STARTUP = "startup details"
     REQUEST = "request"
@@ -46,7 +46,7 @@ Table = Mapping[tuple[State, Input], State]
 
 _S, _I = State, Input
 
-#: What a supervisor's session does with each input; a pair that is missing is refused.
+#: State transitions of a supervisor session. Missing combinations are invalid.
 SUPERVISOR_TABLE: Table = {
     (_S.NEW, _I.STARTUP): _S.RUNNING,
     (_S.RUNNING, _I.REQUEST): _S.RUNNING,
@@ -58,12 +58,12 @@ SUPERVISOR_TABLE: Table = {
     **{(state, _I.VIOLATION): _S.BROKEN for state in (_S.NEW, _S.RUNNING, _S.REPORTING, _S.REPORTED)},
     **{(state, _I.EOF): _S.ENDED for state in (_S.NEW, _S.RUNNING, _S.REPORTING, _S.REPORTED)},
 }
-#: What a task's session does with each input: the same, seen from the other end.
+#: A task session has the same transitions.
 TASK_TABLE: Table = SUPERVISOR_TABLE
 
 
 class SessionMisuse(WireError):
-    """The local caller asked for something that the state does not allow; nothing was written."""
+    """Raised when a call is not allowed in the current state. Nothing has been written."""
 
 
 DEFAULT_LIMITS = Limits()
@@ -71,11 +71,12 @@ DEFAULT_LIMITS = Limits()
 
 @dataclass(frozen=True)
 class Violation:
-    """The peer broke the wire.
+    """
+    A protocol violation by the peer.
 
-    :param reason: one line for the task log, with the offset in the stream.
-    :param offset: bytes of the comm channel before the offending frame.
-    :param fatal: whether the session reads on; it never does where the stream is out of step.
+    :param reason: A message for the task log that includes the stream offset.
+    :param offset: The byte offset of the invalid frame in the comm channel.
+    :param fatal: Whether the session stops reading. Always true if the stream is no longer synchronized.
     """
 
     reason: str
@@ -84,18 +85,19 @@ class Violation:
 
 
 def after(table: Table, state: State, event: Input) -> State:
-    """Return the state that follows.
+    """
+    Return the next state.
 
-    :raises SessionMisuse: where the table has none.
+    :raises SessionMisuse: If the transition is not allowed.
     """
     found = table.get((state, event))
     if found is None:
-        raise SessionMisuse(f"{event.value}: not possible while the session is {state.value}")
+        raise SessionMisuse(f"{event.value}: not allowed while the session is {state.value}")
     return found
 
 
 def to_body(value: Message | Mapping[str, Any]) -> dict[str, Any]:
-    """Return the map that goes into a frame."""
+    """Convert a message to a frame body."""
     if type(value) is dict:
         return value
     return value.to_body() if isinstance(value, Message) else dict(value)

@@ -1,6 +1,7 @@
-"""A runtime's end of one run: requests in, their answers out.
+"""
+The runtime side of the protocol, and the counterpart of ``session.py``.
 
-The mirror of ``session.py``; a runtime in another language needs exactly this much.
+This is a public building block for SDK authors. It shows everything that a runtime must implement.
 """
 
 from __future__ import annotations
@@ -28,10 +29,11 @@ from airflow_handoff.wire.values import Message, Request
 
 @dataclass(frozen=True)
 class Started:
-    """The startup details arrived.
+    """
+    The startup details were received.
 
-    :param details: typed.
-    :param body: the same as a map, with keys that the schema does not know.
+    :param details: The typed message.
+    :param body: The message as a dictionary, including unknown keys.
     """
 
     details: StartupDetails
@@ -40,12 +42,13 @@ class Started:
 
 @dataclass(frozen=True)
 class ReplyReceived:
-    """The supervisor answered.
+    """
+    A reply from the supervisor.
 
-    :param id: the number that :meth:`TaskSession.request` returned.
-    :param message: the typed answer, or ``None`` where it is empty or an error.
-    :param error: the failure, whichever of the two places it came in.
-    :param body: the answer as a map.
+    :param id: The ID that :meth:`TaskSession.request` returned.
+    :param message: The typed reply, or ``None`` if it is empty or an error.
+    :param error: The error from either the body or the third frame element.
+    :param body: The reply as a dictionary.
     """
 
     id: int
@@ -60,9 +63,10 @@ TaskEvent = Started | ReplyReceived | Violation
 
 
 class TaskSession:
-    """The runtime's end of one run.
+    """
+    The runtime side of one task run.
 
-    :param limits: of what a peer can make this end hold.
+    :param limits: The frame and line size limits.
     """
 
     def __init__(self, *, limits: Limits = DEFAULT_LIMITS) -> None:
@@ -76,16 +80,17 @@ class TaskSession:
 
     @property
     def open_requests(self) -> tuple[int, ...]:
-        """Numbers of requests without an answer, oldest first."""
+        """The IDs of unanswered requests, oldest first."""
         return tuple(self._open)
 
     def request(self, message: Request | Mapping[str, Any], carrier: Mapping[str, str] | None = None) -> int:
-        """Send a request.
+        """
+        Send a request and return its ID.
 
-        :param carrier: W3C trace context of the caller's span.
-        :returns: the number that its answer will carry.
-        :raises SessionMisuse: before the startup details, after the end, or for a second terminal message.
-        :raises UnencodableFrame: where it cannot be sent.
+        :param carrier: The W3C trace context of the caller's span.
+        :raises SessionMisuse: If the session has not started or is closed, or this is a second terminal
+            message.
+        :raises UnencodableFrame: If the request cannot be encoded.
         """
         body = to_body(message)
         terminal = body.get("type") in _TERMINAL_NAMES
@@ -100,7 +105,7 @@ class TaskSession:
         return number
 
     def receive_comm(self, data: bytes | bytearray | memoryview) -> list[TaskEvent]:
-        """Take bytes of the comm channel; an empty value is its end."""
+        """Consume bytes from the comm channel and return the resulting events. Empty data signals EOF."""
         if self.state in (State.BROKEN, State.ENDED):
             return []
         events: list[TaskEvent] = []
@@ -119,7 +124,7 @@ class TaskSession:
         return events
 
     def data_to_send(self) -> list[bytes | bytearray]:
-        """Return what must be written to the comm channel, in order, and forget it."""
+        """Return and clear the frames queued for the comm channel."""
         data, self._outgoing = self._outgoing, []
         return data
 
@@ -132,7 +137,7 @@ class TaskSession:
         if self.state is State.NEW:
             return self._startup(body, error, offset)
         if number not in self._open:
-            raise FrameViolation(f"nothing was asked under the id {number}", offset, in_sync=True)
+            raise FrameViolation(f"no open request has the id {number}", offset, in_sync=True)
         reply = _reply(number, body, error)
         if self._open.pop(number):
             self.state = self._after(Input.REFUSE if reply.error else Input.ACCEPT)
@@ -144,8 +149,8 @@ class TaskSession:
         except InvalidMessage as invalid:
             raise FrameViolation(str(invalid), offset, in_sync=True) from invalid
         if not isinstance(details, StartupDetails):
-            came = type(details).__name__
-            raise FrameViolation(f"StartupDetails were expected and {came} came", offset, in_sync=True)
+            actual = type(details).__name__
+            raise FrameViolation(f"expected StartupDetails, got {actual}", offset, in_sync=True)
         self.state = self._after(Input.STARTUP)
         return Started(details, body)
 
@@ -155,10 +160,10 @@ def _reply(number: int, body: Any, error: Any) -> ReplyReceived:
         message = None if body is None else parse_response(body)
         failure = None if error is None else parse_response(error)
     except InvalidMessage as invalid:
-        # A newer supervisor may know more answers; only this request fails, the wire is fine.
+        # A newer supervisor may have more reply types. Fail this request but keep the connection.
         return ReplyReceived(number, None, ErrorResponse(detail={"message": str(invalid)}), body)
     if isinstance(message, ErrorResponse):
         message, failure = None, message
     elif failure is not None and not isinstance(failure, ErrorResponse):
-        failure = ErrorResponse(detail={"message": f"an error was expected and {failure} came"})
+        failure = ErrorResponse(detail={"message": f"expected an error, got {failure}"})
     return ReplyReceived(number, message, failure, body)

@@ -1,4 +1,4 @@
-"""The values inside the messages of the wire, and the base classes of the messages themselves."""
+"""Base classes and nested types for protocol messages."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from uuid import UUID
 import msgspec
 from msgspec import UNSET, Struct, UnsetType
 
-#: Anything JSON can hold; binary, extensions, NaN and keys that are not texts are refused.
+#: Any JSON value. Binary data, extension types, NaN and non-string keys are invalid.
 Json = Any
 Aware = Annotated[datetime, msgspec.Meta(tz=True)]
 _T = TypeVar("_T")
-#: What the schema has without null, and some Airflow sends null for.
+#: A field that is not nullable in the schema, but that some Airflow versions send as null.
 OrNull = Annotated[_T | None, msgspec.Meta(extra={"null": "is the default"})]
 
 TaskInstanceState = Literal[
@@ -31,18 +31,18 @@ ErrorType = Literal[
 ]  # fmt: skip
 
 
-#: A field that came with schema 2026-10-30, that of Airflow 3.4: older ones neither send it nor all take it.
+#: A field added in schema 2026-10-30 (Airflow 3.4). Older versions do not send it and may not accept it.
 Since34 = Annotated[_T | UnsetType, msgspec.Meta(extra_json_schema={"x-since": "2026-10-30"})]
 
 
 class Message(Struct, frozen=True, kw_only=True):
-    """Base of all messages and of the values inside them."""
+    """Base class for messages and their nested types."""
 
-    #: The first supervisor schema that has it.
+    #: The supervisor schema version that introduced this type.
     since: ClassVar[str] = "2026-06-16"
 
     def to_body(self) -> dict[str, Any]:
-        """Return the map that goes into a frame: ``type`` and every field that is set."""
+        """Return the frame body, with ``type`` and every field that is set."""
         found = ((name, getattr(self, name)) for name in self.__struct_fields__)
         body = {name: value for name, value in found if value is not UNSET}
         if self.__struct_config__.tag is not None:
@@ -57,12 +57,12 @@ class Response(Message, frozen=True, kw_only=True, tag_field="type", tag=True):
 class Request(Message, frozen=True, kw_only=True, tag_field="type", tag=True):
     """A message that a task sends."""
 
-    #: What it gets where it is fulfilled; without one, a reply with an empty body.
+    #: The reply type on success, or ``None`` if the reply has an empty body.
     reply: ClassVar[type[Response] | None] = None
 
 
 class TaskInstance(Message, frozen=True, kw_only=True):
-    """The task instance that is to run."""
+    """The task instance to run."""
 
     id: UUID
     task_id: str
@@ -87,7 +87,7 @@ class BundleInfo(Message, frozen=True, kw_only=True):
 
 
 class AssetReferenceAssetEventDagRun(Message, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """An asset, as an event names it."""
+    """An asset referenced by an event."""
 
     name: str
     uri: str
@@ -95,7 +95,7 @@ class AssetReferenceAssetEventDagRun(Message, frozen=True, kw_only=True, forbid_
 
 
 class AssetAliasReferenceAssetEventDagRun(Message, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """An asset alias, as an event names it."""
+    """An asset alias referenced by an event."""
 
     name: str
 
@@ -138,14 +138,14 @@ class DagRun(Message, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 class VariableResponse(Message, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A variable that is handed out at the start."""
+    """A variable included in the startup details."""
 
     key: str
     value: str | None
 
 
 class ConnectionResponse(Message, frozen=True, kw_only=True):
-    """A connection that is handed out at the start."""
+    """A connection included in the startup details."""
 
     conn_id: str
     conn_type: str
@@ -158,7 +158,7 @@ class ConnectionResponse(Message, frozen=True, kw_only=True):
 
 
 class LoopContext(Message, frozen=True, kw_only=True):
-    """The loop that a task is in, and the pass."""
+    """The loop that contains the task, and its current iteration."""
 
     node_id: str
     index: int
@@ -172,14 +172,14 @@ class LoopContext(Message, frozen=True, kw_only=True):
 
 
 class LoopDecisionPayload(Message, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Whether a loop ends."""
+    """The decision to stop or continue a loop."""
 
     stop: bool
     reason: str | None = None
 
 
 class LiteralArgBinding(Message, frozen=True, kw_only=True, tag_field="kind", tag="literal"):
-    """An argument of a stub's call that stands in the Dag file."""
+    """A stub task argument with a literal value from the Dag file."""
 
     name: str
     value_schema: dict[str, Json] | None = None
@@ -188,7 +188,7 @@ class LiteralArgBinding(Message, frozen=True, kw_only=True, tag_field="kind", ta
 
 
 class XComArgBinding(Message, frozen=True, kw_only=True, tag_field="kind", tag="xcom"):
-    """An argument of a stub's call that is the result of another task."""
+    """A stub task argument that is the result of an upstream task."""
 
     name: str
     value_schema: dict[str, Json] | None = None
@@ -196,7 +196,7 @@ class XComArgBinding(Message, frozen=True, kw_only=True, tag_field="kind", tag="
 
 
 class TIRunContext(Message, frozen=True, kw_only=True):
-    """What the API server says about this attempt."""
+    """The context that the API server provides for this attempt."""
 
     dag_run: DagRun
     task_reschedule_count: int = 0
@@ -216,7 +216,7 @@ class TIRunContext(Message, frozen=True, kw_only=True):
 
 
 class AssetProfile(Message, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """An asset as a task names it; ``type`` is the kind of asset, not of message."""
+    """An asset referenced by a task. ``type`` is the asset type, not a message type."""
 
     name: str | None = None
     uri: str | None = None
@@ -279,14 +279,14 @@ class PreviousTIResponse(Message, frozen=True, kw_only=True):
 
 
 class HITLUser(Message, frozen=True, kw_only=True):
-    """A person who may answer."""
+    """A user who is allowed to answer a HITL request."""
 
     id: str
     name: str
 
 
 class Question(Message, frozen=True, kw_only=True):
-    """What a person is asked."""
+    """The fields of a HITL request."""
 
     ti_id: UUID
     options: list[str]

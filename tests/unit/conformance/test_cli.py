@@ -32,7 +32,7 @@ def test_list_shows_every_case():
 def test_explain_says_why_and_what_the_task_does():
     """The file of the case is shown, too."""
     shown = run("explain", "xcom/text").output
-    assert "xcom/text proves xcom-read-write (MUST)" in shown
+    assert "xcom-read-write (MUST)" in shown
     assert "writes it under the key `copy`" in shown
     assert "why: Text of any script" in shown
     assert run("explain", "xcom").exit_code == 2
@@ -51,10 +51,10 @@ def test_tasks_says_what_a_target_is():
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [
-        (["run"], "name the command that starts the program behind `--`"),
-        (["run", "--", "/no/such/program"], "is no program that can be run here"),
+        (["run"], "after `--`"),
+        (["run", "--", "/no/such/program"], "not executable"),
         (["run", "--only", "nothing", "--", sys.executable], "the areas are"),
-        (["run", "--write-evidence", "--", sys.executable], "name it with --manifest"),
+        (["run", "--write-evidence", "--", sys.executable], "requires --manifest"),
         (["run", "--env", "A", "--", sys.executable], "NAME=VALUE"),
         (["run", "--only", "xcom", "--known", __file__, "--", sys.executable], "no case is called"),
     ],

@@ -38,19 +38,19 @@ def test_what_fits(expected, found):
 @pytest.mark.parametrize(
     ("expected", "found", "says"),
     [
-        ({"a": {"b": 1}}, {"a": {"b": 2}}, "a.b: 1 was expected and 2 came"),
-        ([1, 2], [1], "2 items were expected and 1 came"),
-        (True, 1, "true was expected and 1 came"),
-        (1, True, "1 was expected and true came"),
-        ({"a": {"$any": 1}}, {}, "null came"),
-        ({"a": {"$absent": 1}}, {"a": 0}, "0 came"),
+        ({"a": {"b": 1}}, {"a": {"b": 2}}, "a.b: expected 1, got 2"),
+        ([1, 2], [1], "2 items, got 1"),
+        (True, 1, "expected true, got 1"),
+        (1, True, "expected 1, got true"),
+        ({"a": {"$any": 1}}, {}, "got null"),
+        ({"a": {"$absent": 1}}, {"a": 0}, "got 0"),
         ({"$seconds": 5}, "PT6S", "PT6S"),
         ({"$seconds": 1}, True, "true"),
-        (5, 5.0, "5 was expected and 5.0 came"),
-        ({"$moment": 1}, NOW.replace(tzinfo=None), "came"),
-        ({"$moment": 1}, NOW + timedelta(minutes=345), "came"),
-        ({"$lacks": ["a"]}, ["a"], "came"),
-        ({"a": 1}, "text", "a map was expected"),
+        (5, 5.0, "expected 5, got 5.0"),
+        ({"$moment": 1}, NOW.replace(tzinfo=None), "got"),
+        ({"$moment": 1}, NOW + timedelta(minutes=345), "got"),
+        ({"$lacks": ["a"]}, ["a"], "got"),
+        ({"a": 1}, "text", "expected a map"),
     ],
 )
 def test_what_does_not_fit_is_told_with_its_place(expected, found, says):
@@ -62,15 +62,18 @@ def test_expectations_are_met_in_order_with_others_between():
     """The first that is not met is told, with the reason of the nearest."""
     found = [{"type": "A"}, {"type": "B", "n": 1}, {"type": "A"}]
     assert missing_from([{"type": "A"}, {"type": "A"}], found) is None
-    assert missing_from([{"type": "A"}, {"type": "A"}, {"type": "B"}], found) == (2, "nothing like it came")
-    assert missing_from([{"type": "B", "n": 2}], found) == (0, "n: 2 was expected and 1 came")
+    assert missing_from([{"type": "A"}, {"type": "A"}, {"type": "B"}], found) == (
+        2,
+        "nothing similar was received",
+    )
+    assert missing_from([{"type": "B", "n": 2}], found) == (0, "n: expected 2, got 1")
     records = [{"event": "loading"}, {"event": "fields", "rows": "3"}, {"event": "done"}]
     told = missing_from([{"event": "fields", "rows": 3}], records)
-    assert told == (0, 'rows: 3 was expected and "3" came')
+    assert told == (0, 'rows: expected 3, got "3"')
     assert missing_from([{"event": "end"}], records) == (0, 'event: "end" was expected and "done" came')
 
 
 def test_a_question_is_written_as_words():
     """Whoever reads a failure need not know how cases are written."""
     (told,) = [mismatch({"people": {"$any": 1}}, {"people": None})]
-    assert told == "people: (anything) was expected and null came"
+    assert told == "people: expected (anything), got null"

@@ -156,7 +156,7 @@ def test_a_program_that_never_stops_talking_is_ended(monkeypatch):
     talks = f"{CONNECTS}\nwhile True: logs.sendall({json.dumps(line).encode()} + b'\\n')"
     supervisor = FakeSupervisor(startup_details("task"), Stores(Holdings(), "task"), max_frame=1000)
     found = supervisor.run([sys.executable, "-c", talks], dict(os.environ), None, 60.0)
-    assert found.broken == ["it said more than the 64 MiB that the kit holds"]
+    assert ["64 MiB" in problem for problem in found.broken] == [True]
     assert len(found.logs("logs")) < 2**20 / (1000 * record.CONTAINER) + 1
 
 

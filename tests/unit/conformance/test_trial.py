@@ -72,7 +72,7 @@ def test_after_a_broken_frame_nobody_waits_for_the_limit():
     result = run_case(case.with_patience(3), make_target([sys.executable, "-c", program]))
     assert result.seconds < 30
     broken, silent = result.problems
-    assert "an array was expected and a map came" in broken
+    assert "array, got a map" in broken
     assert "never said how it ended" in silent
 
 
@@ -93,7 +93,7 @@ def test_a_task_that_the_target_does_not_have_is_said_in_one_line(tmp_path):
     program.write_text(REFERENCE.read_text().replace('"retry_later"', '"other"'))
     case = next(case for case in load_cases() if case.name == "retries/asked-for")
     result = run_case(case.with_patience(5), make_target([sys.executable, str(program)]))
-    lacks = "the target does not have the task 'retry_later': write it, or leave `retry-policy` unclaimed"
+    lacks = "the target does not have the task 'retry_later': implement it, or do not claim `retry-policy`"
     assert (result.outcome, result.problems, result.records) == ("failed", (lacks,), ())
 
 
@@ -113,7 +113,7 @@ def test_a_trace_is_replayed_and_a_difference_is_told(tmp_path):
     careless = next(each for each in MINIATURES if each.caught_by == "variables/text").write(tmp_path)
     done = run("--replay", trace, "--", sys.executable, careless)
     assert done.exit_code == 1
-    assert 'WRONG  request 4: the trace has {"type": "DeleteVariable"' in done.output
+    assert 'ERROR  request 4: expected {"type": "DeleteVariable"' in done.output
     decoded = CliRunner().invoke(handoff, ["wire", "decode", str(trace)])
     assert "task: #1 GetVariable" in decoded.output
 
@@ -121,13 +121,13 @@ def test_a_trace_is_replayed_and_a_difference_is_told(tmp_path):
 def test_what_makes_no_sense_is_one_sentence(tmp_path):
     """Exit code 2, and what to write instead."""
     program = ["--", sys.executable, REFERENCE]
-    assert "--task DAG.TASK, or --replay TRACE" in run(*program).output
-    assert "a task is named DAG.TASK" in run("--task", "double", *program).output
-    assert "takes a JSON object" in run("--task", "a.b", "--conf", "[1]", *program).output
-    assert "is broken JSON" in run("--task", "a.b", "--xcom", "up=[1, 2", *program).output
+    assert "--task DAG.TASK or --replay TRACE" in run(*program).output
+    assert "DAG.TASK, got 'double'" in run("--task", "double", *program).output
+    assert "JSON object" in run("--task", "a.b", "--conf", "[1]", *program).output
+    assert "invalid JSON" in run("--task", "a.b", "--xcom", "up=[1, 2", *program).output
     assert "did you mean 'try_number'?" in run("--task", "a.b", "--start", "tri_number=2", *program).output
     path = Path(tmp_path / "none.jsonl")
     path.write_text("{}\n")
     done = run("--replay", path, *program)
     assert done.exit_code == 2
-    assert "is no trace of `handoff run --trace`" in done.output
+    assert "not a trace" in done.output

@@ -73,7 +73,7 @@ def test_claimed_and_not_shown_is_unproven():
     assert report.unproven == ("skipped",)
     assert report.exit_code == 1
     (told,) = (line for line in summary_lines(report) if "UNPROVEN  `skipped`" in line)
-    assert told.endswith("could show it: why")
+    assert told.endswith(": why")
 
 
 def test_why_nothing_could_be_shown_is_said():
@@ -82,15 +82,15 @@ def test_why_nothing_could_be_shown_is_said():
         results(skipped="absent"), claims={"skipped": True, "failed": True, "native-dag-authoring": True}
     )
     told = "\n".join(summary_lines(report))
-    assert "`native-dag-authoring` is claimed, and no case could show it: no case is about it" in told
+    assert "`native-dag-authoring` is claimed but no case verified it: no case is about it" in told
 
 
 def test_without_a_manifest_nothing_is_said_of_claims():
     """Only what passes and what fails."""
     last = list(summary_lines(judge(results(), schema="2026-06-16")))[-1]
-    assert last.endswith("6 pass. No manifest was named, so nothing was compared with claims.")
+    assert "6 passed. No manifest" in last
     last = list(summary_lines(judge(results(skipped="failed"), schema="2026-06-16")))[-1]
-    assert "3 pass and 3 fail. No manifest" in last
+    assert "3 passed, 3 failed. No manifest" in last
     assert "conform" not in last
 
 
@@ -163,7 +163,7 @@ def test_the_report_in_four_forms():
     text = "\n".join(line for one in report.red for line in case_lines(one))
     assert "FAIL  states/skipped  (skipped, SHOULD" in text
     assert "handoff conformance explain states/skipped" in text
-    assert "it does not conform to what it claims" in "\n".join(summary_lines(report))
+    assert "does not conform" in "\n".join(summary_lines(report))
 
 
 def test_case_junit_control_characters():

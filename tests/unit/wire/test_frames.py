@@ -162,11 +162,11 @@ def attempt(payload: bytes) -> list[Any] | FrameViolation:
     ("payload", "reason"),
     [
         (b"\xc1", "not MessagePack"),
-        (b"\x81\xa1a\x01", "an array was expected and a map came"),
-        (b"\x92\xa1a\x80", "an integer id was expected and a text came"),
-        (b"\x92\xc3\x80", "an integer id was expected and a boolean came"),
-        (b"\x91\x01", "an array of two or three was expected and one of 1 came"),
-        (b"\xc0", "an array was expected and nil came"),
+        (b"\x81\xa1a\x01", "array, got a map"),
+        (b"\x92\xa1a\x80", "id, got a string"),
+        (b"\x92\xc3\x80", "id, got a boolean"),
+        (b"\x91\x01", "elements, got 1"),
+        (b"\xc0", "array, got nil"),
         (b"\x91" * 100_000 + b"\x01", "not MessagePack"),
         (b"\x92\x01\xc7\x0c\xff" + b"\xff" * 12, "not MessagePack"),
     ],
@@ -181,27 +181,27 @@ def test_a_stream_that_ends_inside_a_frame_is_a_violation() -> None:
     """The end says how much was announced and how much came."""
     decoder = FrameDecoder()
     list(decoder.feed(b"\x00\x00\x00\x09abc"))
-    with pytest.raises(FrameViolation, match="9 bytes were announced, 3 bytes came"):
+    with pytest.raises(FrameViolation, match=r"9 bytes.* 3 bytes"):
         decoder.end()
     half = FrameDecoder()
     list(half.feed(b"\x00\x00"))
-    with pytest.raises(FrameViolation, match="unfinished length, 2 bytes came"):
+    with pytest.raises(FrameViolation, match="length, got 2 bytes"):
         half.end()
 
 
 def test_a_length_with_its_bytes_turned_round_is_told_as_such() -> None:
     """The mistake that is made first in C: above the cap, and below it once the stream has ended."""
-    with pytest.raises(FrameViolation, match="it is 79 with the bytes turned round: send the length big-e"):
+    with pytest.raises(FrameViolation, match=r"\b79\b.*big-endian"):
         list(FrameDecoder().feed((79).to_bytes(4, "little")))
-    with pytest.raises(FrameViolation, match=r"the text 'doub': nothing but frames may be written"):
+    with pytest.raises(FrameViolation, match=r"'doub'.*only frames"):
         list(FrameDecoder().feed(b"doubling"))
-    with pytest.raises(FrameViolation, match=r"claims 600000000; store so much elsewhere"):
+    with pytest.raises(FrameViolation, match=r"600000000.*externally"):
         list(FrameDecoder().feed((600_000_000).to_bytes(4, "big")))
-    with pytest.raises(FrameViolation, match=r"this one claims 4294967295$"):
+    with pytest.raises(FrameViolation, match=r" 4294967295$"):
         list(FrameDecoder().feed(b"\xff\xff\xff\xff"))
     small = FrameDecoder()
     list(small.feed((2).to_bytes(4, "little") + b"ab"))
-    with pytest.raises(FrameViolation, match="2 bytes came; send the length big-endian"):
+    with pytest.raises(FrameViolation, match=r"got 2 bytes.*big-endian"):
         small.end()
 
 
@@ -209,7 +209,7 @@ def test_encoding_an_oversize_frame_is_the_senders_error() -> None:
     """The cap holds for what is written, too, and the exact limit still fits."""
     fits = encode_frame([0, "x" * 90], max_frame=94)
     assert len(fits) == 4 + 94
-    with pytest.raises(UnencodableFrame, match="at most 93 bytes, this one would hold 94"):
+    with pytest.raises(UnencodableFrame, match=r"93 bytes.* 94"):
         encode_frame([0, "x" * 90], max_frame=93)
 
 
@@ -258,5 +258,5 @@ def test_what_airflows_models_hold_can_be_sent(sent: Any, arrives: Any) -> None:
 @pytest.mark.parametrize("value", [object(), 2**70, "\ud800", lambda: None])
 def test_what_cannot_be_sent_is_one_error(value: Any) -> None:
     """Nothing else than the documented error comes out of the encoder."""
-    with pytest.raises(UnencodableFrame, match="only what MessagePack can hold"):
+    with pytest.raises(UnencodableFrame, match="MessagePack"):
         encode_frame([0, {"v": value}])

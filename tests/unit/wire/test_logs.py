@@ -167,7 +167,7 @@ def test_case_long_line_is_cut_in_linear_time() -> None:
     records += decoder.end()
     total = len(head) + size + 2
     assert [record.level for record in records] == ["error", "info", "info"]
-    assert records[0].event == (head + b"x" * 974).decode() + f"... [cut: {total - 1000} more bytes]"
+    assert records[0].event == (head + b"x" * 974).decode() + f"... [truncated: {total - 1000} more bytes]"
     assert [record.event for record in records[1:]] == ["next", "no newline"]
     # Far above what a linear scan takes, far below what rescanning does.
     assert took < 60

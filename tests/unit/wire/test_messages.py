@@ -72,12 +72,12 @@ def airflow_refuses(body: Any) -> bool:
 @pytest.mark.parametrize(
     ("body", "status", "reason"),
     [
-        (None, 400, "a map with the key `type` was expected and nil came"),
-        ([1], 400, "a map with the key `type` was expected and list came"),
-        ({"x": 1}, 400, "`type` must be a text"),
-        ({"type": ["GetXCom"]}, 400, "`type` must be a text and list came"),
-        ({"type": "NoSuchThing"}, 400, "no message of this type is known in schema 2026-10-30"),
-        ({"type": "VariableResult", "key": "k", "value": "v"}, 400, "no message of this type"),
+        (None, 400, "`type`, got nil"),
+        ([1], 400, "`type`, got list"),
+        ({"x": 1}, 400, "`type` must be a string"),
+        ({"type": ["GetXCom"]}, 400, "`type` .*got list"),
+        ({"type": "NoSuchThing"}, 400, "unknown.* 2026-10-30"),
+        ({"type": "VariableResult", "key": "k", "value": "v"}, 400, "unknown message type"),
         ({"type": "GetVariable"}, 422, "missing required field `key`"),
         ({"type": "GetVariable", "key": 7}, 422, r"Expected `str`, got `int` - at `\$.key`"),
         ({"type": "RescheduleTask", "end_date": NOW, "reschedule_date": NOW, "zzz": 1}, 422, "zzz"),
@@ -102,11 +102,11 @@ def test_fields_of_a_newer_schema_are_ignored() -> None:
 @pytest.mark.parametrize(
     ("value", "reason"),
     [
-        (b"x", r"\$.value: JSON was expected and bytes came"),
-        ({"a": [1, {"b": NOW}]}, "JSON was expected and datetime came"),
-        ({1: 2}, "keys must be texts and int came"),
-        ([[float("nan")]], "a finite number was expected and nan came"),
-        (float("-inf"), "a finite number was expected and -inf came"),
+        (b"x", r"\$.value: .*got bytes"),
+        ({"a": [1, {"b": NOW}]}, "got datetime"),
+        ({1: 2}, "keys.*got int"),
+        ([[float("nan")]], "got nan"),
+        (float("-inf"), "got -inf"),
     ],
 )
 def test_an_xcom_must_be_json(value: Any, reason: str) -> None:
@@ -125,7 +125,7 @@ def test_a_request_may_be_nested_as_deep_as_airflow_takes_it() -> None:
         value = [value]
     body = {"type": "SetXCom", "key": "k", "dag_id": "d", "run_id": "r", "task_id": "t", "value": value}
     parse_request(body)
-    with pytest.raises(InvalidMessage, match="at most 200 levels of lists and maps were expected"):
+    with pytest.raises(InvalidMessage, match="200 levels"):
         parse_request({**body, "value": [value]})
 
 

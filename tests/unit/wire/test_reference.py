@@ -87,7 +87,7 @@ def test_decode_says_where_a_frame_is_broken(tmp_path):
     done = run("wire", "decode", raw)
     assert done.exit_code == 1
     assert "#1 GetVariable" in done.output
-    assert "behind 1 sound frames: broken frame" in done.output
+    assert "1 valid frames: Invalid frame at byte 31" in done.output
     assert run("wire", "decode", tmp_path / "none").exit_code == 2
 
 
