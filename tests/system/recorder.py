@@ -10,12 +10,14 @@ keeps its own. ``make features`` runs all of them and renders the table.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Generator, Iterable
 from pathlib import Path
 
 import pytest
 
-from airflow_handoff.capabilities.features import FeatureRun, parse_runs, runs_text
+from airflow_handoff.capabilities.evidence import FORMAT
+from airflow_handoff.capabilities.features import FeatureRun, Runs, parse_runs
 
 ROOT = Path(__file__).resolve().parents[2]
 EVIDENCE = ROOT / "docs" / "features.evidence.json"
@@ -84,3 +86,12 @@ class FeatureRecorder:
             passed = self.passed.get(key, set()) - failed
             held[key] = FeatureRun(full_version(key[1]), tuple(passed), tuple(failed))
         self.evidence.write_text(runs_text(held))
+
+
+def runs_text(runs: Runs) -> str:
+    """Serialize system test results in a deterministic order."""
+    features: dict[str, dict[str, object]] = {}
+    for (name, version), run in sorted(runs.items()):
+        result = {"airflow": run.airflow, "passed": sorted(run.passed), "failed": sorted(run.failed)}
+        features.setdefault(name, {})[version] = result
+    return json.dumps({"format": FORMAT, "features": features}, indent=2) + "\n"

@@ -237,7 +237,7 @@ def test_case_one_run_one_commit(changing: Stack, repository: Path, tmp_path: Pa
 def test_case_arguments_lost(changing: Stack) -> None:
     """Arguments that no program would see are an error of the Dag."""
     (changing.dags_folders[0] / "pricing.py").write_text(PRICING)
-    told = "JavaCoordinator cannot hand arguments to its programs and was given rows, limit"
+    told = "but got rows, limit"
 
     def refused() -> bool:
         return any(told in error["stack_trace"] for error in changing.get("importErrors")["import_errors"])

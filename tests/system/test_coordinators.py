@@ -73,15 +73,15 @@ def test_every_way_to_end(run: Any) -> None:
     assert run.xcom("question") == [3, ["yes"]]
     for task_id, said in {
         "silent": "ended without reporting a result (exit code 0)",
-        "broken": "broke the wire",
+        "broken": "violated",
         "misspelt": "did you mean 'execution_timeout'?",
         "nowhere": "its queue 'fixtur' to a coordinator; did you mean 'fixture'?",
         "unmade": "did you mean 'airflow_handoff.coordinators.JavaCoordinator'?",
-        "late": "ran past its execution_timeout of 6 s",
-        "limited": "ran past its execution_timeout of 6 s",
+        "late": "execution_timeout of 6 s",
+        "limited": "execution_timeout of 6 s",
     }.items():
         assert said in run.task_log(task_id), task_id
-    assert "in a Python task only: outlets" in run.task_log("silent")
+    assert "only: outlets" in run.task_log("silent")
     for task_id in ("late", "limited"):
         wait_until_gone(run, children(run, task_id))
 

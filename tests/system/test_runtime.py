@@ -42,9 +42,9 @@ def test_every_way_to_end(run: Any) -> None:
     assert (run.xcom("double"), run.xcom("total")) == (list(range(0, 120, 2)), 3540)
     for task_id, said in {
         "double": "printed by the runtime",
-        "retry": "To be tried again: the first try never works",
+        "retry": "retried: the first try never works",
         "silent": "ended without reporting a result (exit code 0)",
-        "broken": "broke the wire",
+        "broken": "violated",
         "misspelt": "did you mean 'fixture'?",
     }.items():
         assert said in run.task_log(task_id), task_id

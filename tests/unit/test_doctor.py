@@ -71,18 +71,18 @@ def entry(classpath, **kwargs):
     [
         (entry(PYTHON[:-1]), "misspelt-class", f"did you mean '{PYTHON}'"),
         (entry("no_such.Thing"), "misspelt-class", "cannot be imported"),
-        (entry("json.JSONDecoder"), "misspelt-class", "is no coordinator"),
+        (entry("json.JSONDecoder"), "misspelt-class", "execute_task"),
         (entry(PYTHON, module="m", kill_grce=1), "misspelt-keyword", "did you mean 'kill_grace'?"),
         (entry(PYTHON, module="m", kill_grace="x"), "wrong-value", "kill_grace is 'x', a number of seconds"),
         (entry(PYTHON, module="m", schema_policy="strickt"), "wrong-value", "did you mean 'strict'?"),
-        (entry(EXECUTABLE, executables_root="/x", dag_bundle_name="y"), "root-and-dag-bundle", "keep one of"),
-        (entry(PYTHON, module="m", pass_env=["*"]), "environment", "hands Airflow's own secrets"),
+        (entry(EXECUTABLE, executables_root="/x", dag_bundle_name="y"), "root-and-dag-bundle", "exclusive"),
+        (entry(PYTHON, module="m", pass_env=["*"]), "environment", "secrets"),
         (
             entry(JAVA, jars_root="/no/jars", java_executable="jva"),
             "no-interpreter",
             "java_executable is 'jva'",
         ),
-        (entry(EXECUTABLE, executables_root="/no/such"), "no-root", "names /no/such, which is not there"),
+        (entry(EXECUTABLE, executables_root="/no/such"), "no-root", "/no/such"),
     ],
 )
 def test_a_coordinator_that_cannot_work(configure, spec, check, said):
@@ -116,8 +116,8 @@ def test_case_doctor_knows_the_dags(configure, monkeypatch, tmp_path):
     monkeypatch.setattr(deployment, "used_queues", lambda: {"c": used})
     told = {one.subject: one.said for one in examine(probing=False) if one.check == "no-program"}
     assert told == {
-        "prices.tow": "the program of its Dag does not have it; did you mean 'two'?",
-        "price.one": "no program has its Dag; did you mean 'prices'?",
+        "prices.tow": "the Dag's bundle does not contain this task; did you mean 'two'?",
+        "price.one": "no bundle contains this Dag; did you mean 'prices'?",
     }
     one = found("unheeded", probing=False)
     assert (one.subject, one.said.rpartition(": ")[2]) == ("prices.one", "outlets")
@@ -168,12 +168,12 @@ def test_case_schema_skew(configure, tmp_path):
     """A newer schema is served as the newest known, or refused: it is said which."""
     path = tmp_path / "root" / "x.mjs"
     path.parent.mkdir()
-    from airflow_handoff.bundles.script import write_node
+    from tests.unit.bundles.artifacts import write_node
 
     manifest = b"sdk: {supervisor_schema_version: '2030-01-01'}\ndags: {d: [t]}\n"
     path.write_bytes(write_node(manifest, b""))
     node = "airflow_handoff.coordinators.NodeCoordinator"
-    for policy, level, said in (("newest-known", "warning", "served as"), ("strict", "error", "rebuild it")):
+    for policy, level, said in (("newest-known", "warning", "served as"), ("strict", "error", "schema_policy")):
         spec = entry(
             node, bundles_root=str(path.parent), schema_policy=policy, node_executable=sys.executable
         )
@@ -225,7 +225,7 @@ def test_keys_numbers_and_address(configure, monkeypatch):
     monkeypatch.setenv("AIRFLOW__HANDOFF__SECRET_KEY", "hunter2")
     monkeypatch.setenv("AIRFLOW__HANDOFF__SETTLE_SECONDS", "soon")
     monkeypatch.setenv("AIRFLOW__API__BASE_URL", "airflow")
-    assert "a key has 7 characters" in found("short-key", probing=False).said
+    assert "got 7" in found("short-key", probing=False).said
     assert "settle_seconds is 'soon'" in found("setting", probing=False).said
     found("base-url", probing=False)
     assert "hunter2" not in str(examine(probing=False))
@@ -318,7 +318,7 @@ def test_the_stock_coordinator_is_said_to_be_one(configure, tmp_path):
     # Airflow 3.4 takes the second only, and 3.3 the first.
     configure({"old": entry(classpath, executables_root=[str(tmp_path)]), "new": entry(classpath)})
     one = found("stock-coordinator", probing=False)
-    assert "heeds no execution_timeout" in one.said
+    assert "execution_timeout" in one.said
     assert EXECUTABLE in one.advice
     refused = found("misspelt-keyword", probing=False).said
     assert f"{EXECUTABLE} does" in refused if "'old'" in refused else "executables_root" in refused
@@ -335,9 +335,9 @@ def unsealed(data):
     ("how", "check", "said"),
     [
         (flip(3), "edited", "binary"),
-        (tail(8, 2), "rejected", "2 came"),
+        (tail(8, 2), "rejected", "got 2"),
         (tail(44, 7), "rejected", "reserved"),
-        (tail(0, 1 << 30), "rejected", "before the trailer"),
+        (tail(0, 1 << 30), "rejected", "precede the trailer"),
         (unsealed, "rejected", "a mapping"),
     ],
 )

@@ -18,13 +18,13 @@ from datetime import datetime, timezone
 from typing import Any
 
 import pytest
-from tests.unit.bundles.artifacts import jar, layout_bundle, metadata
+from tests.unit.bundles.artifacts import jar, layout_bundle, metadata, write_node
 from tests.unit.wire.vectors import ALL, VECTORS, read
 
 from airflow_handoff.bundles.footer import read_footer, read_verified, write_tail
 from airflow_handoff.bundles.jar import parse_main_section, read_jar
 from airflow_handoff.bundles.metadata import InvalidBundle, parse_manifest, write_manifest
-from airflow_handoff.bundles.script import NODE_LAYOUT, read_node, write_node
+from airflow_handoff.bundles.script import NODE_LAYOUT, read_node
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys, LinkRefused
 from airflow_handoff.wire.frames import encode_frame
@@ -183,7 +183,7 @@ def test_whatever_comes_is_read_or_refused(name: str) -> None:
 @pytest.mark.parametrize(
     ("read", "data", "says"),
     [
-        (parse_manifest, MANIFEST + b"#" * 2**20, "may hold 1048576 bytes and holds"),
+        (parse_manifest, MANIFEST + b"#" * 2**20, "at most 1048576 bytes"),
         (parse_manifest, b"dags: " + b"[" * 9999, "maximum nesting depth"),
         (lambda data: read_jar(io.BytesIO(data)), jar({"A": "x" * 2**20}), "may hold 1048576 bytes"),
         (lambda data: read_node(io.BytesIO(data)), NODE_LAYOUT + b"[" * 2**21, "may hold 1048576 bytes"),

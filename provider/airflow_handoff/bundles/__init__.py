@@ -1,1 +1,1 @@
-"""Readers of every artifact kind that carries foreign tasks."""
+"""Read, verify and index the bundles that contain non-Python tasks."""

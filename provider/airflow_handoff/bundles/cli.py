@@ -1,4 +1,4 @@
-"""``handoff bundle``: pack a program, look into bundles, say which would run."""
+"""The ``handoff bundle`` commands."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ import click
 
 from airflow_handoff.output import json_option
 
-# Nothing else is imported here: what a command needs comes when it is used.
+# Commands import their dependencies lazily to keep the CLI fast.
 
 _PATH = click.Path(path_type=Path)
 
 
 @click.group("bundle")
 def bundle() -> None:
-    """Bundles: files that hold tasks in another language, and say so.
+    """Pack and inspect bundles, the files that contain non-Python tasks.
 
     \b
     Examples:
@@ -29,15 +29,15 @@ def bundle() -> None:
 
 @bundle.command(short_help="Pack a program into a bundle.")
 @click.argument("binary", type=_PATH)
-@click.option("--metadata", "manifest", type=_PATH, required=True, help="The manifest, YAML.")
-@click.option("--source", type=_PATH, help="Shown in Airflow's code view; UTF-8.")
-@click.option("-o", "--output", type=_PATH, required=True, help="The bundle that is written.")
-@click.option("--force", is_flag=True, help="Replace an output that is there.")
+@click.option("--metadata", "manifest", type=_PATH, required=True, help="The bundle manifest, in YAML.")
+@click.option("--source", type=_PATH, help="A UTF-8 source file to show in Airflow's code view.")
+@click.option("-o", "--output", type=_PATH, required=True, help="The bundle file to write.")
+@click.option("--force", is_flag=True, help="Overwrite an existing output file.")
 @json_option
 def pack(binary: Path, manifest: Path, source: Path | None, output: Path, force: bool, as_json: bool) -> None:
     """Pack a native program, or a script that starts with #!, into a bundle.
 
-    The same input gives the same bytes. The output appears complete or not at all, with its execute bit.
+    The output is reproducible, written atomically, and marked as executable.
 
     \b
     Example:
@@ -52,21 +52,21 @@ def pack(binary: Path, manifest: Path, source: Path | None, output: Path, force:
     for warning in warnings:
         click.echo(f"Warning: {manifest}: {warning}", err=True)
     if output.is_dir():
-        raise rejected(output, "is a folder; name the file that is to be written")
+        raise rejected(output, "is a directory; specify an output file")
     if any(
         output.exists() and given.exists() and output.samefile(given)
         for given in (manifest, source or manifest)
     ):
-        raise rejected(output, "is what the bundle is made of, and would be lost; name another output")
+        raise rejected(output, "is also an input file and would be overwritten; specify a different output")
     if output.exists() and not force:
-        raise rejected(output, "is there already; --force replaces it")
+        raise rejected(output, "already exists; use --force to overwrite it")
     content = b""
     if source is not None:
         content = source.read_bytes()
         if metadata.source is None:
             metadata = metadata.model_copy(update={"source": source.name})
     if last_line(binary) is None:
-        text = "what runs this script may read on into the manifest behind it; let a script for sh start it"
+        text = "the interpreter may try to run the appended manifest; use a shell script as a wrapper"
         click.echo(f"Warning: {binary}: {text}", err=True)
     made = pack_executable(binary, output, metadata, content)
     if as_json:
@@ -80,7 +80,7 @@ def pack(binary: Path, manifest: Path, source: Path | None, output: Path, force:
 @click.argument("path", type=_PATH)
 @json_option
 def inspect(path: Path, as_json: bool) -> None:
-    """Show what a bundle says about itself.
+    """Show a bundle's manifest and digests.
 
     \b
     Example:
@@ -103,19 +103,19 @@ def inspect(path: Path, as_json: bool) -> None:
     click.echo(write_manifest(found.metadata).decode(), nl=False)
 
 
-@bundle.command(short_help="Check every rule that a bundle must keep.")
+@bundle.command(short_help="Verify the format and integrity of bundles.")
 @click.argument("paths", type=_PATH, nargs=-1, required=True)
 @json_option
 def verify(paths: tuple[Path, ...], as_json: bool) -> None:
-    """Check every rule that a bundle must keep; exit code 1 where one is broken.
+    """Verify the format and integrity of bundles. Exits with code 1 if a check fails.
 
     \b
     Example:
       handoff bundle verify bundles/*
     """
-    from airflow_handoff.bundles.rules import verify as look
+    from airflow_handoff.bundles import rules
 
-    results = [(path, *look(path)) for path in paths]
+    results = [(path, *rules.verify(path)) for path in paths]
     if as_json:
         rows = [
             {"path": str(path), "kind": kind, "rules": [asdict(one) for one in verdicts]}
@@ -123,7 +123,7 @@ def verify(paths: tuple[Path, ...], as_json: bool) -> None:
         ]
         click.echo(json.dumps(rows))
     else:
-        marks = {True: "kept", False: "BROKEN", None: "not checked"}
+        marks = {True: "passed", False: "FAILED", None: "not checked"}
         for path, kind, verdicts in results:
             click.echo(f"{path}: {kind}")
             for one in verdicts:
@@ -132,13 +132,13 @@ def verify(paths: tuple[Path, ...], as_json: bool) -> None:
         raise SystemExit(1)
 
 
-@bundle.command("list", short_help="Say which bundle would run for which Dag.")
+@bundle.command("list", short_help="List the bundle that each Dag would use.")
 @click.argument("roots", type=_PATH, nargs=-1, required=True)
 @json_option
 def list_(roots: tuple[Path, ...], as_json: bool) -> None:
-    """Say which bundle would run for which Dag, and what is rejected and why.
+    """List the bundle that each Dag would use, and any invalid bundles.
 
-    Exit code 1 where something is rejected or two bundles hold one Dag.
+    Exits with code 1 if a bundle is invalid or two bundles contain the same Dag.
 
     \b
     Example:
@@ -153,26 +153,26 @@ def list_(roots: tuple[Path, ...], as_json: bool) -> None:
         for row in found.dags:
             runs = " and ".join(row.paths)
             if len(row.paths) > 1:
-                runs = f"REFUSED, in more than one: {runs}"
+                runs = f"CONFLICT, in more than one bundle: {runs}"
             tasks = f" ({', '.join(row.tasks)})" if row.tasks else ""
             click.echo(f"{row.dag_id}{tasks}  {row.kind}  {runs}")
         for program in found.programs:
             click.echo(f"any Dag  jar  {program}")
         for one in found.rejected:
-            click.echo(f"rejected: {one}")
+            click.echo(f"invalid: {one}")
         if not (found.dags or found.programs or found.rejected):
-            click.echo("No bundles are here.")
+            click.echo("No bundles found.")
     if found.rejected or any(len(row.paths) > 1 for row in found.dags):
         raise SystemExit(1)
 
 
-@bundle.command(short_help="Write down what a folder's bundles are.")
+@bundle.command(short_help="Write an index of the bundles in a directory.")
 @click.argument("root", type=click.Path(path_type=Path, exists=True, file_okay=False))
 @json_option
 def index(root: Path, as_json: bool) -> None:
-    """Write into a folder what its bundles are, so that no worker has to read them at its first task.
+    """Write an index into a bundle directory, so that workers do not have to read every bundle.
 
-    For the build of an image. A bundle that changes later is read again.
+    Run this when you build a container image. Bundles that change later are read again.
 
     \b
     Example:

@@ -1,7 +1,8 @@
-"""AFBNDL01: an executable that carries its source, its manifest and a digest behind itself.
+"""
+The AFBNDL01 format: an executable followed by its source, its manifest and a digest.
 
-The format is the one that Airflow 3.3 reads. Two digests are added in places that its reader passes over: one
-of the embedded source in the manifest, and one of the manifest in the manifest's last line, a comment.
+This is the format that Airflow 3.3 reads. Handoff adds two digests that Airflow ignores: a manifest field for
+the embedded source, and a comment on the manifest's last line for the manifest itself.
 """
 
 from __future__ import annotations
@@ -28,12 +29,13 @@ SEAL = re.compile(rb"(?:\A|\n)# manifest-sha256: ([0-9a-f]{64})\n?\Z")
 
 
 class Footer(NamedTuple):
-    """Where the regions of a bundle lie, in bytes from its start.
+    """
+    The byte offsets of the regions of a bundle.
 
-    :param source_start: the end of the binary.
-    :param metadata_start: the end of the source.
-    :param trailer_start: the end of the manifest.
-    :param binary_sha256: as the trailer records it.
+    :param source_start: The end of the binary.
+    :param metadata_start: The end of the source.
+    :param trailer_start: The end of the manifest.
+    :param binary_sha256: The digest recorded in the trailer.
     """
 
     source_start: int
@@ -43,12 +45,12 @@ class Footer(NamedTuple):
 
 
 def read_footer(stream: BinaryIO, size: int) -> Footer | None:
-    """Read the trailer of a file.
+    """
+    Read the trailer of a file, or return ``None`` if the file is not a bundle.
 
-    :param stream: positioned anywhere.
-    :param size: of the whole file, in bytes.
-    :returns: ``None`` where the file is no bundle.
-    :raises InvalidBundle: where it is one and its trailer breaks the format.
+    :param stream: The file, at any position.
+    :param size: The file size in bytes.
+    :raises InvalidBundle: If the trailer is invalid.
     """
     if size < TRAILER.size:
         return None
@@ -58,13 +60,15 @@ def read_footer(stream: BinaryIO, size: int) -> Footer | None:
         return None
     source_length, metadata_length, version, digest, reserved, _ = TRAILER.unpack(trailer)
     if version != VERSION:
-        raise InvalidBundle(f"footer version {VERSION} is known here and {version} came")
+        raise InvalidBundle(f"expected footer version {VERSION}, got {version}")
     if any(reserved):
-        raise InvalidBundle("the reserved bytes of the trailer must be zero and are not")
+        raise InvalidBundle("the reserved bytes of the trailer must be zero")
     room = size - TRAILER.size
     if source_length + metadata_length > room:
         claimed = source_length + metadata_length
-        raise InvalidBundle(f"source and manifest claim {claimed} bytes and {room} are before the trailer")
+        raise InvalidBundle(
+            f"the source and manifest lengths total {claimed} bytes, but only {room} precede the trailer"
+        )
     if source_length + metadata_length == room:
         raise InvalidBundle("there is no executable before the source and the manifest")
     start = room - metadata_length
@@ -72,10 +76,11 @@ def read_footer(stream: BinaryIO, size: int) -> Footer | None:
 
 
 def read_verified(stream: BinaryIO, footer: Footer) -> tuple[BundleMetadata, Mapping[str, str]]:
-    """Check every digest that a bundle records, and read its manifest.
+    """
+    Verify all digests in a bundle and read its manifest.
 
-    :returns: the manifest, and the checked digests in hex by region.
-    :raises InvalidBundle: for the first thing that is wrong.
+    :returns: The manifest and the verified hex digests by region.
+    :raises InvalidBundle: On the first error.
     """
     found = _digest(stream, 0, footer.source_start)
     expected = footer.binary_sha256.hex()
@@ -84,7 +89,7 @@ def read_verified(stream: BinaryIO, footer: Footer) -> tuple[BundleMetadata, Map
     digests = {"binary": found}
     length = footer.trailer_start - footer.metadata_start
     if length > MAX_MANIFEST:
-        raise InvalidBundle(f"the manifest may hold {MAX_MANIFEST} bytes and holds {length}")
+        raise InvalidBundle(f"the manifest must be at most {MAX_MANIFEST} bytes, got {length}")
     stream.seek(footer.metadata_start)
     manifest = stream.read(length)
     seal = SEAL.search(manifest)
@@ -94,18 +99,21 @@ def read_verified(stream: BinaryIO, footer: Footer) -> tuple[BundleMetadata, Map
     metadata = parse_manifest(manifest)
     if metadata.source_sha256:
         if not seal:
-            raise InvalidBundle("the manifest was changed after packing: its last line, its digest, is gone")
+            raise InvalidBundle(
+                "the manifest was changed after packing: the digest on its last line is missing"
+            )
         actual = _digest(stream, footer.source_start, footer.metadata_start)
         digests["source"] = _same("source", metadata.source_sha256, actual)
     return metadata, digests
 
 
 def write_tail(binary_sha256: bytes, metadata: BundleMetadata, source: bytes = b"") -> bytes:
-    """Return what is appended to a binary in one write: source, manifest and trailer.
+    """
+    Return the source, manifest and trailer to append to a binary.
 
-    :param binary_sha256: the 32 bytes of the binary's digest.
-    :param source: embedded, UTF-8.
-    :raises InvalidBundle: where the metadata could not be read back, or the source is not UTF-8.
+    :param binary_sha256: The 32-byte digest of the binary.
+    :param source: The UTF-8 source to embed.
+    :raises InvalidBundle: If the metadata is invalid or the source is not UTF-8.
     """
     try:
         source.decode()
@@ -129,7 +137,7 @@ def _digest(stream: BinaryIO, start: int, end: int) -> str:
     while left:
         chunk = stream.read(min(_CHUNK, left))
         if not chunk:
-            raise InvalidBundle(f"the file ended {left} bytes early while it was read")
+            raise InvalidBundle(f"unexpected end of file: {left} bytes are missing")
         digest.update(chunk)
         left -= len(chunk)
     return digest.hexdigest()
@@ -143,6 +151,6 @@ def _same(region: str, expected: str, found: str) -> str:
 
 def _differs(region: str, expected: str, found: str) -> str:
     return (
-        f"the {region} was changed after packing: its SHA-256 was {expected[:16]}... and is {found[:16]}...; "
-        "pack it again"
+        f"the {region} was changed after packing: expected SHA-256 {expected[:16]}..., got "
+        f"{found[:16]}...; pack it again"
     )

@@ -1,8 +1,8 @@
-"""Walk the roots of bundles, remember what was read, and find the one that holds a Dag.
+"""
+Scan directories for bundles, cache the results, and find the bundle for a Dag.
 
-A file that has not changed since it was last read, by any process of this user, costs one ``stat``. What is
-remembered lies in one file per set of roots; it is replaced atomically, and without it, or with a broken
-one, everything is simply read again.
+An unchanged file costs one ``stat`` call. Each set of directories has one cache file, which all processes of
+the user share and replace atomically. If it is missing or corrupt, all bundles are read again.
 """
 
 from __future__ import annotations
@@ -26,20 +26,21 @@ from airflow_handoff.bundles.shipped import ShippedIndex, write_shipped
 from airflow_handoff.exceptions import BundleError
 
 _FORMAT = 1
-#: A file that changed less than this many seconds ago may change again without another time stamp.
+#: A file modified within this many seconds could change again without getting a new timestamp.
 _SETTLED = 0.1
-#: How many bundles that could not be used an error names.
+#: The maximum number of invalid bundles to list in an error.
 _NAMED = 20
 
 
 class BundleNotFound(BundleError):
-    """No usable bundle holds the Dag; the message names every one that was passed over, with its reason."""
+    """Raised when no valid bundle contains the Dag. The message lists the skipped bundles."""
 
 
 class DuplicateBundle(BundleError):
-    """More than one bundle holds the Dag.
+    """
+    Raised when more than one bundle contains the Dag.
 
-    :param paths: all of them.
+    :param paths: The conflicting bundles.
     """
 
     def __init__(self, path: str, reason: str, paths: tuple[Path, ...]) -> None:
@@ -49,9 +50,10 @@ class DuplicateBundle(BundleError):
 
 @dataclass(frozen=True)
 class Rejected:
-    """A bundle that cannot be used.
+    """
+    A bundle that cannot be used.
 
-    :param reason: one sentence: what was expected and what was found.
+    :param reason: A description of the problem.
     """
 
     path: Path
@@ -63,12 +65,13 @@ class Rejected:
 
 @dataclass(frozen=True)
 class Catalogue:
-    """What lies in the roots, as of one walk.
+    """
+    The result of scanning the bundle directories.
 
-    :param entries: path to what was read, of everything that is a bundle.
-    :param rejected: bundles that cannot be used.
-    :param others: how many files are no bundles.
-    :param unreadable: folders that could not be walked.
+    :param entries: The data read from each valid bundle, by path.
+    :param rejected: The invalid bundles.
+    :param others: The number of files that are not bundles.
+    :param unreadable: The directories that could not be read.
     """
 
     roots: tuple[Path, ...]
@@ -83,10 +86,11 @@ class Catalogue:
         return (_bundle(path, entry) for path, entry in self.entries.items())
 
     def find(self, dag_id: str) -> Bundle:
-        """Return the one bundle that holds a Dag.
+        """
+        Return the bundle that contains a Dag.
 
-        :raises BundleNotFound: naming what was passed over and why.
-        :raises DuplicateBundle: naming all that hold it.
+        :raises BundleNotFound: If there is none.
+        :raises DuplicateBundle: If there is more than one.
         """
         found = [path for path, entry in self.entries.items() if dag_id in entry["metadata"].get("dags", ())]
         if len(found) == 1:
@@ -102,12 +106,12 @@ class Catalogue:
         )
 
     def _missing(self, dag_id: str) -> str:
-        holds = f"{len(self.entries)} {self.kind} bundles were read and none holds the Dag {dag_id!r}"
+        message = f"the Dag {dag_id!r} was not found in {len(self.entries)} {self.kind} bundles"
         passed = [str(item) for item in (*self.rejected, *self.unreadable)]
         if passed:
             more = f"; and {len(passed) - _NAMED} more" if len(passed) > _NAMED else ""
-            return f"{holds}; these could not be used: {'; '.join(passed[:_NAMED])}{more}"
-        return holds if self.entries else f"{holds}; {self.others} other files lie here"
+            return f"{message}; these could not be used: {'; '.join(passed[:_NAMED])}{more}"
+        return message if self.entries else f"{message}; {self.others} other files are not bundles"
 
 
 def _bundle(path: str, entry: Mapping[str, Any]) -> Bundle:
@@ -118,13 +122,14 @@ def _bundle(path: str, entry: Mapping[str, Any]) -> Bundle:
 
 
 class BundleIndex:
-    """Finds bundles below some roots; safe to use from many threads and processes.
+    """
+    Finds bundles in a set of directories. It is safe to use from multiple threads and processes.
 
-    :param roots: folders, or single files.
-    :param reader: says what one file is; see ``readers.py``.
-    :param kind: of bundle, for the messages and the memory; two readers must not share one.
-    :param cache_dir: where to remember; by default ``airflow-handoff`` in the user's cache folder. It is only
-        used where it belongs to this user and nobody else can write to it.
+    :param roots: The directories or individual files to scan.
+    :param reader: The function that reads one file. See ``readers.py``.
+    :param kind: The bundle kind, used in messages and the cache key. It must be unique to the reader.
+    :param cache_dir: Defaults to ``airflow-handoff`` in the user's cache directory. It is used only if the
+        current user owns it and other users cannot write to it.
     """
 
     def __init__(
@@ -142,15 +147,15 @@ class BundleIndex:
         self._file = folder and folder / f"bundles-{hashlib.sha256(name.encode()).hexdigest()[:24]}.json"
 
     def scan(self) -> Catalogue:
-        """Walk the roots and read what has changed since it was last read."""
-        remembered = self._load()
+        """Scan the directories, reading only new and changed files."""
+        cached = self._load()
         shipped = ShippedIndex(self.roots, self.kind)
         known: dict[str, Any] = {}
         fresh = False
         unreadable: list[Rejected] = []
         for path, found in walk(self.roots, unreadable):
             key = list(identity(found))
-            entry = remembered.get(path)
+            entry = cached.get(path)
             if entry is None or entry["key"] != key:
                 entry = shipped.get(path, found, key)
                 fresh = fresh or entry is not None
@@ -160,16 +165,17 @@ class BundleIndex:
                 if time.time() - max(found.st_ctime, found.st_mtime) < _SETTLED:
                     entry["unsettled"] = True
             known[path] = entry
-        if fresh or known.keys() != remembered.keys():
+        if fresh or known.keys() != cached.keys():
             kept = {path: entry for path, entry in known.items() if "unsettled" not in entry}
-            if kept != remembered:
+            if kept != cached:
                 self._store(kept)
         return self._catalogue(known, unreadable)
 
     def ship(self) -> list[Path]:
-        """Write what is known of each root into it, for an image: the files that were written.
+        """
+        Write an index file into each directory for use in a container image, and return the paths.
 
-        :raises OSError: where a root cannot be written to.
+        :raises OSError: If a directory is not writable.
         """
         return [
             write_shipped(root, self.kind, {path: self._read(Path(path)) for path, _ in walk([root])})
@@ -190,7 +196,7 @@ class BundleIndex:
         )
 
     def find(self, dag_id: str) -> Bundle:
-        """Return the one bundle that holds a Dag; see :meth:`Catalogue.find`."""
+        """Return the bundle that contains a Dag. See :meth:`Catalogue.find`."""
         return self.scan().find(dag_id)
 
     def _read(self, path: Path) -> dict[str, Any]:
@@ -198,9 +204,9 @@ class BundleIndex:
             bundle = self._reader(path)
         except BundleError as error:
             found = {"reason": error.reason}
-            # Too many open files, a disk that is away: the same file may be fine the next time.
+            # Do not cache I/O errors, which may be temporary.
             return {**found, "unsettled": True} if isinstance(error.__cause__, OSError) else found
-        except Exception as error:  # a reader of somebody's own
+        except Exception as error:  # A custom reader can raise anything.
             return {"reason": f"its reader failed: {type(error).__name__}: {error}", "unsettled": True}
         if bundle is None:
             return {}
@@ -208,14 +214,12 @@ class BundleIndex:
         metadata = bundle.metadata.model_dump(mode="json", exclude_defaults=True)
         return {"kind": bundle.kind, "metadata": metadata, "digests": digests}
 
-    # -- what is remembered -------------------------------------------------------------------------------
-
     def _load(self) -> dict[str, Any]:
-        """Return what is remembered; nothing where it cannot be trusted or read."""
+        """Return the cached entries, or none if the cache is unreadable or untrusted."""
         return read_sealed(self._file, os.getuid()) if self._file else {}
 
     def _store(self, entries: dict[str, Any]) -> None:
-        """Remember, where that is possible; a full or read-only disk only costs time."""
+        """Update the cache, ignoring errors such as a full or read-only disk."""
         if self._file is None:
             return
         with contextlib.suppress(OSError):
@@ -226,7 +230,7 @@ class BundleIndex:
 
 
 def _code(reader: Any) -> str:
-    """Return something that changes when a reader is edited: what the older one found is forgotten then."""
+    """Return a fingerprint of a reader's code, so that editing the reader invalidates the cache."""
     code = getattr(getattr(reader, "__func__", reader), "__code__", None)
     if code is None:
         return ""
@@ -245,16 +249,17 @@ def _user_cache() -> Path | None:
 def walk(
     roots: Iterable[Path], unreadable: list[Rejected] | None = None
 ) -> Iterator[tuple[str, os.stat_result]]:
-    """Yield every regular file below some roots with its ``stat``, in a stable order.
+    """
+    Yield every regular file under the roots with its ``stat`` result, in a stable order.
 
-    Links are followed, and a file or folder that is reached twice is visited once. Names that begin with a
-    dot come last, so that a file is known by its public name.
+    Symbolic links are followed, and each file or directory is visited once. Hidden names come last, so that a
+    linked file is reported under its visible name.
 
-    :param unreadable: gets the folders that could not be read.
+    :param unreadable: A list that receives the paths that could not be read.
     """
     seen: set[tuple[int, int]] = set()
     unread = unreadable if unreadable is not None else []
-    # Texts and not paths: with thousands of files, making paths would cost more than the rest.
+    # Use strings, because creating thousands of Path objects would dominate the scan time.
     waiting = [str(root) for root in reversed(list(roots))]
     while waiting:
         path = waiting.pop()

@@ -1,4 +1,4 @@
-"""Jars: which class is run and which schema it speaks, each perhaps in another jar of the same root."""
+"""Read the main class and schema version from a set of JARs. They can be in different JARs."""
 
 from __future__ import annotations
 
@@ -14,14 +14,15 @@ from airflow_handoff.exceptions import BundleError
 MANIFEST = "META-INF/MANIFEST.MF"
 MAIN_CLASS = "Main-Class"
 SCHEMA_VERSION = "Airflow-Supervisor-Schema-Version"
-#: What is looked at, in this order, by the names that ``handoff bundle verify`` shows.
+#: The checks that ``handoff bundle verify`` shows, in order.
 RULES = ("archive-readable", "manifest-size")
 
 
 def parse_main_section(content: bytes) -> dict[str, str]:
-    """Return the attributes of a jar manifest's main section, by name in lower case: case means nothing.
+    """
+    Return the main attributes of a JAR manifest, with their case-insensitive names in lowercase.
 
-    A line is folded after 72 bytes, perhaps in the middle of a letter, so lines are joined before decoding.
+    Lines wrap at 72 bytes, possibly inside a character, so they are joined before decoding.
     """
     lines = content.replace(b"\r\n", b"\n").replace(b"\r", b"\n").replace(b"\n ", b"")
     main = lines.partition(b"\n\n")[0].decode("utf-8", "replace")
@@ -30,9 +31,10 @@ def parse_main_section(content: bytes) -> dict[str, str]:
 
 
 def read_jar(stream: BinaryIO) -> BundleMetadata:
-    """Read what one jar says; most say nothing, and that is no fault.
+    """
+    Read the metadata of a JAR, which is empty for most libraries.
 
-    :raises InvalidBundle: for what is not a jar.
+    :raises InvalidBundle: If the file is not a valid JAR.
     """
     try:
         with zipfile.ZipFile(stream) as jar:
@@ -41,12 +43,12 @@ def read_jar(stream: BinaryIO) -> BundleMetadata:
                 return BundleMetadata(sdk=Sdk(language="java"))
             with jar.open(name) as manifest:
                 content = manifest.read(MAX_MANIFEST + 1)
-    except Exception as error:  # each decompressor has errors of its own
+    except Exception as error:  # Each decompressor raises different exceptions.
         raise InvalidBundle(
             f"not a readable jar: {error or type(error).__name__}", "archive-readable"
         ) from error
     if len(content) > MAX_MANIFEST:
-        raise InvalidBundle(f"{MANIFEST} may hold {MAX_MANIFEST} bytes and holds more", "manifest-size")
+        raise InvalidBundle(f"{MANIFEST} must be at most {MAX_MANIFEST} bytes", "manifest-size")
     attributes = parse_main_section(content)
     schema = attributes.get(SCHEMA_VERSION.lower(), "").strip() or None
     main_class = attributes.get(MAIN_CLASS.lower(), "").strip() or None
@@ -55,11 +57,12 @@ def read_jar(stream: BinaryIO) -> BundleMetadata:
 
 @dataclass(frozen=True)
 class JavaProgram:
-    """What a root of jars amounts to.
+    """
+    A Java program assembled from a set of JARs.
 
-    :param main_class: the class that is run.
-    :param schema_version: the schema it speaks, or ``None`` where no jar says so.
-    :param classpath: all jars of the root, in a stable order.
+    :param main_class: The class to run.
+    :param schema_version: The supervisor schema, or ``None`` if no JAR declares one.
+    :param classpath: All JARs, in a stable order.
     """
 
     main_class: str
@@ -68,32 +71,33 @@ class JavaProgram:
 
 
 def assemble(jars: Iterable[Bundle], main_class: str = "", roots: Sequence[Path] = ()) -> JavaProgram:
-    """Put the jars of a root together.
+    """
+    Combine JARs into a program.
 
-    :param main_class: run this one; needed where several jars name one.
-    :param roots: named in errors.
-    :raises BundleError: where no class or several could be run, or the jars speak several schemas.
+    :param main_class: The class to run. Required if several JARs declare one.
+    :param roots: The directories to name in errors.
+    :raises BundleError: If the main class is missing or ambiguous, or the JARs declare different schemas.
     """
     found = sorted(jars, key=lambda jar: jar.path)
     place = ":".join(map(str, roots)) or (str(found[0].path.parent) if found else "jars_root")
     if not found:
-        raise BundleError(place, "no jar was found here")
+        raise BundleError(place, "no jar was found")
     if not main_class:
         named: dict[str, Path] = {
             jar.metadata.main_class: jar.path for jar in found if jar.metadata.main_class
         }
         main_class = _only(named, place, MAIN_CLASS, "set main_class")
         if not main_class:
-            raise BundleError(place, f"none of {len(found)} jars names a {MAIN_CLASS}: set main_class")
+            raise BundleError(place, f"none of {len(found)} jars declares a {MAIN_CLASS}: set main_class")
     schemas: dict[str, Path] = {
         jar.metadata.schema_version: jar.path for jar in found if jar.metadata.schema_version
     }
-    schema = _only(schemas, place, SCHEMA_VERSION, "keep one SDK")
+    schema = _only(schemas, place, SCHEMA_VERSION, "use only one SDK version")
     return JavaProgram(main_class, schema or None, tuple(jar.path for jar in found))
 
 
-def _only(named: Mapping[str, Path], place: str, what: str, cure: str) -> str:
+def _only(named: Mapping[str, Path], place: str, what: str, fix: str) -> str:
     if len(named) > 1:
         listed = " and ".join(f"{value} in {path}" for value, path in sorted(named.items(), key=str))
-        raise BundleError(place, f"several jars name a {what}, {listed}: {cure}")
+        raise BundleError(place, f"several jars declare a {what}, {listed}: {fix}")
     return next(iter(named), "")

@@ -1,4 +1,4 @@
-"""Which bundle below some roots would run for which Dag."""
+"""List the bundle that each Dag would use."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ from airflow_handoff.exceptions import BundleError
 
 @dataclass(frozen=True)
 class DagRow:
-    """One Dag and the bundles of one kind that hold it; more than one are refused.
+    """
+    A Dag and the bundles of one kind that contain it. More than one bundle is a conflict.
 
-    :param tasks: that the first of them declares.
+    :param tasks: The tasks that the first bundle declares.
     """
 
     dag_id: str
@@ -27,10 +28,11 @@ class DagRow:
 
 @dataclass(frozen=True)
 class Listing:
-    """What lies below some roots.
+    """
+    The contents of a set of bundle directories.
 
-    :param programs: what jars amount to; they do not say which Dags they hold.
-    :param rejected: files and their reasons.
+    :param programs: The Java programs, which do not declare their Dags.
+    :param rejected: An error message for each invalid file.
     """
 
     dags: tuple[DagRow, ...]
@@ -39,13 +41,14 @@ class Listing:
 
 
 def listing(roots: Sequence[Path]) -> Listing:
-    """Walk some roots as every coordinator would.
+    """
+    Scan directories for every kind of bundle.
 
-    :raises BundleError: where a root is not there.
+    :raises BundleError: If a directory does not exist.
     """
     for root in roots:
         if not root.exists():
-            raise BundleError(str(root), "is not there; name a folder of bundles")
+            raise BundleError(str(root), "does not exist; specify a directory that contains bundles")
     rows: list[DagRow] = []
     rejected: dict[str, None] = {}
     programs: list[str] = []

@@ -1,4 +1,4 @@
-"""What an artifact says about itself: one model for every kind of bundle."""
+"""The metadata model shared by all kinds of bundles."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_valida
 
 from airflow_handoff.exceptions import BundleError
 
-#: The manifest's own version that this package writes; any of the same major version is read.
+#: The manifest format version to write. Any manifest with the same major version can be read.
 METADATA_VERSION = "1.0"
-#: The largest manifest that is read, in bytes, whatever it lies in: about 30,000 tasks.
+#: The maximum manifest size in bytes, enough for about 30,000 tasks.
 MAX_MANIFEST = 1024 * 1024
 
 _Loader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
@@ -25,11 +25,12 @@ _Dumper: Any = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 
 
 class InvalidBundle(ValueError):
-    """An artifact that is a bundle by its marks and breaks the rules of its kind.
+    """
+    Raised when a file is marked as a bundle but does not follow the format.
 
-    Readers that are given a path turn it into a :class:`~airflow_handoff.exceptions.BundleError`.
+    Readers that take a path convert it to a :class:`~airflow_handoff.exceptions.BundleError`.
 
-    :param rule: the name of the rule, as ``handoff bundle verify`` shows it.
+    :param rule: The name of the failed check, as shown by ``handoff bundle verify``.
     """
 
     def __init__(self, reason: str, rule: str = "manifest-valid") -> None:
@@ -42,10 +43,12 @@ class _Model(BaseModel):
 
 
 class Sdk(_Model):
-    """Which SDK built the artifact.
+    """
+    The SDK that built a bundle.
 
-    :param supervisor_schema_version: the wire's schema; the manifest must quote it, or YAML makes it a date.
-    :param newest_schema_version: a later one that it speaks, too; Airflow's own coordinators pass it over.
+    :param supervisor_schema_version: The wire protocol schema. It must be quoted, or YAML parses it as a
+        date.
+    :param newest_schema_version: A later schema that is also supported. Airflow's coordinators ignore it.
     """
 
     language: str = ""
@@ -57,14 +60,15 @@ class Sdk(_Model):
     @classmethod
     def _text(cls, value: Any) -> Any:
         if isinstance(value, (datetime.date, int, float)) and not isinstance(value, bool):
-            raise ValueError(f"a text in quotes was expected and {value} came without")
+            raise ValueError(f"expected a string in quotes, got {value}")
         return value
 
 
 class TaskOptions(_Model):
-    """What an artifact asks for one of its tasks.
+    """
+    The options that a bundle sets for a task.
 
-    :param execution_timeout: seconds, above zero.
+    :param execution_timeout: A positive number of seconds.
     """
 
     execution_timeout: float | None = Field(default=None, gt=0, allow_inf_nan=False)
@@ -88,14 +92,15 @@ class DagEntry(_Model):
 
 
 class BundleMetadata(_Model):
-    """What an artifact says about itself.
+    """
+    The manifest of a bundle.
 
-    :param source: the display name of the embedded source.
-    :param dags: by Dag id.
-    :param source_sha256: lower-case hex digest of the embedded source, where the packer recorded one.
-    :param entrypoint_path: which of ``sources`` is shown for a Dag; SDKs that define whole Dags write it.
-    :param sources: where each embedded file lies in the source, for Airflow 3.4 to show.
-    :param main_class: of a jar.
+    :param source: The display name of the embedded source.
+    :param dags: The Dags, by Dag ID.
+    :param source_sha256: The lowercase hex digest of the embedded source, if recorded.
+    :param entrypoint_path: The file in ``sources`` to show for a Dag. SDKs set it for native Dags.
+    :param sources: The location of each embedded file, for the code view in Airflow 3.4.
+    :param main_class: The main class of a JAR.
     """
 
     airflow_bundle_metadata_version: str = METADATA_VERSION
@@ -112,7 +117,7 @@ class BundleMetadata(_Model):
     def _known_version(cls, value: Any) -> str:
         text = str(value)
         if text.partition(".")[0] != METADATA_VERSION.partition(".")[0]:
-            raise ValueError(f"metadata version {METADATA_VERSION} is known here and {text} came")
+            raise ValueError(f"expected metadata version {METADATA_VERSION}, got {text}")
         return text
 
     @model_validator(mode="before")
@@ -124,37 +129,38 @@ class BundleMetadata(_Model):
 
     @property
     def defines_dags(self) -> bool:
-        """Whether the program can be asked for whole Dags."""
+        """Whether the program can report native Dags."""
         return self.entrypoint_path is not None
 
     @property
     def schema_version(self) -> str | None:
-        """The wire's schema that the artifact speaks, where it says so."""
+        """The supervisor schema that the bundle supports, if declared."""
         return self.sdk.supervisor_schema_version
 
     def execution_timeout(self, dag_id: str, task_id: str) -> float | None:
-        """Return the seconds that a task may take, where the artifact says so."""
+        """Return the execution timeout of a task in seconds, if declared."""
         entry = self.dags.get(dag_id)
         options = entry.task_options.get(task_id) if entry else None
         return options.execution_timeout if options else None
 
     def to_manifest(self) -> dict[str, Any]:
-        """Return the map that a manifest is written from: what is set, in the order of the format."""
+        """Return the fields that are set, in manifest order."""
         version = {"airflow_bundle_metadata_version": self.airflow_bundle_metadata_version}
         written: dict[str, Any] = version | self.model_dump(exclude_defaults=True)
-        # Airflow's schema wants the list of tasks, an empty one, too.
+        # Airflow's schema requires the task list even if it is empty.
         dags = {name: {"tasks": [], **entry} for name, entry in written.get("dags", {}).items()}
         return written | ({"dags": dags} if dags else {})
 
 
 def parse_metadata(data: Any, *, needs_dags: bool = True) -> BundleMetadata:
-    """Check a decoded manifest.
+    """
+    Validate a decoded manifest.
 
-    :param needs_dags: whether a manifest without Dags or without a schema is of no use.
-    :raises InvalidBundle: with the place and the reason of the first faults.
+    :param needs_dags: Whether to require at least one Dag and a schema version.
+    :raises InvalidBundle: With the locations and reasons of the first errors.
     """
     if not isinstance(data, Mapping):
-        raise InvalidBundle(f"the manifest must be a mapping and {_kind(data)} came")
+        raise InvalidBundle(f"the manifest must be a mapping, got {_kind(data)}")
     try:
         metadata = BundleMetadata.model_validate(data)
     except ValidationError as error:
@@ -168,36 +174,38 @@ def parse_metadata(data: Any, *, needs_dags: bool = True) -> BundleMetadata:
 
 
 def decoded(text: str) -> Any:
-    """Decode JSON or YAML; YAML's readers take most of JSON, but no character as a pair of surrogates.
+    """
+    Decode JSON or YAML. JSON is tried first because YAML parsers do not accept surrogate pairs.
 
-    :raises Exception: where it is neither.
+    :raises Exception: If the text is neither.
     """
     try:
         data = json.loads(text)
-        json.dumps(data, ensure_ascii=False).encode()  # fails for half a pair
+        json.dumps(data, ensure_ascii=False).encode()  # Raises for an unpaired surrogate.
         return data
     except ValueError:
-        return yaml.load(text, Loader=_Loader)  # noqa: S506  # a safe loader, in C where it is built
+        return yaml.load(text, Loader=_Loader)  # noqa: S506  # _Loader is a safe loader.
 
 
 def parse_manifest(content: bytes, *, needs_dags: bool = True) -> BundleMetadata:
-    """Read a manifest as YAML, of which JSON is a part.
+    """
+    Parse a YAML or JSON manifest.
 
-    :raises InvalidBundle: for what is not UTF-8, not YAML or not a valid manifest.
+    :raises InvalidBundle: If the content is not UTF-8, not YAML, or not a valid manifest.
     """
     if len(content) > MAX_MANIFEST:
-        raise InvalidBundle(f"the manifest may hold {MAX_MANIFEST} bytes and holds {len(content)}")
+        raise InvalidBundle(f"the manifest must be at most {MAX_MANIFEST} bytes, got {len(content)}")
     try:
         data = decoded(content.decode())
     except UnicodeDecodeError as error:
         raise InvalidBundle(f"the manifest is not UTF-8: {error}") from error
-    except Exception as error:  # explicit tags make the loader fail in ways of its own
+    except Exception as error:  # Explicit tags can make the loader raise arbitrary exceptions.
         raise InvalidBundle(f"the manifest is not YAML: {' '.join(str(error).split())[:300]}") from error
     return parse_metadata(data, needs_dags=needs_dags)
 
 
 def write_manifest(metadata: BundleMetadata) -> bytes:
-    """Write a manifest as YAML; texts that YAML would read as something else are quoted."""
+    """Serialize a manifest as YAML, quoting ambiguous strings."""
     text: str = yaml.dump(_plain(metadata.to_manifest()), Dumper=_Dumper, sort_keys=False, allow_unicode=True)
     return text.encode()
 
@@ -211,16 +219,17 @@ def _plain(value: Any) -> Any:
 
 
 def _kind(value: Any) -> str:
-    names = {list: "a list", str: "a text", type(None): "nothing"}
+    names = {list: "a list", str: "a string", type(None): "nothing"}
     return names.get(type(value), type(value).__name__)
 
 
 @dataclass(frozen=True)
 class Bundle:
-    """An artifact that can be run and holds no digest of itself.
+    """
+    A runnable bundle without digests.
 
-    :param path: where it lies.
-    :param kind: ``executable``, ``node``, ``python`` or ``jar``; other languages name their own.
+    :param path: The bundle file.
+    :param kind: ``executable``, ``node``, ``python``, ``jar`` or a custom kind.
     """
 
     path: Path
@@ -230,15 +239,16 @@ class Bundle:
 
 @dataclass(frozen=True)
 class VerifiedBundle(Bundle):
-    """An artifact whose bytes are those that were packed: every digest that it records was checked.
+    """
+    A bundle whose digests have all been verified.
 
-    :param digests: the checked SHA-256 digests in hex, by region.
+    :param digests: The SHA-256 hex digests, by region.
     """
 
     digests: Mapping[str, str] = field(default_factory=dict)
 
 
 def rejected(path: Path | str, reason: object) -> BundleError:
-    """Return the error that names a file and says why it cannot be used."""
-    said = reason.strerror if isinstance(reason, OSError) and reason.strerror else reason
-    return BundleError(str(path), str(said))
+    """Create the error for a file that cannot be used."""
+    message = reason.strerror if isinstance(reason, OSError) and reason.strerror else reason
+    return BundleError(str(path), str(message))

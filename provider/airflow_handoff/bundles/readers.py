@@ -1,8 +1,9 @@
-"""Open one file and say what it is: a bundle, a bundle that cannot be used, or something else.
+"""
+Readers for each bundle format, and the packer for executables.
 
-Each reader takes a path and returns a :class:`~airflow_handoff.bundles.metadata.Bundle`, or ``None`` where
-the file is no bundle of its kind; it raises :class:`~airflow_handoff.exceptions.BundleError` where the file
-is one and cannot be used.
+A reader takes a path and returns a :class:`~airflow_handoff.bundles.metadata.Bundle`, or ``None`` if the file
+is not a bundle of its kind. It raises :class:`~airflow_handoff.exceptions.BundleError` if the bundle is
+invalid.
 """
 
 from __future__ import annotations
@@ -31,18 +32,18 @@ from airflow_handoff.bundles.metadata import (
 from airflow_handoff.bundles.script import read_node, read_python
 
 Reader = Callable[[Path], "Bundle | None"]
-#: The member of a Python archive that holds its manifest.
+#: The name of the manifest file in a Python archive.
 ARCHIVE_MANIFEST = "airflow-metadata.yaml"
 _CHUNK = 1024 * 1024
 
 
 def read_executable(path: Path) -> Bundle | None:
-    """Read an AFBNDL01 file, and check that it may be executed."""
+    """Read an AFBNDL01 file and check that it is executable."""
     return _open(path, _executable)
 
 
 def read_node_bundle(path: Path) -> Bundle | None:
-    """Read a Node bundle, a file that ends in ``.mjs``, of either generation."""
+    """Read a Node.js bundle (``.mjs``) in either version of the format."""
     return _open(path, _node) if path.name.endswith(".mjs") else None
 
 
@@ -56,7 +57,7 @@ def read_jar_file(path: Path) -> Bundle | None:
     return _open(path, _jar) if path.suffix == ".jar" else None
 
 
-#: The reader of each kind: what was found is remembered by both, for commands and coordinators alike.
+#: The reader for each kind. The CLI and the coordinators use the same ones, so they share a cache.
 READERS: Mapping[str, Reader] = {
     "executable": read_executable,
     "node": read_node_bundle,
@@ -71,14 +72,14 @@ def _open(path: Path, read: Callable[[BinaryIO, Path], Bundle | None]) -> Bundle
             before = identity(os.fstat(stream.fileno()))
             bundle = read(stream, path)
             if identity(os.fstat(stream.fileno())) != before:
-                raise InvalidBundle("it changed while it was read", "unchanged-while-read")
+                raise InvalidBundle("the file changed while it was read", "unchanged-while-read")
             return bundle
     except (InvalidBundle, OSError) as error:
         raise rejected(path, error) from error
 
 
 def identity(found: os.stat_result) -> tuple[int, int, int, int, int]:
-    """Return what tells one state of a file from another without reading it."""
+    """Return a key that changes when a file changes, without reading its content."""
     return (found.st_dev, found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns)
 
 
@@ -88,7 +89,7 @@ def _executable(stream: BinaryIO, path: Path) -> Bundle | None:
     if footer is None:
         return None
     if not os.access(path, os.X_OK):
-        raise InvalidBundle(f"it may not be executed: chmod +x (its mode is {stat.filemode(found.st_mode)})")
+        raise InvalidBundle(f"the file is not executable (mode {stat.filemode(found.st_mode)}): run chmod +x")
     metadata, digests = read_verified(stream, footer)
     return VerifiedBundle(path, "executable", metadata, digests)
 
@@ -113,7 +114,7 @@ def _packed_python(stream: BinaryIO, path: Path) -> Bundle | None:
     if footer is None:
         return None
     metadata, digests = read_verified(stream, footer)
-    # An executable of another language may lie in the same folder; it is none of ours.
+    # Ignore executables in other languages that share the directory.
     return VerifiedBundle(path, "python", metadata, digests) if metadata.sdk.language == "python" else None
 
 
@@ -123,9 +124,9 @@ def _archive(stream: BinaryIO, path: Path) -> Bundle | None:
             content = member.read(MAX_MANIFEST + 1)
     except KeyError:
         return None
-    except Exception as error:  # each decompressor has errors of its own
-        said = f"not a readable archive: {error or type(error).__name__}"
-        raise InvalidBundle(said, "archive-readable") from error
+    except Exception as error:  # Each decompressor raises different exceptions.
+        message = f"not a readable archive: {error or type(error).__name__}"
+        raise InvalidBundle(message, "archive-readable") from error
     return Bundle(path, "python", parse_manifest(content))
 
 
@@ -134,18 +135,19 @@ def _jar(stream: BinaryIO, path: Path) -> Bundle | None:
 
 
 def read_any(path: Path) -> Bundle:
-    """Read a bundle of whatever kind it is.
+    """
+    Read a bundle of any kind.
 
-    :raises BundleError: where it is none, or cannot be used.
+    :raises BundleError: If the file is not a valid bundle.
     """
     for reader in READERS.values():
         bundle = reader(path)
         if bundle is not None:
             return bundle
-    raise rejected(path, "it is no bundle; `handoff bundle pack` makes one of a program")
+    raise rejected(path, "not a bundle; create one with `handoff bundle pack`")
 
 
-#: The line at which an interpreter stops reading a script: behind it comes the manifest.
+#: The line that stops each interpreter before it reaches the appended manifest.
 _LAST_LINES = {
     "perl": b"__END__",
     "ruby": b"__END__",
@@ -155,9 +157,10 @@ _NATIVE = (b"\x7fELF", b"MZ", b"\xcf\xfa\xed\xfe", b"\xce\xfa\xed\xfe", b"\xca\x
 
 
 def program_kind(path: Path) -> str:
-    """Say whether a file is a native program or a script that starts itself.
+    """
+    Return ``native`` for a binary, or ``script`` for a file with a shebang line.
 
-    :raises BundleError: where it is neither.
+    :raises BundleError: If the file is neither.
     """
     try:
         with path.open("rb") as stream:
@@ -168,14 +171,15 @@ def program_kind(path: Path) -> str:
         return "native"
     if head.startswith(b"#!"):
         return "script"
-    raise rejected(path, "is no program: a native one, or a script that begins with #!, was expected")
+    raise rejected(path, "not a program: expected a native binary or a script that starts with #!")
 
 
 def last_line(path: Path) -> bytes | None:
-    """Return the line that a script lacks so that its interpreter stops before the manifest behind it.
+    """
+    Return the line to append to a script so that its interpreter stops before the manifest.
 
-    :returns: nothing for a native program, an archive or a script that has the line; ``None`` where it is not
-        known what makes the interpreter stop.
+    :returns: Empty bytes for a binary, an archive or a script that already has the line, or ``None`` if the
+        interpreter is unknown.
     """
     with path.open("rb") as stream:
         if stream.read(2) != b"#!" or zipfile.is_zipfile(path):
@@ -190,15 +194,16 @@ def last_line(path: Path) -> bytes | None:
 def pack_executable(
     binary: Path, target: Path, metadata: BundleMetadata, source: bytes = b""
 ) -> VerifiedBundle:
-    """Pack a native binary, or a script that starts with ``#!``, into an AFBNDL01 file.
+    """
+    Pack a native binary, or a script that starts with ``#!``, into an AFBNDL01 file.
 
-    A binary that is packed already is packed again, without its old regions. What Airflow's schema of a
-    manifest requires and *metadata* leaves out is filled in.
+    If the binary is already packed, its source and manifest are replaced. Fields that Airflow's manifest
+    schema requires get defaults if *metadata* omits them.
 
-    :param target: replaced atomically; gets the execute bits.
-    :param source: shown in Airflow's code view, UTF-8.
-    :returns: the bundle as it was read back.
-    :raises BundleError: where the result could not be read back.
+    :param target: The output file, which is replaced atomically and marked as executable.
+    :param source: The UTF-8 source to show in Airflow's code view.
+    :returns: The bundle, read back from the output.
+    :raises BundleError: If the output cannot be written or verified.
     """
     sdk = metadata.sdk
     named = {"language": sdk.language.lower() or "unknown", "version": sdk.version or "unknown"}
@@ -230,5 +235,5 @@ def pack_executable(
         raise rejected(target, error) from error
     bundle = read_executable(target)
     if not isinstance(bundle, VerifiedBundle):
-        raise rejected(target, "what was packed could not be read back")
+        raise rejected(target, "the packed bundle could not be read back")
     return bundle

@@ -1,4 +1,4 @@
-"""Every rule that an artifact must keep, by name, each looked at for itself."""
+"""Run the individual checks that ``handoff bundle verify`` reports."""
 
 from __future__ import annotations
 
@@ -21,11 +21,12 @@ _CHUNK = 1 << 20
 
 @dataclass(frozen=True)
 class Verdict:
-    """One rule and whether an artifact keeps it.
+    """
+    The result of one check.
 
-    :param rule: its name.
-    :param kept: None where it could not be looked at, because an earlier one is broken.
-    :param reason: what was expected and what was found.
+    :param rule: The name of the check.
+    :param kept: Whether it passed, or None if it could not be run.
+    :param reason: A description of the problem.
     """
 
     rule: str
@@ -34,9 +35,10 @@ class Verdict:
 
 
 def verify(path: Path) -> tuple[str, list[Verdict]]:
-    """Return the kind of an artifact, and a verdict for each rule of its kind.
+    """
+    Return the kind of a bundle and the result of each check.
 
-    :raises BundleError: where the file cannot be opened, or is no bundle of any kind.
+    :raises BundleError: If the file cannot be opened or is not a bundle.
     """
     try:
         with path.open("rb") as stream:
@@ -56,13 +58,13 @@ def verify(path: Path) -> tuple[str, list[Verdict]]:
             return kind, [Verdict(rule, True) for rule in _rules(kind, path, digests)]
     raise BundleError(
         str(path),
-        "it is no bundle: neither AFBNDL01 nor a .mjs, .py or .pyz with a manifest nor a .jar; "
-        "`handoff bundle pack` makes one of a program",
+        "not a bundle: expected an AFBNDL01 file, a .jar, or a .mjs, .py or .pyz file with a manifest; "
+        "create one with `handoff bundle pack`",
     )
 
 
 def _rules(kind: str, path: Path, digests: Sequence[str] = ()) -> list[str]:
-    """Return the rules of a kind that is read from its beginning on, in their order."""
+    """Return the ordered checks for a format that is read sequentially."""
     if kind == "jar":
         return list(jar.RULES)
     with path.open("rb") as stream:
@@ -73,9 +75,9 @@ def _rules(kind: str, path: Path, digests: Sequence[str] = ()) -> list[str]:
 
 
 def _broken(rules: Sequence[str], broken: str, reason: str) -> list[Verdict]:
-    """Return a verdict for each rule: those before the broken one are kept, the others were not looked at."""
+    """Mark the checks before a failed one as passed, and those after it as not run."""
     place = rules.index(broken) if broken in rules else len(rules) - 1 if broken.endswith("-digest") else 0
-    unknown = f"not looked at: {broken} is broken"
+    unknown = f"skipped because {broken} failed"
     return [
         *(Verdict(rule, True) for rule in rules[:place]),
         Verdict(broken, False, reason),
@@ -96,26 +98,28 @@ def _packed(stream: BinaryIO, path: Path) -> Iterator[Verdict]:
     stream.seek(max(0, found.st_size - TRAILER.size))
     trailer = stream.read()
     if len(trailer) < TRAILER.size:
-        yield Verdict("trailer-complete", False, f"64 bytes were expected and {len(trailer)} are there")
+        yield Verdict("trailer-complete", False, f"expected 64 bytes, got {len(trailer)}")
         return
     yield Verdict("trailer-complete", True)
     source, manifest, version, digest, reserved, _ = TRAILER.unpack(trailer)
-    yield _rule("footer-version", version == VERSION, f"{VERSION} is known and {version} came")
+    yield _rule("footer-version", version == VERSION, f"expected {VERSION}, got {version}")
     yield _rule("reserved-zero", not any(reserved), "the 12 reserved bytes of the trailer must be zero")
     room = found.st_size - TRAILER.size
     inside = source + manifest <= room
-    yield _rule("regions-inside", inside, f"{source + manifest} bytes are claimed and {room} are there")
-    yield _rule("binary-not-empty", source + manifest != room, "nothing is before the source")
+    yield _rule("regions-inside", inside, f"{source + manifest} bytes are declared, but only {room} exist")
+    yield _rule("binary-not-empty", source + manifest != room, "the executable region is empty")
     if not inside:
         for rule in ("binary-digest", "manifest-size", "manifest-seal", "manifest-valid", "source-digest"):
-            yield Verdict(rule, None, "the regions are not known")
+            yield Verdict(rule, None, "the region offsets are invalid")
         return
     start = room - manifest
-    came = _digest(stream, 0, start - source)
+    actual = _digest(stream, 0, start - source)
     yield _rule(
-        "binary-digest", came == digest.hex(), f"{digest.hex()[:16]}... was packed, it is {came[:16]}..."
+        "binary-digest", actual == digest.hex(), f"expected {digest.hex()[:16]}..., got {actual[:16]}..."
     )
-    yield _rule("manifest-size", manifest <= MAX_MANIFEST, f"{MAX_MANIFEST} bytes may be, {manifest} are")
+    yield _rule(
+        "manifest-size", manifest <= MAX_MANIFEST, f"expected at most {MAX_MANIFEST} bytes, got {manifest}"
+    )
     if manifest > MAX_MANIFEST:
         return
     stream.seek(start)
@@ -129,7 +133,7 @@ def _manifest(stream: BinaryIO, text: bytes, source_start: int, source_end: int)
         same = hashlib.sha256(body).hexdigest() == seal[1].decode()
         yield _rule("manifest-seal", same, "the manifest was changed after packing: pack it again")
     else:
-        yield Verdict("manifest-seal", None, "the packer recorded none; `handoff bundle pack` does")
+        yield Verdict("manifest-seal", None, "no digest recorded; `handoff bundle pack` adds one")
     try:
         metadata = parse_manifest(text)
     except InvalidBundle as error:
@@ -137,7 +141,7 @@ def _manifest(stream: BinaryIO, text: bytes, source_start: int, source_end: int)
         return
     yield Verdict("manifest-valid", True)
     if metadata.source_sha256 is None:
-        yield Verdict("source-digest", None, "the packer recorded none; `handoff bundle pack` does")
+        yield Verdict("source-digest", None, "no digest recorded; `handoff bundle pack` adds one")
         return
     same = _digest(stream, source_start, source_end) == metadata.source_sha256
     yield _rule("source-digest", same, "the source was changed after packing: pack it again")

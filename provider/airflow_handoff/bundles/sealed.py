@@ -1,4 +1,4 @@
-"""Files of JSON behind their own digest, believed only if nobody but their owner could have written them."""
+"""Checksummed JSON files that are trusted only if no other user can write to them."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ from typing import Any
 
 
 def read_sealed(path: Path, *owners: int) -> dict[str, Any]:
-    """Return what :func:`write_sealed` has written; nothing where it cannot be read or believed.
+    """
+    Return the data from :func:`write_sealed`, or an empty dictionary if it is unreadable or untrusted.
 
-    :param owners: ids of the users who may have written it.
+    :param owners: The user IDs that are trusted to own the file.
     """
     try:
         with path.open("rb") as stream:
@@ -31,9 +32,10 @@ def read_sealed(path: Path, *owners: int) -> dict[str, Any]:
 
 
 def write_sealed(path: Path, data: dict[str, Any], mode: int) -> None:
-    """Write or replace a file at once.
+    """
+    Write or replace a file atomically.
 
-    :raises OSError: where that is not possible; nothing is left behind then.
+    :raises OSError: If writing fails. The temporary file is removed.
     """
     content = json.dumps(data, sort_keys=True, separators=(",", ":")).encode()
     descriptor, name = tempfile.mkstemp(prefix=f".{path.stem}.", dir=path.parent)

@@ -1,8 +1,9 @@
-"""What an image build found in a folder of bundles, written into the folder.
+"""
+A prebuilt bundle index that is stored in the bundle directory of a container image.
 
-A layer of an image keeps neither inode nor change time, so a file is known again by its path in the folder,
-its size and the second of its modification. That is weaker than what a worker remembers for itself, and it is
-only believed where the folder's owner alone could have written it.
+Image layers do not preserve inodes or change times, so files are identified by relative path, size and
+modification time in seconds. This is weaker than the key of a worker's cache, so the index is trusted only if
+it is writable by its owner alone.
 """
 
 from __future__ import annotations
@@ -15,14 +16,15 @@ from typing import Any
 from airflow_handoff.bundles.sealed import read_sealed, write_sealed
 
 NAME = ".airflow-handoff-index.json"
-#: Raised whenever what is read out of a bundle changes: until then every release believes every index.
+#: Increment this when the data read from bundles changes. Releases with the same number share indexes.
 _FORMAT = 1
 
 
 class ShippedIndex:
-    """What lies in the index files of some roots; nothing where there are none.
+    """
+    The entries in the prebuilt indexes of a set of directories.
 
-    :param kind: of bundles.
+    :param kind: The bundle kind.
     """
 
     def __init__(self, roots: Sequence[Path], kind: str) -> None:
@@ -32,9 +34,10 @@ class ShippedIndex:
                 self._entries[str(root / relative)] = entry
 
     def get(self, path: str, found: os.stat_result, key: list[int]) -> dict[str, Any] | None:
-        """Return what is known of a file that has not changed since.
+        """
+        Return the entry for a file if the file is unchanged.
 
-        :param key: what the caller knows the file by.
+        :param key: The caller's cache key, which replaces the stored one.
         """
         entry = self._entries.get(path)
         if entry is None or entry["key"] != [found.st_size, int(found.st_mtime)]:
@@ -43,17 +46,18 @@ class ShippedIndex:
 
 
 def read_shipped(root: Path) -> dict[str, Any]:
-    """Return the entries of a root's index by kind; nothing where it cannot be believed."""
+    """Return the index entries of a directory by kind, or none if the index is untrusted."""
     data = read_sealed(root / NAME, 0, os.getuid())
     kinds: dict[str, Any] = data["kinds"] if data.get("format") == _FORMAT else {}
     return kinds
 
 
 def write_shipped(root: Path, kind: str, entries: Mapping[str, Mapping[str, Any]]) -> Path:
-    """Write what was found of one kind, beside what other kinds have there.
+    """
+    Write the entries for one kind, preserving those of other kinds.
 
-    :param entries: by absolute path; what is no bundle is kept, too, so that it is not read again.
-    :raises OSError: where the root cannot be written to.
+    :param entries: The entries by absolute path. Other files are included so that they are not read again.
+    :raises OSError: If the directory is not writable.
     """
     known = read_shipped(root)
     known[kind] = {

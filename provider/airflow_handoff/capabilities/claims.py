@@ -1,4 +1,4 @@
-"""What is known of each dimension of one SDK, once claim, list and evidence are put side by side."""
+"""Combine a manifest, the list of dimensions and the evidence into a status per dimension."""
 
 from __future__ import annotations
 
@@ -16,26 +16,25 @@ NO_PROOF = Proof()
 
 
 class Status(Enum):
-    """What can be said of a claim."""
+    """The status of a dimension for an SDK."""
 
-    PROVEN = "proven"  # claimed, and every case of this release and schema passed
-    FAILING = "failing"  # claimed, and a case failed
-    UNPROVEN = "unproven"  # claimed, and no case of this release and schema says so
-    UNSUPPORTED = "unsupported"  # said not to be supported
-    NOT_APPLICABLE = "not applicable"  # conditional, and the gate is not supported
-    UNDECLARED = "undeclared"  # the manifest does not mention it
+    PROVEN = "proven"  # Claimed, and all cases passed for this release and schema.
+    FAILING = "failing"  # Claimed, but a case failed.
+    UNPROVEN = "unproven"  # Claimed, but not tested for this release and schema.
+    UNSUPPORTED = "unsupported"  # Declared as unsupported.
+    NOT_APPLICABLE = "not applicable"  # Requires native Dags, which are not supported.
+    UNDECLARED = "undeclared"  # Not listed in the manifest.
 
 
 @dataclass(frozen=True)
 class Claim:
-    """What is known of one dimension.
+    """
+    An SDK's support for one dimension.
 
-    :param dimension: which.
-    :param status: what can be said of it.
-    :param since: the Airflow version from which it works.
-    :param sdk_version: the SDK's release that brought it.
-    :param note: the author's remark, in one line.
-    :param proof: its cases.
+    :param since: The first Airflow version on which it works.
+    :param sdk_version: The SDK release that added it.
+    :param note: The author's note, on one line.
+    :param proof: The cases that passed and failed.
     """
 
     dimension: Dimension
@@ -48,14 +47,15 @@ class Claim:
 
 @dataclass(frozen=True)
 class Claims:
-    """What is known of one SDK.
+    """
+    An SDK's support for all dimensions.
 
-    :param sdk: its name.
-    :param min_airflow_version: the oldest Airflow that it runs under.
-    :param supervisor_schema_version: the schema that it speaks.
-    :param claims: one for each dimension, in display order.
-    :param evidence: what a run showed, ``None`` where none was recorded.
-    :param outdated: the evidence is of another SDK, schema or earlier release, and proves nothing.
+    :param sdk: The SDK name.
+    :param min_airflow_version: The oldest supported Airflow version.
+    :param supervisor_schema_version: The supported schema.
+    :param claims: One claim per dimension, in display order.
+    :param evidence: The recorded conformance results, if any.
+    :param outdated: Whether the evidence is ignored because it is for another SDK, schema or older release.
     """
 
     sdk: str
@@ -77,12 +77,11 @@ def join_claims(
     evidence: Evidence | None = None,
     version: str | None = None,
 ) -> Claims:
-    """Put claim, list and evidence side by side.
+    """
+    Combine a manifest with the known dimensions and the evidence.
 
-    :param data: a manifest's plain data that the shape rules have accepted.
-    :param dimensions: what can be claimed.
-    :param evidence: what a run of the cases showed.
-    :param version: the SDK's release, to which the evidence must be no older; not compared by default.
+    :param data: Manifest data that has passed the structure rules.
+    :param version: The current SDK version. If set, evidence for older versions is ignored.
     """
     schema = str(data["supervisor_schema_version"])
     fits = (
@@ -124,10 +123,10 @@ def _claim(dimension: Dimension, entry: Mapping[str, Any] | None, proof: Proof, 
 
 
 def current_version(data: Any, build_file: BuildFile | None) -> str | None:
-    """Return the SDK's release: of its build file, else the newest that an entry names, else ``None``.
+    """
+    Return the SDK version from the build file, or else the newest one in the manifest, if any.
 
-    :param data: the manifest's plain data, of any shape.
-    :param build_file: the SDK's own build file.
+    :param data: The manifest data, which does not have to be valid.
     """
     try:
         located = locate_sdk_version(build_file.release or build_file.path) if build_file else None

@@ -1,4 +1,4 @@
-"""``handoff capabilities``: check claim files, render their tables, tell what changed."""
+"""The ``handoff capabilities`` commands."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import click
 
 from airflow_handoff.output import Commands, json_option
 
-# Nothing else is imported here: a hook starts with this module, and what it needs comes when it is needed.
+# Commands import their dependencies lazily so that pre-commit hooks start quickly.
 
 _FILE = click.Path(path_type=Path, dir_okay=False)
 _EXISTING = click.Path(path_type=Path, dir_okay=False, exists=True)
@@ -20,7 +20,7 @@ _config = click.option(
     "--config",
     "config_path",
     type=_EXISTING,
-    help="handoff.toml, or a pyproject.toml with [tool.handoff]; by default the nearest one upwards.",
+    help="Path to handoff.toml, or to a pyproject.toml with [tool.handoff]. Defaults to the nearest one.",
 )
 
 
@@ -32,7 +32,7 @@ def _read_config(path: Path | None) -> Any:
 
 @click.group("capabilities", cls=Commands)
 def capabilities() -> None:
-    """What language SDKs claim they can do: check the claim files, render the tables.
+    """Validate SDK capability manifests and generate compatibility matrices.
 
     \b
     Examples:
@@ -42,24 +42,29 @@ def capabilities() -> None:
     """
 
 
-@capabilities.command("check", short_help="Check claim files; every fault at once.")
+@capabilities.command("check", short_help="Validate capability manifests.")
 @click.argument("files", nargs=-1, type=_FILE)
 @click.option(
     "--require-evidence/--without-evidence",
     default=True,
-    help="Whether each claim must be proven, by a recent enough run of the cases; it must by default.",
+    help="Require up-to-date conformance evidence for each claim. Enabled by default.",
 )
 @click.option(
-    "--build-file", type=click.Path(path_type=Path), help="The SDK's own build file, for a single FILE."
+    "--build-file", type=click.Path(path_type=Path), help="The SDK's build file. Requires a single FILE."
 )
 @click.option(
-    "--key", help="The key of the schema version in the build file; found by its usual names by default."
+    "--key", help="The key of the schema version in the build file. Detected automatically by default."
 )
 @click.option(
-    "--unmet", multiple=True, metavar="DIMENSION", help="A MUST that is admitted not to be met; repeatable."
+    "--unmet",
+    multiple=True,
+    metavar="DIMENSION",
+    help="Allow this MUST dimension to be unsupported. Repeatable.",
 )
-@click.option("--fix", is_flag=True, help="Remove from `unmet` in the configuration what is met.")
-@click.option("--changed", is_flag=True, hidden=True, help="FILES are what changed, as a hook is given them.")
+@click.option("--fix", is_flag=True, help="Remove dimensions that are now supported from `unmet`.")
+@click.option(
+    "--changed", is_flag=True, hidden=True, help="Treat FILES as the changed files passed to a hook."
+)
 @_config
 @json_option
 def check(
@@ -73,10 +78,11 @@ def check(
     config_path: Path | None,
     as_json: bool,
 ) -> None:
-    """Check claim files; every fault is told at once, with its line and what to write.
+    """Validate capability manifests, and report every error with its line and a suggested fix.
 
-    Without FILES, every SDK of the configuration is checked. Exit code 0: sound; 1: faults; 2: nothing could
-    be checked.
+    Without FILES, all configured SDKs are checked.
+
+    Exit codes: 0 if the manifests are valid, 1 if there are errors, 2 if nothing could be checked.
 
     \b
     Examples:
@@ -85,7 +91,7 @@ def check(
       handoff capabilities check go.yaml --build-file go-sdk/pkg/schema.go
       handoff capabilities check capabilities.yaml --without-evidence --json
     """
-    from dataclasses import asdict, replace
+    from dataclasses import replace
 
     from airflow_handoff.capabilities.locate import BuildFile
     from airflow_handoff.capabilities.project import check_sdk, close_gaps, manifests_of_changes, sources_of
@@ -101,10 +107,10 @@ def check(
         for line in gone:
             click.echo(line, err=as_json)
     sources = sources_of(files, config)
-    if not sources:  # a CI that has lost its configuration stays red
-        raise click.UsageError("There is nothing to check: name a FILE, or list `sdks` in handoff.toml.")
+    if not sources:  # A missing configuration must not make CI pass.
+        raise click.UsageError("There is nothing to check: specify a FILE, or list `sdks` in handoff.toml.")
     if (build_file or unmet) and len(sources) != 1:
-        raise click.UsageError("--build-file and --unmet are for a single FILE: name it.")
+        raise click.UsageError("--build-file and --unmet require a single FILE.")
     if build_file:
         sources = (replace(sources[0], build_file=BuildFile(build_file, key)),)
     if unmet:
@@ -112,76 +118,98 @@ def check(
     findings = [
         finding for source in sources for finding in check_sdk(source, require_evidence=require_evidence)
     ]
+    _print_findings(findings, len(sources), as_json)
+    raise SystemExit(1 if findings else 0)
+
+
+def _print_findings(findings: list[Any], manifests: int, as_json: bool) -> None:
+    from dataclasses import asdict
+
     if as_json:
         click.echo(json.dumps({"findings": [asdict(finding) for finding in findings]}, indent=2))
     else:
         for finding in findings:
             click.echo(str(finding))
-        faults = f"{len(findings)} fault{'' if len(findings) == 1 else 's'}"
-        click.echo(f"{len(sources)} manifest{'' if len(sources) == 1 else 's'} checked: {faults}.")
-    raise SystemExit(1 if findings else 0)
+        errors = f"{len(findings)} error{'' if len(findings) == 1 else 's'}"
+        click.echo(f"{manifests} manifest{'' if manifests == 1 else 's'} checked: {errors}.")
 
 
 @capabilities.command("matrix")
 @click.argument("files", nargs=-1, type=_FILE)
 @click.option(
-    "--target", "targets", multiple=True, type=_FILE, help="A file with markers, or a new one; repeatable."
+    "--target",
+    "targets",
+    multiple=True,
+    type=_FILE,
+    help="A file with markers to update, or a file to create. Repeatable.",
 )
 @click.option(
     "--format",
     "form",
     type=click.Choice(["md", "rst", "html", "json"]),
-    help="By default told by the target's name; md on the terminal.",
+    help="The output format. Defaults to the target's extension, or md for standard output.",
 )
-@click.option("--check", "only_check", is_flag=True, help="Write nothing; exit 1 where a file would change.")
-@click.option("--fail-on-change", is_flag=True, help="Exit 1 where a file was changed, as the hook does.")
+@click.option(
+    "--style",
+    type=click.Choice(["compact", "detailed"]),
+    help="compact shows one mark per cell, and detailed repeats the evidence in each cell. "
+    "Defaults to `style` in the configuration, or detailed.",
+)
+@click.option("--check", "only_check", is_flag=True, help="Do not write, and exit 1 if a file is outdated.")
+@click.option("--fail-on-change", is_flag=True, help="Exit 1 if a file was changed, as the hook does.")
 @_config
 @json_option
 def matrix(
     files: tuple[Path, ...],
     targets: tuple[Path, ...],
     form: str | None,
+    style: str | None,
     only_check: bool,
     fail_on_change: bool,
     config_path: Path | None,
     as_json: bool,
 ) -> None:
-    """Render the tables between the markers of each target.
+    """Generate the compatibility matrix between the markers in each target file.
 
-    Without FILES and --target, the SDKs and targets of the configuration. With FILES and no --target, the
-    table is printed. Exit code 0: done; 1: a file changed (--fail-on-change) or would change (--check); 2: an
-    error.
+    Without FILES and --target, the configured SDKs and targets are used. With FILES but no --target, the
+    matrix is printed.
+
+    Exit codes: 0 on success, 1 if a file changed (--fail-on-change) or is outdated (--check), 2 on error.
 
     \b
     Examples:
       handoff capabilities matrix
       handoff capabilities matrix --check
-      handoff capabilities matrix go.yaml java.yaml --target README.md --format md
+      handoff capabilities matrix go.yaml java.yaml --target README.md --style compact
     """
-    from airflow_handoff.capabilities.config import Target, target
+    from airflow_handoff.capabilities.config import DEFAULT_STYLE, Target, target
     from airflow_handoff.capabilities.project import Project, sources_of
 
     config = _read_config(config_path)
-    project = Project(sources_of(files, config), config.features if config else None)
+    features, default_style = (config.features, config.style) if config else (None, DEFAULT_STYLE)
+    project = Project(sources_of(files, config), features, style or default_style)
     chosen = tuple(target(path, form) for path in targets)
     if not chosen and not files and config and not form:
         chosen = config.targets
     if not chosen:
         if not project.sources:
-            raise click.UsageError("There is nothing to render: name a FILE, or list `sdks` in handoff.toml.")
+            raise click.UsageError(
+                "There is nothing to render: specify a FILE, or list `sdks` in handoff.toml."
+            )
         _print(project, Target(Path("-"), "json" if as_json else form or "md"))
         return
     changed = project.render(chosen, write=not only_check)
-    _report(changed, len(chosen), only_check, as_json, (*files, *(f"--target {path}" for path in targets)))
+    options = [f"--target {path}" for path in targets] + ([f"--style {style}"] if style else [])
+    _report(changed, len(chosen), only_check, as_json, (*files, *options))
     raise SystemExit(1 if changed and (only_check or fail_on_change) else 0)
 
 
-@capabilities.command("diff", short_help="Tell what changed between two claim files.")
+@capabilities.command("diff", short_help="Compare two capability manifests.")
 @click.argument("old", type=_EXISTING)
 @click.argument("new", type=_EXISTING)
 @json_option
 def diff(old: Path, new: Path, as_json: bool) -> None:
-    """Tell what changed between two claim files, as Markdown for release notes.
+    """Compare two capability manifests, and print the changes as Markdown for release notes.
 
     \b
     Examples:
@@ -202,11 +230,11 @@ def diff(old: Path, new: Path, as_json: bool) -> None:
         click.echo(release_notes(before, after), nl=False)
 
 
-@capabilities.command("schema", short_help="Print the JSON Schema of a claim file.")
+@capabilities.command("schema", short_help="Print the JSON Schema for capability manifests.")
 @click.option("--output", type=_FILE, help="Write to this file instead of the terminal.")
 @json_option
 def schema(output: Path | None, as_json: bool) -> None:
-    """Print the JSON Schema of a claim file, with which editors complete it.
+    """Print the JSON Schema for capability manifests, for use in editors.
 
     \b
     Example:

@@ -1,4 +1,4 @@
-"""``handoff.toml`` or ``[tool.handoff]``: which SDKs a project has, and where their tables go."""
+"""Read a project's SDKs and matrix targets from ``handoff.toml`` or ``[tool.handoff]``."""
 
 from __future__ import annotations
 
@@ -15,15 +15,19 @@ from airflow_handoff.capabilities.locate import BuildFile, load_toml
 from airflow_handoff.exceptions import CapabilitiesError
 
 FORMATS = ("md", "rst", "html", "json")
+STYLE_NAMES = ("compact", "detailed")
+#: Changing the default would make existing matrices fail ``--check``.
+DEFAULT_STYLE = "detailed"
 
 
 @dataclass(frozen=True)
 class SdkSource:
-    """One SDK of a project.
+    """
+    An SDK in a project.
 
-    :param manifest: its claim file.
-    :param build_file: its own build file; ``None`` where none is named.
-    :param unmet: the MUST dimensions that it is admitted not to meet.
+    :param manifest: The capability manifest.
+    :param build_file: The build file, if configured.
+    :param unmet: The MUST dimensions that are acknowledged as unsupported.
     """
 
     manifest: Path
@@ -45,30 +49,31 @@ class Target:
 
 @dataclass(frozen=True)
 class Config:
-    """What a project has.
+    """
+    A project's configuration.
 
-    :param path: the configuration file.
-    :param sdks: its SDKs, in the order of the columns.
-    :param targets: the files with generated tables.
-    :param features: the file that lists features by Airflow version; ``None`` where there is none.
+    :param path: The configuration file.
+    :param sdks: The SDKs, in column order.
+    :param targets: The files that contain generated tables.
+    :param features: The file that lists features by Airflow version, if any.
+    :param style: The table style, ``compact`` or ``detailed``.
     """
 
     path: Path
     sdks: tuple[SdkSource, ...] = ()
     targets: tuple[Target, ...] = ()
     features: Path | None = None
+    style: str = DEFAULT_STYLE
 
 
 def find_config(start: Path) -> Config | None:
-    """Return the nearest configuration at or above a folder, or ``None``.
+    """
+    Return the nearest configuration in ``start`` or its parents, or ``None``.
 
-    :param start: the folder from which to look upwards.
-    :raises CapabilitiesError: when one is there and cannot be used.
+    :raises CapabilitiesError: If the configuration is invalid.
     """
     for above in (start, *start.parents):
-        folder = Path(
-            os.path.relpath(above)
-        )  # what a person reads in a finding is relative, as they would type it
+        folder = Path(os.path.relpath(above))  # Findings show relative paths.
         own, project = folder / "handoff.toml", folder / "pyproject.toml"
         if own.is_file():
             return read_config(own)
@@ -78,19 +83,21 @@ def find_config(start: Path) -> Config | None:
 
 
 def read_config(path: Path) -> Config:
-    """Read a configuration file; its paths are relative to its folder.
+    """
+    Read a configuration file, resolving paths relative to its directory.
 
     :param path: ``handoff.toml``, or a pyproject.toml with ``[tool.handoff]``.
-    :raises CapabilitiesError: for an unknown key, a value of another kind, or a pattern that matches no file.
+    :raises CapabilitiesError: For an unknown key, an invalid value, or a pattern that matches no file.
     """
     return _parse(path, read_text(path))
 
 
 def remove_unmet(config: Config, manifest: Path, name: str) -> Config:
-    """Remove a dimension from the ``unmet`` of one SDK in the file, and return what the file then says.
+    """
+    Remove a dimension from an SDK's ``unmet`` list in the file, and return the new configuration.
 
-    Of all places where the name stands that one is right without which the file says the same but for this;
-    layout and comments stay. Where there is none, as in an item for several SDKs, nothing is changed.
+    To preserve formatting and comments, each occurrence of the name is tried until removing it gives the
+    expected configuration. If none does, for example in an entry for several SDKs, the file is unchanged.
     """
     wanted = replace(
         config,
@@ -113,28 +120,29 @@ def _parse(path: Path, text: str) -> Config:
     data = _toml(path, text)
     if path.name == "pyproject.toml":
         data = data.get("tool", {}).get("handoff", {})
-    _known(path, "the configuration", data, ("sdks", "targets", "features"))
+    _known(path, "the configuration", data, ("sdks", "targets", "features", "style"))
     folder = path.parent
     sdks = [sdk for item in _list(path, data, "sdks") for sdk in _sdks(path, folder, item)]
     targets = [one for item in _list(path, data, "targets") for one in _targets(path, folder, item)]
-    features = data.get("features")
-    return Config(
-        path, tuple(sdks), tuple(targets), folder / _string(path, "features", features) if features else None
-    )
+    features = folder / _string(path, "features", data["features"]) if data.get("features") else None
+    style = data.get("style", DEFAULT_STYLE)
+    if style not in STYLE_NAMES:
+        raise CapabilitiesError(str(path), f"expected {' or '.join(STYLE_NAMES)} for `style`, got {style!r}")
+    return Config(path, tuple(sdks), tuple(targets), features, style)
 
 
 def target(path: Path, form: str | None = None) -> Target:
-    """Return a target whose format, where it is not given, is told by the file's name.
+    """
+    Create a target, inferring its format from the file extension by default.
 
-    :param path: the file.
     :param form: ``md``, ``rst``, ``html`` or ``json``.
-    :raises CapabilitiesError: when neither says.
+    :raises CapabilitiesError: If the format is unknown.
     """
     named = {"markdown": "md", "htm": "html"}.get(path.suffix[1:], path.suffix[1:])
     found = form or named
     if found not in FORMATS:
         raise CapabilitiesError(
-            str(path), f"the name does not say the format; name one of {', '.join(FORMATS)}"
+            str(path), f"cannot determine the format; specify one of {', '.join(FORMATS)}"
         )
     return Target(path, found)
 
@@ -157,12 +165,12 @@ def _sdks(path: Path, folder: Path, item: Any) -> Iterator[SdkSource]:
 
 
 def _matching(path: Path, folder: Path, name: str) -> list[Path]:
-    """Return the file of a name, or the files of a pattern; a pattern that matches none is a slip."""
+    """Expand a file name or glob pattern. A pattern must match at least one file."""
     if "*" not in name:
         return [folder / name]
     found = sorted(folder.glob(name))
     if not found:
-        raise CapabilitiesError(str(path), f"`{name}` matches no file; name one that exists")
+        raise CapabilitiesError(str(path), f"`{name}` matches no file")
     return found
 
 
@@ -185,7 +193,7 @@ def _toml(path: Path, text: str) -> dict[str, Any]:
 
 def _known(path: Path, what: str, table: Any, keys: tuple[str, ...]) -> None:
     if not isinstance(table, Mapping):
-        raise CapabilitiesError(str(path), f"expected {what} to be a table or a path, and it holds {table!r}")
+        raise CapabilitiesError(str(path), f"expected {what} to be a table or a path, got {table!r}")
     unknown = [key for key in table if key not in keys]
     if unknown:
         raise CapabilitiesError(
@@ -196,11 +204,11 @@ def _known(path: Path, what: str, table: Any, keys: tuple[str, ...]) -> None:
 def _list(path: Path, table: Mapping[str, Any], key: str) -> list[Any]:
     found = table.get(key, [])
     if not isinstance(found, list):
-        raise CapabilitiesError(str(path), f"expected a list for `{key}`, and it holds {found!r}")
+        raise CapabilitiesError(str(path), f"expected a list for `{key}`, got {found!r}")
     return found
 
 
 def _string(path: Path, key: str, value: Any) -> str:
     if not isinstance(value, str) or not value:
-        raise CapabilitiesError(str(path), f"expected a text for `{key}`, and it holds {value!r}")
+        raise CapabilitiesError(str(path), f"expected a string for `{key}`, got {value!r}")
     return value

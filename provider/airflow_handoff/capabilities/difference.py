@@ -1,4 +1,4 @@
-"""What changed between two states of an SDK's claims, for its release notes."""
+"""Compare two versions of an SDK's capabilities for release notes."""
 
 from __future__ import annotations
 
@@ -11,11 +11,12 @@ _CLAIMED = (Status.PROVEN, Status.UNPROVEN, Status.FAILING)
 
 @dataclass(frozen=True)
 class Change:
-    """One change.
+    """
+    A change in capabilities.
 
     :param kind: ``gained``, ``lost``, ``declared``, ``changed`` or ``requires``.
-    :param subject: the dimension, or the fact of the whole SDK.
-    :param text: what changed, for readers.
+    :param subject: The dimension or SDK requirement that changed.
+    :param text: A description of the change.
     """
 
     kind: str
@@ -24,11 +25,7 @@ class Change:
 
 
 def difference(old: Claims, new: Claims) -> tuple[Change, ...]:
-    """Return what changed, what is gained first.
-
-    :param old: the earlier claims.
-    :param new: the later claims.
-    """
+    """Return the changes from ``old`` to ``new``, with new capabilities first."""
     changes = [change for name in new.by_name for change in _claim(old.by_name[name], new.by_name[name])]
     facts = (
         ("oldest Airflow", old.min_airflow_version, new.min_airflow_version),
@@ -44,14 +41,10 @@ def difference(old: Claims, new: Claims) -> tuple[Change, ...]:
 
 
 def release_notes(old: Claims, new: Claims) -> str:
-    """Return the changes as Markdown.
-
-    :param old: the earlier claims.
-    :param new: the later claims.
-    """
+    """Return the changes from ``old`` to ``new`` as Markdown."""
     changes = difference(old, new)
     if not changes:
-        return f"No change in what {new.sdk} claims.\n"
+        return f"No change in the capabilities of {new.sdk}.\n"
     titles = {
         "gained": "Now supported",
         "lost": "No longer supported",

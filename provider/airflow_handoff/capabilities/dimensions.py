@@ -13,25 +13,20 @@ from airflow_handoff.exceptions import CapabilitiesError
 
 TIERS = ("MUST", "SHOULD", "MAY")
 GROUPS = ("states", "runtime", "native")
-#: Headings of the groups, as they appear in every table.
-GROUP_TITLES = {
-    "states": "Task instance states",
-    "runtime": "While a task runs",
-    "native": "Writing a whole Dag",
-}
 
 
 @dataclass(frozen=True)
 class Dimension:
-    """One thing that a language SDK can claim.
+    """
+    A capability that a language SDK can claim.
 
-    :param name: as written in a manifest; unique over all groups.
+    :param name: The name used in manifests, unique across groups.
     :param group: ``states``, ``runtime`` or ``native``.
     :param tier: ``MUST``, ``SHOULD`` or ``MAY``.
-    :param since: the revision of Airflow's specification in which it appeared.
-    :param conditional: the tier applies only while the gate is supported.
-    :param gate: while it is not supported, the conditional dimensions are n/a.
-    :param means: one line for readers.
+    :param since: The revision of Airflow's specification that added it.
+    :param conditional: Whether the tier applies only if the gate dimension is supported.
+    :param gate: Whether this dimension is the prerequisite for all conditional ones.
+    :param means: A one-line description.
     """
 
     name: str
@@ -44,7 +39,7 @@ class Dimension:
 
     @property
     def section(self) -> str:
-        """The mapping of a manifest in which it stands: ``states`` or ``capabilities``."""
+        """The manifest section that contains this dimension: ``states`` or ``capabilities``."""
         return "states" if self.group == "states" else "capabilities"
 
 
@@ -85,11 +80,11 @@ class DimensionList:
 
 
 def parse_dimensions(data: Mapping[str, Any], path: str) -> DimensionList:
-    """Build the list from the plain data of a dimensions file.
+    """
+    Build the list from the parsed content of a dimensions file.
 
-    :param data: what the YAML file holds.
-    :param path: the file's name, for messages.
-    :raises CapabilitiesError: for an unknown tier or revision, a name used twice, or not exactly one gate.
+    :param path: The file name to use in errors.
+    :raises CapabilitiesError: For an unknown tier or revision, a duplicate name, or not exactly one gate.
     """
     revisions = tuple(data["revisions"])
     dimensions: list[Dimension] = []
@@ -115,18 +110,16 @@ def _require_sound(dimensions: list[Dimension], revisions: tuple[str, ...], path
     for dimension in dimensions:
         if dimension.tier not in TIERS:
             raise CapabilitiesError(
-                path, f"{dimension.name}: the tier is one of {', '.join(TIERS)}, not {dimension.tier}"
+                path, f"{dimension.name}: the tier must be one of {', '.join(TIERS)}, got {dimension.tier}"
             )
         if dimension.since not in revisions:
             raise CapabilitiesError(
-                path, f"{dimension.name}: since is one of {', '.join(revisions)}, not {dimension.since}"
+                path, f"{dimension.name}: since must be one of {', '.join(revisions)}, got {dimension.since}"
             )
         if names.count(dimension.name) > 1:
-            raise CapabilitiesError(
-                path, f"{dimension.name} is listed twice: a name stands for one dimension"
-            )
+            raise CapabilitiesError(path, f"{dimension.name} is listed twice")
     if sum(dimension.gate for dimension in dimensions) != 1:
-        raise CapabilitiesError(path, "exactly one dimension has `gate: true`")
+        raise CapabilitiesError(path, "exactly one dimension must have `gate: true`")
 
 
 @lru_cache(maxsize=1)

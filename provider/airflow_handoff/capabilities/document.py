@@ -1,4 +1,4 @@
-"""A claim file as plain data that remembers the line on which each key stands."""
+"""Parse YAML or JSON while recording the line number of each key."""
 
 from __future__ import annotations
 
@@ -19,13 +19,14 @@ Keys = tuple[str, ...]
 
 @dataclass(frozen=True)
 class Document:
-    """What a YAML or JSON file holds, and where.
+    """
+    A parsed YAML or JSON file with source locations.
 
-    :param path: the file as the reader was given it.
-    :param data: plain data.
-    :param lines: the line (from 1) of each key, by its path from the top.
-    :param written: the text of each scalar as it stands in the file, by the path of its key.
-    :param repeated: the paths and lines of keys that stand twice in one mapping.
+    :param path: The file path as given.
+    :param data: The parsed data.
+    :param lines: The line number of each key (starting at 1), by key path.
+    :param written: The source text of each scalar, by key path.
+    :param repeated: The paths and line numbers of duplicate keys.
     """
 
     path: str
@@ -35,10 +36,7 @@ class Document:
     repeated: tuple[tuple[Keys, int], ...] = ()
 
     def line(self, *keys: str) -> int:
-        """Return the line of a key, or of the nearest mapping around it that stands in the file.
-
-        :param keys: the key's path from the top.
-        """
+        """Return the line number of a key path, or of its nearest existing parent."""
         for length in range(len(keys), 0, -1):
             if keys[:length] in self.lines:
                 return self.lines[keys[:length]]
@@ -46,23 +44,19 @@ class Document:
 
 
 def load_yaml(text: str) -> Any:
-    """Return the plain data of a YAML text, with the fast parser where there is one.
-
-    :param text: one YAML document.
-    """
+    """Parse a YAML document, using the C parser if available."""
     return yaml.load(text, Loader=_Loader)  # noqa: S506 - both loaders are the safe one
 
 
 def parse_document(text: str, path: str) -> Document:
-    """Read a YAML or JSON text.
+    """
+    Parse YAML, or JSON if ``path`` ends in ``.json``.
 
-    :param text: the file's text.
-    :param path: its name; one that ends in ``.json`` is read as JSON.
-    :raises CapabilitiesError: when it is neither, with the line.
+    :raises CapabilitiesError: If the text is invalid, with the line number.
     """
     as_json = path.endswith(".json")
     data = parse_json(text, path) if as_json else None
-    # JSON is YAML but for tabs, which valid JSON has only between its tokens.
+    # JSON is valid YAML except for tabs, which JSON allows only between tokens.
     loader = _Loader(text.replace("\t", " ") if as_json else text)
     try:
         node = loader.get_single_node()
@@ -73,48 +67,48 @@ def parse_document(text: str, path: str) -> Document:
         line, problem = yaml_fault(text, error)
         raise CapabilitiesError(path, f"expected YAML: {problem}", line) from None
     except (ValueError, RecursionError) as error:
-        raise CapabilitiesError(path, f"expected YAML, and a value cannot be read: {error}") from None
+        raise CapabilitiesError(path, f"expected YAML, but a value cannot be read: {error}") from None
     finally:
         loader.dispose()
     return _with_marks(path, data, marks)
 
 
 def read_document(path: Path) -> Document:
-    """Read a YAML or JSON file.
+    """
+    Read a YAML or JSON file.
 
-    :param path: the file.
-    :raises CapabilitiesError: when it cannot be read, or is neither YAML nor JSON.
+    :raises CapabilitiesError: If the file cannot be read or parsed.
     """
     return parse_document(read_text(path), str(path))
 
 
 def read_text(path: Path) -> str:
-    """Return the text of a file.
+    """
+    Read a text file.
 
-    :param path: the file.
-    :raises CapabilitiesError: when there is none, or it is no text.
+    :raises CapabilitiesError: If the file cannot be read as text.
     """
     try:
         return read_written(path)
     except OSError as error:
-        raise CapabilitiesError(str(path), f"expected a file that can be read: {error.strerror}") from None
+        raise CapabilitiesError(str(path), f"cannot read the file: {error.strerror}") from None
 
 
 def parse_json(text: str, path: str) -> Any:
-    """Return the plain data of a JSON text.
+    """
+    Parse JSON.
 
-    :param text: JSON.
-    :param path: its name, for messages.
-    :raises CapabilitiesError: when it is not JSON, with the line.
+    :param path: The file name to use in errors.
+    :raises CapabilitiesError: If the text is invalid, with the line number.
     """
     try:
         return json.loads(text)
     except json.JSONDecodeError as error:
         raise CapabilitiesError(path, f"expected JSON: {error.msg}", error.lineno) from None
     except ValueError as error:
-        raise CapabilitiesError(path, f"expected JSON, and a value cannot be read: {error}") from None
+        raise CapabilitiesError(path, f"expected JSON, but a value cannot be read: {error}") from None
     except RecursionError:
-        raise CapabilitiesError(path, "expected JSON of a few levels, and the nesting is too deep") from None
+        raise CapabilitiesError(path, "expected JSON, but the nesting is too deep") from None
 
 
 def _walk(node: Any, keys: Keys, seen: set[int]) -> Iterator[tuple[Keys, int, str | None]]:
@@ -135,7 +129,7 @@ def _with_marks(path: str, data: Any, marks: tuple[tuple[Keys, int, str | None],
     written: dict[Keys, str] = {}
     repeated: list[tuple[Keys, int]] = []
     for keys, line, text in marks:
-        # The keys below a repeated one are repeated with it: one finding says it.
+        # Report a duplicate key once, without also reporting its children.
         if keys in lines and keys[:-1] not in {earlier for earlier, _ in repeated}:
             repeated.append((keys, line))
         lines[keys] = line

@@ -1,9 +1,9 @@
-"""The generated file beside a manifest that proves its claims: ``capabilities.evidence.json``.
+"""
+Read and write ``capabilities.evidence.json``, the conformance results stored next to a manifest.
 
-Whoever runs the cases of the dimensions writes it; nobody edits it by hand. The format is stable: a reader
-accepts ``format: 1`` and ignores keys that it does not know, a writer that changes the meaning of a key
-raises the number. Its date is the day on which it last said something new, so that the same run writes the
-same bytes.
+The file is generated and must not be edited. Readers accept ``format: 1`` and ignore unknown keys, and the
+number is incremented if the meaning of a key changes. The date is updated only when the results change, so
+identical runs produce identical files.
 """
 
 from __future__ import annotations
@@ -34,14 +34,15 @@ class Proof:
 
 @dataclass(frozen=True)
 class Evidence:
-    """What one run of the cases showed of one SDK.
+    """
+    The results of one conformance run for an SDK.
 
-    :param sdk: the manifest's ``sdk``.
-    :param sdk_version: the release of the SDK that ran.
-    :param supervisor_schema_version: the schema that it spoke.
-    :param supervisor: who supervised, such as ``airflow-provider-handoff 0.2.0`` or ``airflow 3.3.2``.
-    :param dimensions: the proof of each dimension that a case exercised, claimed or not.
-    :param date: the day of the run, ISO 8601; empty where it was not recorded.
+    :param sdk: The ``sdk`` value of the manifest.
+    :param sdk_version: The SDK version that was tested.
+    :param supervisor_schema_version: The schema that was used.
+    :param supervisor: The supervisor, such as ``airflow-provider-handoff 0.2.0`` or ``airflow 3.3.2``.
+    :param dimensions: The results for each tested dimension, whether or not it is claimed.
+    :param date: The ISO 8601 date of the run, or an empty string.
     """
 
     sdk: str
@@ -53,39 +54,33 @@ class Evidence:
 
 
 def evidence_path(manifest: Path) -> Path:
-    """Return where the evidence of a manifest lies: beside it, ``<stem>.evidence.json``.
-
-    :param manifest: the manifest's path.
-    """
+    """Return the path of ``<stem>.evidence.json`` next to a manifest."""
     return manifest.with_name(f"{manifest.stem}.evidence.json")
 
 
 def manifest_of(evidence: Path) -> Path | None:
-    """Return the manifest beside which an evidence file lies, or ``None`` where there is none.
-
-    :param evidence: a path that ends in ``.evidence.json``.
-    """
+    """Return the manifest that an ``.evidence.json`` file belongs to, if it exists."""
     stem = evidence.name.removesuffix(".evidence.json")
     beside = (evidence.with_name(f"{stem}{suffix}") for suffix in (".yaml", ".yml", ".json"))
     return next((path for path in beside if path.is_file()), None)
 
 
 def read_evidence_beside(manifest: Path) -> Evidence | None:
-    """Return the evidence of a manifest, or ``None`` where no run was recorded.
+    """
+    Return the evidence for a manifest, or ``None`` if there is no evidence file.
 
-    :param manifest: the manifest's path.
-    :raises CapabilitiesError: when the file is there and is not evidence.
+    :raises CapabilitiesError: If the file is invalid.
     """
     path = evidence_path(manifest)
     return parse_evidence(read_text(path), str(path)) if path.is_file() else None
 
 
 def parse_evidence(text: str, path: str) -> Evidence:
-    """Read an evidence file's text.
+    """
+    Parse the content of an evidence file.
 
-    :param text: JSON.
-    :param path: its name, for messages.
-    :raises CapabilitiesError: when it is not evidence of this format.
+    :param path: The file name to use in errors.
+    :raises CapabilitiesError: If the content is invalid or has an unsupported format version.
     """
     data = parse_json(text, path)
     if not isinstance(data, dict) or data.get("format") != FORMAT:
@@ -103,15 +98,12 @@ def parse_evidence(text: str, path: str) -> Evidence:
         )
     except (KeyError, TypeError, AttributeError) as error:
         raise CapabilitiesError(
-            path, f"expected the evidence format, and {error} is missing or wrong; run the cases again"
+            path, f"invalid evidence file: {error} is missing or wrong; run the cases again"
         ) from None
 
 
 def evidence_text(evidence: Evidence) -> str:
-    """Return the file's text: sorted, so that the same run writes the same bytes.
-
-    :param evidence: what a run showed.
-    """
+    """Serialize evidence in a deterministic order."""
     dimensions = {
         name: {"passed": sorted(proof.passed), "failed": sorted(proof.failed)}
         for name, proof in sorted(evidence.dimensions.items())
@@ -129,11 +121,7 @@ def evidence_text(evidence: Evidence) -> str:
 
 
 def write_evidence_beside(manifest: Path, evidence: Evidence) -> Path:
-    """Write the evidence of a manifest and return its path; what says nothing new keeps its date.
-
-    :param manifest: the manifest's path.
-    :param evidence: what a run showed.
-    """
+    """Write the evidence for a manifest and return its path. Unchanged results keep their date."""
     path = evidence_path(manifest)
     try:
         before = read_evidence_beside(manifest)

@@ -1,4 +1,4 @@
-"""What this package itself does on each Airflow version, with ticks that only its system tests write."""
+"""Handoff's feature support per Airflow version, as verified by the system tests."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from airflow_handoff.exceptions import CapabilitiesError
 
 
 class FeatureStatus(Enum):
-    """What can be said of a feature on one version."""
+    """The status of a feature on one Airflow version."""
 
     PROVEN = "proven"
     FAILING = "failing"
@@ -25,12 +25,12 @@ class FeatureStatus(Enum):
 
 @dataclass(frozen=True)
 class Support:
-    """A feature on one Airflow version.
+    """
+    Support for a feature on one Airflow version.
 
-    :param status: what can be said of it.
-    :param how: how it works there, or why it is absent.
-    :param airflow: the full version that the tests ran on.
-    :param passed: the tests that passed.
+    :param how: How the feature is implemented on this version, or why it is unavailable.
+    :param airflow: The full Airflow version that was tested.
+    :param passed: The tests that passed.
     """
 
     status: FeatureStatus
@@ -41,11 +41,12 @@ class Support:
 
 @dataclass(frozen=True)
 class Feature:
-    """One feature.
+    """
+    A feature.
 
-    :param name: its short name, which tests cite.
-    :param title: for readers.
-    :param support: by Airflow version.
+    :param name: The identifier that tests refer to.
+    :param title: The display name.
+    :param support: The support details by Airflow version.
     """
 
     name: str
@@ -67,11 +68,12 @@ class Features:
 
 @dataclass(frozen=True)
 class FeatureRun:
-    """What the system tests showed of one feature on one Airflow version.
+    """
+    The system test results for one feature on one Airflow version.
 
-    :param airflow: the full version, such as ``3.3.2``.
-    :param passed: ids of the tests that passed, sorted.
-    :param failed: ids of the tests that failed, sorted.
+    :param airflow: The full version, such as ``3.3.2``.
+    :param passed: The sorted IDs of the tests that passed.
+    :param failed: The sorted IDs of the tests that failed.
     """
 
     airflow: str
@@ -83,11 +85,12 @@ Runs = Mapping[tuple[str, str], FeatureRun]
 
 
 def read_features(path: Path) -> Features:
-    """Read a features file and the evidence beside it.
+    """
+    Read a features file and its evidence.
 
-    :param path: YAML with ``versions`` and ``features``: each has ``name``, ``title`` and ``airflow``, which
-        says how it works on each version, or ``{absent: why}``.
-    :raises CapabilitiesError: when one of the two cannot be used.
+    :param path: A YAML file with ``versions`` and ``features``. Each feature has ``name``, ``title`` and
+        ``airflow``, which maps each version to a description or to ``{absent: reason}``.
+    :raises CapabilitiesError: If either file is invalid.
     """
     document = read_document(path)
     beside = evidence_path(path)
@@ -96,11 +99,10 @@ def read_features(path: Path) -> Features:
 
 
 def join_features(document: Document, runs: Runs) -> Features:
-    """Put the list of features and what the tests showed side by side.
+    """
+    Combine a features file with system test results.
 
-    :param document: the features file.
-    :param runs: what the system tests showed.
-    :raises CapabilitiesError: when the file has another shape, or the tests cite a feature that it lacks.
+    :raises CapabilitiesError: If the file is invalid or the results refer to an unknown feature.
     """
     try:
         versions = tuple(document.data["versions"])
@@ -118,22 +120,22 @@ def join_features(document: Document, runs: Runs) -> Features:
     except (KeyError, TypeError) as error:
         raise CapabilitiesError(
             document.path,
-            f"expected `versions` and `features` with name, title and `airflow`; wrong: {error}",
+            f"expected `versions` and `features` with name, title and `airflow`; missing or invalid: {error}",
         ) from None
     unknown = {name for name, _ in runs} - {feature.name for feature in features}
     if unknown:
         raise CapabilitiesError(
-            document.path, f"the tests cite unknown features: {', '.join(sorted(unknown))}"
+            document.path, f"the tests refer to unknown features: {', '.join(sorted(unknown))}"
         )
     return Features(versions, features)
 
 
 def parse_runs(text: str, path: str) -> dict[tuple[str, str], FeatureRun]:
-    """Read the evidence of features.
+    """
+    Parse the JSON evidence for features.
 
-    :param text: JSON.
-    :param path: the file's name, for messages.
-    :raises CapabilitiesError: when it is not that.
+    :param path: The file name to use in errors.
+    :raises CapabilitiesError: If the content is invalid.
     """
     try:
         data = json.loads(text)
@@ -146,23 +148,8 @@ def parse_runs(text: str, path: str) -> dict[tuple[str, str], FeatureRun]:
         }
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
         raise CapabilitiesError(
-            path, f"expected evidence of format {FORMAT}, and found {error}; record the system tests again"
+            path, f"expected evidence in format {FORMAT}, got {error}; record the system tests again"
         ) from None
-
-
-def runs_text(runs: Runs) -> str:
-    """Return the text of the evidence file: sorted, without times.
-
-    :param runs: what the system tests showed.
-    """
-    features: dict[str, dict[str, Any]] = {}
-    for (name, version), run in sorted(runs.items()):
-        features.setdefault(name, {})[version] = {
-            "airflow": run.airflow,
-            "passed": sorted(run.passed),
-            "failed": sorted(run.failed),
-        }
-    return json.dumps({"format": FORMAT, "features": features}, indent=2) + "\n"
 
 
 def _support(how: Any, run: FeatureRun | None) -> Support:

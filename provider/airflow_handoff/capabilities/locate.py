@@ -1,9 +1,9 @@
-"""Where an SDK's own build file says which supervisor schema it speaks, and which release it is.
+"""
+Find the supervisor schema version and the SDK version in an SDK's build file.
 
-Found by the folded name of the key, so that ``airflowSupervisorSchemaVersion`` (gradle.properties),
+Keys are compared without case or punctuation, so ``airflowSupervisorSchemaVersion`` (gradle.properties),
 ``supervisor-schema-version`` (TOML), ``supervisorSchemaVersion`` (package.json) and
-``SUPERVISOR_SCHEMA_VERSION`` (source) are one. A search that finds nothing is an error of the search, never a
-mismatch.
+``SUPERVISOR_SCHEMA_VERSION`` (source code) all match. A missing key is a lookup error, not a mismatch.
 """
 
 from __future__ import annotations
@@ -33,26 +33,27 @@ _VERSION_KEYS = {
     "pyproject.toml": ("project.version", "tool.poetry.version"),
 }
 _OTHER_VERSION_KEYS = {suffix: ("version", "sdkVersion") for suffix in (".properties", ".toml", ".json")}
-# One alternative for what may hold comment signs, one for comments: strings are kept, comments are dropped.
+# Match strings as well as comments, so that comment markers inside strings are preserved.
 _STRING = r'(?P<string>"(?:\\.|[^"\\\n])*"|`[^`]*`)'
 _COMMENT_OR_STRING = re.compile(_STRING + r"|//[^\n]*|/\*.*?\*/", re.DOTALL)
 _HASH_COMMENT_OR_STRING = re.compile(_STRING + r"|#[^\n]*")
-# The name may stand before its type (Go, Rust) or after it (Java): every word before the `=` is tried.
+# The name can precede its type (Go, Rust) or follow it (Java), so try every word before the `=`.
 _ASSIGNMENT = re.compile(r"""([^\n;={}()"`]*?)\s*:?=\s*["'`]([^"'`\n]*)["'`]""")
 _DEFINITION = re.compile(r'^[ \t]*#[ \t]*define[ \t]+(\w+)[ \t]+"([^"\n]*)"', re.MULTILINE)
 
 
 class LocatorError(CapabilitiesError):
-    """The search in a build file found nothing, or two answers: the search is at fault, not the manifest."""
+    """Raised when a build file has no matching key, or several with different values."""
 
 
 @dataclass(frozen=True)
 class BuildFile:
-    """The SDK's own build file, which the manifest must agree with.
+    """
+    The SDK's build file, which must agree with the manifest.
 
-    :param path: the file, or a folder of Go sources.
-    :param key: the key of the schema version; found by its usual names by default.
-    :param release: the file that says which release the SDK is at; the same one by default.
+    :param path: A file, or a directory of Go sources.
+    :param key: The key of the schema version. Detected automatically by default.
+    :param release: The file that contains the SDK version. Defaults to ``path``.
     """
 
     path: Path
@@ -62,12 +63,7 @@ class BuildFile:
 
 @dataclass(frozen=True)
 class Located:
-    """A value found in a build file.
-
-    :param path: the file.
-    :param key: the key or constant under which it stands.
-    :param value: the text.
-    """
+    """A value found in a build file, with the name of its key or constant."""
 
     path: str
     key: str
@@ -91,22 +87,23 @@ def locate_schema_version(build_file: Path, key: str | None = None) -> Located:
     if not found:
         raise LocatorError(
             str(build_file),
-            f"no key that is called {key or SCHEMA_KEY} in any spelling was found; "
-            "set `key` or another `build_file` for this SDK in handoff.toml",
+            f"no key matching {key or SCHEMA_KEY} was found; set `key` or another `build_file` for this "
+            "SDK in handoff.toml",
         )
     if len({located.value for located in found}) > 1:
         listed = ", ".join(f"{located.key} = {located.value}" for located in found)
         raise LocatorError(
-            str(build_file), f"more than one answer was found ({listed}); set `key` in handoff.toml"
+            str(build_file), f"more than one value was found ({listed}); set `key` in handoff.toml"
         )
     return found[0]
 
 
 def locate_sdk_version(build_file: Path) -> Located | None:
-    """Find the SDK's own release in its build file, or return ``None`` where that kind of file has none.
+    """
+    Return the SDK version from a build file, or ``None`` if it has none.
 
-    :param build_file: Cargo.toml, pyproject.toml, or any .properties, .toml or .json with a ``version``.
-    :raises LocatorError: when the file cannot be read.
+    :param build_file: Cargo.toml, pyproject.toml, or any .properties, .toml or .json file with a ``version``.
+    :raises LocatorError: If the file cannot be read.
     """
     wanted = _VERSION_KEYS.get(build_file.name, _OTHER_VERSION_KEYS.get(build_file.suffix, ()))
     found = {located.key: located for located in _values(build_file)} if wanted else {}
@@ -118,11 +115,11 @@ def _fold(key: str) -> str:
 
 
 def _values(path: Path) -> Iterator[Located]:
-    """Yield every key with a text value, by the kind of the file."""
+    """Yield every key that has a scalar value."""
     if path.is_dir():
         sources = sorted(file for file in path.rglob("*.go") if not file.name.endswith("_test.go"))
         if not sources:
-            raise LocatorError(str(path), "expected Go sources in this folder and found none")
+            raise LocatorError(str(path), "no Go sources found in this directory")
         for source in sources:
             yield from _values(source)
         return
@@ -146,15 +143,15 @@ def _pairs(path: Path, text: str) -> Iterator[tuple[str, str]]:
             text, _HASH_COMMENT_OR_STRING if path.suffix in _HASH_SOURCES else _COMMENT_OR_STRING
         )
     raise LocatorError(
-        str(path), f"expected .properties, .toml, .json or a source file ({', '.join(_SOURCES)}); set another"
+        str(path), f"expected .properties, .toml, .json or a source file ({', '.join(_SOURCES)})"
     )
 
 
 def load_toml(text: str) -> dict[str, Any]:
-    """Return the tables of a TOML text.
+    """
+    Parse TOML.
 
-    :param text: TOML.
-    :raises ValueError: when it is not TOML.
+    :raises ValueError: If the text is invalid.
     """
     if sys.version_info >= (3, 11):
         import tomllib

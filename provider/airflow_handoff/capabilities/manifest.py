@@ -1,12 +1,12 @@
-"""The claim file as pydantic models, and the JSON Schema that editors complete it with.
+"""
+Pydantic models and the JSON Schema for capability manifests.
 
-The same shape is checked, line by line and without pydantic, by
-:mod:`airflow_handoff.capabilities.checks.shape`; a test holds the two together.
+:mod:`airflow_handoff.capabilities.checks.shape` validates the same structure without Pydantic and with line
+    numbers. A test checks that the two agree.
 """
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 from typing import Any
 
@@ -21,61 +21,49 @@ SCHEMA_FILE = Path(__file__).with_name("capabilities.schema.json")
 
 
 class Entry(BaseModel):
-    """What an SDK says of one dimension.
-
-    :param supported: whether the SDK does it.
-    :param since: the Airflow version from which it works, such as ``3.3``; ``None`` where it does not.
-    :param sdk_version: the SDK's release that brought it.
-    :param note: a remark for readers.
-    """
+    """An SDK's support for one dimension."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", strict=True)
 
-    supported: bool = Field(description="Whether the SDK does it.")
+    supported: bool = Field(description="Whether the SDK supports this dimension.")
     since: str | None = Field(
         default=None,
         pattern=AIRFLOW_VERSION,
-        description="The Airflow version from which it works, such as '3.3'; left out where not supported.",
+        description="The first Airflow version on which it works, such as '3.3'. Omit if unsupported.",
     )
-    sdk_version: str | None = Field(default=None, description="The SDK's release that brought it.")
-    note: str | None = Field(default=None, description="A remark for readers, in plain text.")
+    sdk_version: str | None = Field(default=None, description="The SDK version that added support.")
+    note: str | None = Field(default=None, description="A note in plain text.")
 
 
 class Manifest(BaseModel):
-    """All claims of one language SDK.
-
-    :param sdk: the SDK's short name, such as ``rust``.
-    :param min_airflow_version: the oldest Airflow that it runs under.
-    :param supervisor_schema_version: the schema that it speaks, a date.
-    :param oldest_schema_version: where it speaks older ones too, the oldest.
-    :param states: one entry for each state that a task process can report.
-    :param capabilities: one entry for each runtime or native dimension.
-    """
+    """The capabilities of a language SDK."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", strict=True, populate_by_name=True)
 
-    json_schema: str | None = Field(default=None, alias="$schema", description="For editors.")
+    json_schema: str | None = Field(
+        default=None, alias="$schema", description="The schema location for editors."
+    )
     sdk: str = Field(pattern=VISIBLE_TEXT, description="The SDK's short name, such as 'rust'.")
     min_airflow_version: str = Field(
-        pattern=AIRFLOW_VERSION, description="The oldest Airflow that the SDK runs under, such as '3.3'."
+        pattern=AIRFLOW_VERSION, description="The oldest supported Airflow version, such as '3.3'."
     )
     supervisor_schema_version: str = Field(
-        pattern=SCHEMA_VERSION, description="The supervisor schema that the SDK speaks, such as '2026-06-16'."
+        pattern=SCHEMA_VERSION, description="The supported supervisor schema, such as '2026-06-16'."
     )
     oldest_schema_version: str | None = Field(
         default=None,
         pattern=SCHEMA_VERSION,
-        description="Where it speaks older ones too, the oldest: what the oldest Airflow serves it.",
+        description="The oldest supported schema, if there are several. Used with the oldest Airflow.",
     )
-    states: dict[str, Entry] = Field(description="What a task process can report.")
-    capabilities: dict[str, Entry] = Field(description="What a task body or a whole Dag can do.")
+    states: dict[str, Entry] = Field(description="The states that a task can report.")
+    capabilities: dict[str, Entry] = Field(description="The runtime and native Dag features.")
 
 
 def read_manifest(path: Path) -> Manifest:
-    """Read a claim file as a model.
+    """
+    Read a YAML or JSON capability manifest.
 
-    :param path: a YAML or JSON file.
-    :raises CapabilitiesError: when it cannot be read or has another shape, with the line of the first fault.
+    :raises CapabilitiesError: If it is unreadable or invalid, with the line number of the first error.
     """
     document = read_document(path)
     try:
@@ -85,20 +73,21 @@ def read_manifest(path: Path) -> Manifest:
         keys = tuple(str(key) for key in first["loc"])
         raise CapabilitiesError(
             str(path),
-            f"{'.'.join(keys) or 'the file'}: {first['msg']}; `handoff capabilities check` names every fault",
+            f"{'.'.join(keys) or 'the file'}: {first['msg']}; `handoff capabilities check` lists all errors",
             document.line(*keys),
         ) from None
 
 
 def json_schema(dimensions: DimensionList | None = None) -> dict[str, Any]:
-    """Return the JSON Schema of a claim file, with every dimension as a property.
+    """
+    Return the JSON Schema for manifests, which is published as ``capabilities.schema.json``.
 
-    :param dimensions: the list; the shipped one by default.
+    :param dimensions: The dimensions to include as properties. Defaults to the built-in list.
     """
     listed = dimensions or known_dimensions()
     schema = Manifest.model_json_schema(by_alias=True)
     schema["$schema"] = "https://json-schema.org/draft/2020-12/schema"
-    schema["title"] = "capabilities.yaml: what a language SDK for Airflow claims"
+    schema["title"] = "Capability manifest of an Airflow language SDK"
     for model in (schema, *schema["$defs"].values()):
         model["description"] = model.get("description", "").split("\n")[0]
         for field in model["properties"].values():
@@ -114,11 +103,6 @@ def json_schema(dimensions: DimensionList | None = None) -> dict[str, Any]:
     return schema
 
 
-def schema_text() -> str:
-    """Return the JSON Schema as it is published, in ``capabilities.schema.json``."""
-    return json.dumps(json_schema(), indent=2, ensure_ascii=False) + "\n"
-
-
 def _describe(dimension: Dimension) -> str:
-    condition = " while native-dag-authoring is supported" if dimension.conditional else ""
+    condition = " if native-dag-authoring is supported" if dimension.conditional else ""
     return f"{dimension.tier}{condition}: {dimension.means}"

@@ -1,4 +1,4 @@
-"""The regular expressions that a manifest's texts match, in the dialect that pydantic and ``re`` share."""
+"""Regular expressions for manifest values, in syntax that both Pydantic and ``re`` support."""
 
 from __future__ import annotations
 
@@ -6,5 +6,5 @@ from __future__ import annotations
 AIRFLOW_VERSION = r"^[0-9]+\.[0-9]+(\.[0-9]+)?((a|b|rc)[0-9]+)?$"
 #: A date such as ``2026-06-16``.
 SCHEMA_VERSION = r"^[0-9]{4}-[0-9]{2}-[0-9]{2}$"
-#: Anything that a reader can see.
+#: Any visible character.
 VISIBLE_TEXT = r"[^\s\x00-\x1f]"

@@ -1,4 +1,4 @@
-"""Reads what the pure parts work on: manifests, evidence and build files, by configuration or by name."""
+"""Load a project's manifests, evidence and build files for validation and rendering."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from airflow_handoff.capabilities.checks import Finding, Subject, check
 from airflow_handoff.capabilities.checks.shape import SHAPE_RULES
 from airflow_handoff.capabilities.checks.tiers import unmet_musts
 from airflow_handoff.capabilities.claims import Claims, current_version, join_claims
-from airflow_handoff.capabilities.config import Config, SdkSource, Target, remove_unmet
+from airflow_handoff.capabilities.config import DEFAULT_STYLE, Config, SdkSource, Target, remove_unmet
 from airflow_handoff.capabilities.dimensions import known_dimensions, known_schemas
 from airflow_handoff.capabilities.document import read_document
 from airflow_handoff.capabilities.evidence import evidence_path, manifest_of, read_evidence_beside
@@ -22,24 +22,24 @@ _MANIFEST_NAME = re.compile(r"capabilities\.(ya?ml|json)")
 
 
 def check_sdk(source: SdkSource, *, require_evidence: bool = False) -> tuple[Finding, ...]:
-    """Read one SDK's files and return every fault; a file that cannot be read is a fault too.
+    """
+    Validate an SDK's files and return all findings, including those for unreadable files.
 
-    :param source: the SDK.
-    :param require_evidence: also ask that each tick is proven.
+    :param require_evidence: Also require passing evidence for each claim.
     """
     try:
         return check(read_subject(source), require_evidence=require_evidence)
     except CapabilitiesError as error:
         what = "evidence" if error.path == str(evidence_path(source.manifest)) else "manifest"
-        write = "The other checks of this SDK run once it can be read."
+        write = "Fix this file so that the remaining checks can run."
         return (Finding(error.path, error.line or 1, f"unreadable-{what}", error.reason, write),)
 
 
 def read_subject(source: SdkSource) -> Subject:
-    """Read one SDK's manifest and evidence.
+    """
+    Read an SDK's manifest and evidence.
 
-    :param source: the SDK.
-    :raises CapabilitiesError: when one of the two cannot be read.
+    :raises CapabilitiesError: If either cannot be read.
     """
     return Subject(
         read_document(source.manifest),
@@ -52,28 +52,29 @@ def read_subject(source: SdkSource) -> Subject:
 
 
 def close_gaps(config: Config, files: Iterable[Path]) -> tuple[Config, list[str]]:
-    """Remove from the configuration each ``unmet`` that is met, and return what it then says and what went.
-
-    :param files: manifests; every SDK of the configuration where there are none.
     """
-    told = []
+    Remove obsolete ``unmet`` entries, and return the new configuration and a message for each.
+
+    :param files: The manifests to process. If empty, all configured SDKs are processed.
+    """
+    messages = []
     for source in sources_of(files, config):
         try:
             left = unmet_musts(read_subject(source))
-        except CapabilitiesError:  # the check tells it
+        except CapabilitiesError:  # The check reports this error.
             continue
         for name in source.unmet:
             before = config
             if name not in left and (config := remove_unmet(config, source.manifest, name)) != before:
-                told.append(f"{config.path}: removed '{name}' from `unmet` of {source.manifest}")
-    return config, told
+                messages.append(f"{config.path}: removed '{name}' from `unmet` of {source.manifest}")
+    return config, messages
 
 
 def read_claims(source: SdkSource) -> Claims:
-    """Read one SDK's manifest and evidence, and put them side by side.
+    """
+    Read and combine an SDK's manifest and evidence.
 
-    :param source: the SDK.
-    :raises CapabilitiesError: when one of the two cannot be read, or the manifest has another shape.
+    :raises CapabilitiesError: If either is unreadable or the manifest's structure is invalid.
     """
     subject = read_subject(source)
     for rule in SHAPE_RULES:
@@ -85,20 +86,24 @@ def read_claims(source: SdkSource) -> Claims:
 
 @dataclass(frozen=True)
 class Project:
-    """The SDKs whose tables are rendered, read when they are first needed.
+    """
+    Renders the tables for a set of SDKs, which are loaded on first use.
 
-    :param sources: the SDKs, in the order of the columns.
-    :param features: the file that lists features by Airflow version.
+    :param sources: The SDKs, in column order.
+    :param features: The file that lists features by Airflow version.
+    :param style: The table style, ``compact`` or ``detailed``.
     """
 
     sources: tuple[SdkSource, ...]
     features: Path | None = None
+    style: str = DEFAULT_STYLE
 
     @cached_property
     def sdks(self) -> tuple[Claims, ...]:
-        """What is known of each SDK.
+        """
+        The claims of each SDK.
 
-        :raises CapabilitiesError: when two have one name, or one cannot be read.
+        :raises CapabilitiesError: If a manifest cannot be read or two SDKs have the same name.
         """
         found: dict[str, Path] = {}
         sdks = []
@@ -114,11 +119,12 @@ class Project:
         return tuple(sdks)
 
     def render(self, targets: Iterable[Target], *, write: bool = True) -> list[Path]:
-        """Render the tables of some files anew and return those that change.
+        """
+        Regenerate the tables in the targets and return the files that change.
 
-        All are rendered before the first is written: an error leaves every file as it was.
+        All targets are rendered before any is written, so an error leaves every file unchanged.
 
-        :raises CapabilitiesError: when a file cannot be rendered.
+        :raises CapabilitiesError: If a target cannot be rendered.
         """
         from airflow_handoff.capabilities.targets import generate
 
@@ -130,12 +136,10 @@ class Project:
         return changed
 
     def section(self, target: Target) -> Callable[[str], str]:
-        """Return what renders a region of a target, by the region's name.
-
-        :param target: the file and its format.
-        """
+        """Return a function that renders a named region of a target."""
         from airflow_handoff.capabilities.features import read_features
         from airflow_handoff.capabilities.render import render
+        from airflow_handoff.capabilities.render.styles import STYLES
         from airflow_handoff.capabilities.render.tables import (
             dimension_blocks,
             feature_blocks,
@@ -143,57 +147,54 @@ class Project:
             sdk_blocks,
         )
 
+        style = STYLES[self.style]
+
         def named(name: str) -> Claims:
             claims = next((claims for claims in self.sdks if claims.sdk == name), None)
             if claims is None:
                 listed = ", ".join(claims.sdk for claims in self.sdks) or "none"
                 raise CapabilitiesError(
-                    str(target.path), f"a marker asks for the SDK `{name}`, and the SDKs here are: {listed}"
+                    str(target.path), f"a marker refers to the unknown SDK `{name}`; available SDKs: {listed}"
                 )
             return claims
 
         def text(region: str) -> str:
             what, _, name = region.partition(" ")
             if what == "matrix" and not name:
-                blocks = matrix_blocks(self.sdks, known_dimensions())
+                blocks = matrix_blocks(self.sdks, known_dimensions(), style)
             elif what == "sdk" and name:
-                blocks = sdk_blocks(named(name))
+                blocks = sdk_blocks(named(name), style)
             elif what == "dimensions" and not name:
-                blocks = dimension_blocks(known_dimensions())
+                blocks = dimension_blocks(known_dimensions(), style)
             elif what == "features" and not name and self.features:
-                blocks = feature_blocks(read_features(self.features))
+                blocks = feature_blocks(read_features(self.features), style)
             else:
                 raise CapabilitiesError(
                     str(target.path),
-                    f"a marker asks for `{region}`; write `matrix`, `sdk NAME`, `dimensions`, or `features` "
-                    "where the configuration names a features file",
+                    f"unknown marker `{region}`; use `matrix`, `sdk NAME`, `dimensions`, or `features` "
+                    "if a features file is configured",
                 )
             return render(blocks, target.format)
 
         return text
 
     def whole(self, target: Target) -> Callable[[], str] | None:
-        """Return what renders a whole file, or ``None`` for a format that lives between markers only.
-
-        :param target: the file and its format.
-        """
+        """Return a function that renders a complete file, or ``None`` if the format requires markers."""
         from airflow_handoff.capabilities.render.data import to_json
         from airflow_handoff.capabilities.render.html import to_page
+        from airflow_handoff.capabilities.render.styles import STYLES
         from airflow_handoff.capabilities.render.tables import page_blocks
 
         if target.format == "json":
             return lambda: to_json(self.sdks)
         if target.format == "html":
-            return lambda: to_page("What language SDKs can do", page_blocks(self.sdks, known_dimensions()))
+            style = STYLES[self.style]
+            return lambda: to_page(style.page_title, page_blocks(self.sdks, known_dimensions(), style))
         return None
 
 
 def sources_of(files: Iterable[Path], config: Config | None) -> tuple[SdkSource, ...]:
-    """Return the SDKs of some manifests, each with what the configuration says of it.
-
-    :param files: manifests; every SDK of the configuration where there are none.
-    :param config: the project's configuration.
-    """
+    """Return the configured SDK for each manifest, or all configured SDKs if ``files`` is empty."""
     listed = config.sdks if config else ()
     known = {source.manifest.resolve(): source for source in listed}
     named = tuple(known.get(path.resolve(), SdkSource(path)) for path in files)
@@ -201,12 +202,10 @@ def sources_of(files: Iterable[Path], config: Config | None) -> tuple[SdkSource,
 
 
 def manifests_of_changes(files: Iterable[Path], config: Config | None) -> tuple[Path, ...] | None:
-    """Return the manifests that a hook's changed files concern, or ``None`` when they concern every SDK.
+    """
+    Return the manifests affected by changed files, or ``None`` if all SDKs are affected.
 
-    Evidence stands for its manifest. Any other file, such as a build file, stands for every SDK.
-
-    :param files: the changed files.
-    :param config: the project's configuration.
+    An evidence file affects its manifest. Any other file, such as a build file, affects all SDKs.
     """
     configured = {source.manifest.resolve() for source in config.sdks} if config else set()
     found: list[Path] = []

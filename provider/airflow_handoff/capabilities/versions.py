@@ -1,12 +1,11 @@
-"""An order over the version texts that SDKs of every language use."""
+"""Compare version strings from different language ecosystems."""
 
 from __future__ import annotations
 
 import re
 
-#: What follows on a release's numbers, in the order in which it comes. Each ecosystem has marks of its own,
-#: so one list keeps the order of each: PEP 440 (``dev`` to ``post``), Maven (``alpha`` to ``SNAPSHOT`` and
-#: ``sp``), semantic versions.
+#: Version qualifiers in ascending order. One list covers PEP 440 (``dev`` to ``post``), Maven (``alpha`` to
+#: ``SNAPSHOT`` and ``sp``) and semantic versioning.
 _ORDER = (
     ("dev",),
     ("a", "alpha"),
@@ -19,7 +18,7 @@ _ORDER = (
 )
 _STAGES = {mark: place for place, marks in enumerate(_ORDER) for mark in marks}
 _RELEASE = (_STAGES[""], 0)
-# Letters are taken together or not at all: many ways to split them would take a long text years.
+# The lookahead matches each run of letters as a unit, which prevents catastrophic backtracking.
 _VERSION = re.compile(
     r"v?(?P<release>\d+(?:\.\d+)*)(?P<stages>(?:[-._]?[a-z]+(?![a-z])(?:[-._]?\d+)?)*)", re.IGNORECASE
 )
@@ -29,12 +28,11 @@ Version = tuple[tuple[int, ...], tuple[tuple[int, int], ...]]
 
 
 def parse_version(text: str) -> Version | None:
-    """Return a key that sorts versions, or ``None`` where the text is not one.
+    """
+    Return a sort key for a version, or ``None`` if it cannot be parsed.
 
     ``1.0.0-beta3`` (Maven), ``1.0.0-beta.3`` (npm, Cargo), ``1.0.0b3`` (Python) and ``v1.0.0-beta3`` (Go) are
-    equal. Build metadata after ``+`` does not count.
-
-    :param text: the version as an SDK writes it.
+    equal. Build metadata after ``+`` is ignored.
     """
     match = _VERSION.fullmatch(text.strip().split("+")[0])
     if match is None:
@@ -51,11 +49,7 @@ def parse_version(text: str) -> Version | None:
 
 
 def is_older(one: str, other: str) -> bool:
-    """Return whether one version came before another; texts without an order are older when they differ.
-
-    :param one: a version.
-    :param other: the version to compare it with.
-    """
+    """Return whether ``one`` is older than ``other``. Unparsable versions count as older if they differ."""
     first, second = parse_version(one), parse_version(other)
     if first is None or second is None:
         return one != other
@@ -63,18 +57,12 @@ def is_older(one: str, other: str) -> bool:
 
 
 def newest(versions: list[str]) -> str | None:
-    """Return the newest of the versions that can be ordered, or ``None``.
-
-    :param versions: texts in any order.
-    """
+    """Return the newest version that can be parsed, or ``None``."""
     found = [(key, text) for text in versions if (key := parse_version(text)) is not None]
     return max(found)[1] if found else None
 
 
 def release_of(airflow_version: str) -> tuple[int, int]:
-    """Return ``(major, minor)`` of an Airflow version such as ``3.3`` or ``3.3.2rc1``.
-
-    :param airflow_version: a text that has matched ``patterns.AIRFLOW_VERSION``.
-    """
+    """Return ``(major, minor)`` for a version that matches ``patterns.AIRFLOW_VERSION``."""
     major, minor = airflow_version.split(".")[:2]
     return int(major), int(re.match(r"\d+", minor)[0])  # type: ignore[index]

@@ -1,8 +1,9 @@
-"""A Python task as the Airflow of a program that it hosts: requests go through the task's own supervisor.
+"""
+Forward a program's requests through the supervisor of the Python task that runs it.
 
-What the program says about its end replaces what Airflow's task runner would say: the runner is led to the
-same state by an exception, and the message that it sends then carries the program's own words
-(:func:`ending`). So the same program ends in the same way under a coordinator and in a Python task.
+The operator returns or raises to put Airflow's task runner into the state that the program reported.
+:func:`ending` then copies the program's fields into the runner's terminal message, so that the outcome is the
+same as under a coordinator.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_PROVIDER_CLI
 
 __all__ = ["TaskBridge", "ending", "revived", "startup_details"]
 
-#: From Airflow 3.2 on a task's kwargs are kept as the worker sent them.
+#: Airflow 3.2 and later store next_kwargs as the worker sent them.
 _RAW_KWARGS = HAS_PROVIDER_CLI
 _NOT_OFFERED = frozenset({"ResendLoggingFD"})
 _LEVELS = {10: "debug", 20: "info", 30: "warning", 40: "error", 50: "critical"}
@@ -46,32 +47,33 @@ def _requests() -> Any:
 
 
 class TaskBridge:
-    """Answers a program's requests through the supervisor of the Python task that hosts it."""
+    """Handles a program's requests through the supervisor of its Python task."""
 
     def __init__(self) -> None:
         self.emit: Emit = _emitter()
-        #: The last question that was asked.
+        #: The most recent HITL request.
         self.asked: dict[str, Any] = {}
 
     def parse(self, body: dict[str, Any]) -> Any:
-        """Return Airflow's model of a request.
+        """
+        Return Airflow's model of a request.
 
-        :raises BadRequest: for what this Airflow does not take.
+        :raises BadRequest: If the request is invalid for this Airflow version.
         """
         if not HAS_AWAITING_INPUT and body.get("type") == "AwaitInputTask":
-            return None  # held by the session; the operator waits with a trigger
+            return None  # The session keeps the message, and the operator defers to a trigger.
         try:
             return _requests().validate_python(_for_this_airflow(completed(body)))
         except ValidationError as error:
             raise refusal(error) from error
 
     def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
-        """Do what a request asks for; whatever happens, there is a reply."""
+        """Handle a request. Errors are returned as replies."""
         from airflow.sdk.exceptions import AirflowRuntimeError
 
         name = type(model).__name__
         if name in _NOT_OFFERED:
-            return failure("file descriptors cannot travel over TCP", 400)
+            return failure("file descriptors cannot be sent over TCP", 400)
         if name == "CreateHITLDetailPayload":
             self.asked = model.model_dump(exclude={"type"})
         if name == "MaskSecret":
@@ -87,13 +89,13 @@ class TaskBridge:
         if message is None:
             return Reply()
         _mask(message)
-        # What was not set does not exist in an older schema; aliases are the names on the wire.
+        # Unset fields may not exist in older schemas. The wire protocol uses the field aliases.
         body: dict[str, Any] = message.model_dump(exclude_unset=True, by_alias=True)
         return Reply(body={**body, "type": message.type})
 
 
 def _for_this_airflow(body: dict[str, Any]) -> dict[str, Any]:
-    """Leave out what a newer schema has and this Airflow's models refuse, where Airflow can do without."""
+    """Remove optional fields from newer schemas that this Airflow version does not accept."""
     known = getattr(_comms, str(body.get("type")), None)
     if body.get("type") in ("RetryTask", "DeferTask") and isinstance(known, type):
         fields = known.model_fields  # type: ignore[attr-defined]
@@ -103,7 +105,7 @@ def _for_this_airflow(body: dict[str, Any]) -> dict[str, Any]:
 
 
 def _fetched(message: Any) -> Any:
-    """Put the values of XComs in the place of what an XCom backend has left of them in the database."""
+    """Resolve references stored by a custom XCom backend to their values."""
     from airflow.sdk.bases.xcom import BaseXCom
     from airflow.sdk.execution_time.xcom import XCom
 
@@ -133,7 +135,7 @@ def _mask(message: Any) -> None:
 
 @contextlib.contextmanager
 def _uninterrupted() -> Iterator[None]:
-    """Hold back the alarm of ``execution_timeout``: an unread reply would answer the next request."""
+    """Block the ``execution_timeout`` alarm, which could leave a reply unread for the next request."""
     before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGALRM})
     try:
         yield
@@ -142,7 +144,7 @@ def _uninterrupted() -> Iterator[None]:
 
 
 def _emitter() -> Emit:
-    """Return what writes to the task log at every level: the program has filtered already."""
+    """Return a function that writes to the task log at any level. The program filters its own records."""
     found = structlog.get_config()["processors"]
     processors = [one for one in found if not isinstance(one, structlog.processors.CallsiteParameterAdder)]
     logger = structlog.wrap_logger(None, processors=processors, wrapper_class=structlog.BoundLogger)
@@ -167,11 +169,12 @@ def _emitter() -> Emit:
 def startup_details(
     ti: Any, *, resumed: tuple[str, Mapping[str, Any]] | None, bindings: list[dict[str, Any]]
 ) -> dict[str, Any]:
-    """Return the first message of a program as Airflow's supervisor would have sent it.
+    """
+    Build the startup details that Airflow's supervisor would send.
 
-    :param ti: the running task instance.
-    :param resumed: the method and the keyword arguments with which the task resumes; None at its start.
-    :param bindings: the arguments of the task; none where there are none, and then no key either.
+    :param ti: The running task instance.
+    :param resumed: The method name and keyword arguments if the task is resuming, otherwise None.
+    :param bindings: The task's arguments. The key is omitted if there are none.
     """
     served = getattr(ti, "_ti_context_from_server", None)
     context: dict[str, Any] = served.model_dump() if served is not None else {}
@@ -223,21 +226,21 @@ def _instance(ti: Any) -> dict[str, Any]:
 
 
 def dag_rel_path(ti: Any) -> str:
-    """Return the path of the Dag's file, relative to its bundle where that is known."""
+    """Return the path of the Dag file, relative to its bundle if known."""
     path = str(getattr(ti.task.dag, "fileloc", "") or "")
     root = getattr(getattr(ti, "bundle_instance", None), "path", None)
     return os.path.relpath(path, root) if path and root else path
 
 
 def encoded(value: Any) -> Any:
-    """Return a value as JSON, with times and the like as Airflow 3.3 sends them."""
+    """Convert a value to JSON types, serializing timestamps and other objects as Airflow 3.3 does."""
     if isinstance(value, Mapping):
         return {str(key): encoded(item) for key, item in value.items()}
     if isinstance(value, (list, tuple, set, frozenset)):
         return [encoded(item) for item in value]
     if value is None or isinstance(value, (str, int, float, bool)):
         return value
-    if isinstance(value, datetime):  # Airflow 3.1 has times of another class here
+    if isinstance(value, datetime):  # Airflow 3.1 uses a different datetime class.
         value = datetime.fromisoformat(value.isoformat())
     try:
         return _serde().serialize(value)
@@ -257,7 +260,7 @@ def _serde() -> Any:
 
 
 class _Ending:
-    """Stands in for the task's channel until the one message that it is there to change has passed."""
+    """Wraps the task's supervisor channel to modify one terminal message, then removes itself."""
 
     def __init__(self, channel: Any, kind: str, change: Callable[[Any], Any]) -> None:
         self._channel, self._kind, self._change = channel, kind, change
@@ -279,11 +282,12 @@ _TERMINAL = frozenset(
 
 
 def ending(body: Mapping[str, Any]) -> None:
-    """Let the message with which Airflow's task runner ends this task carry what the program said.
+    """
+    Copy the program's fields into the terminal message that Airflow's task runner sends next.
 
-    The caller must now raise, or return, what leads the runner to the same state.
+    The caller must then return or raise so that the runner reaches the same state.
 
-    :param body: the program's terminal message.
+    :param body: The program's terminal message.
     """
     kind = str(body["type"])
     change = {
@@ -294,7 +298,7 @@ def ending(body: Mapping[str, Any]) -> None:
         "AwaitInputTask": _fields("next_kwargs"),
     }.get(kind)
     if kind == "AwaitInputTask" and not HAS_AWAITING_INPUT:
-        kind = "DeferTask"  # which is how the operator waits here
+        kind = "DeferTask"  # The operator defers on this Airflow version.
     if change is not None:
         _runner.SUPERVISOR_COMMS = _Ending(  # type: ignore[assignment]
             _runner.SUPERVISOR_COMMS, kind, lambda message: change(message, body)
@@ -327,12 +331,12 @@ def _succeeded(message: Any, body: Mapping[str, Any]) -> Any:
 
 
 def _deferred(message: Any, body: Mapping[str, Any]) -> Any:
-    # Not the trigger's arguments: 3.1 and 3.2 read only what they have encoded themselves, from revived ones.
+    # Leave the trigger arguments alone, because Airflow 3.1 and 3.2 can only read their own encoding.
     return message.model_copy(update={"next_kwargs": body.get("next_kwargs") or {}})
 
 
 def revived(value: Any) -> Any:
-    """Return a value with what either of Airflow's encodings has encoded as it was before."""
+    """Deserialize values in either of Airflow's serialization formats."""
     if isinstance(value, dict):
         if value.keys() == {"__type", "__var"}:
             from airflow.serialization.serialized_objects import BaseSerialization

@@ -1,8 +1,8 @@
-"""Airflow's side of a coordinator: what a supervisor does for a task, without any process or socket.
+"""
+Airflow's task supervisor, adapted to work without its own process and sockets.
 
-Built on ``BaseCoordinator`` and ``ActivitySubprocess``. The names with an underscore are Airflow's private
-ones; what is used of them is probed when this module is imported, so that a later Airflow which moved one is
-met with a sentence and not with a traceback in a running task.
+This builds on private members of ``ActivitySubprocess``. They are checked at import time, so that an
+incompatible Airflow version causes a clear error instead of a traceback in a running task.
 """
 
 from __future__ import annotations
@@ -102,9 +102,10 @@ probe()
 
 @functools.cache
 def _differs(message: type[BaseModel], version: str) -> bool:
-    """Say whether a message has another form in an older schema.
+    """
+    Return whether a message has a different form in an older schema.
 
-    Most have not, and Airflow's translation of one takes as long as everything else that is done for it.
+    Most do not, and skipping Airflow's translation halves the time needed to handle them.
     """
     migrator = get_schema_version_migrator()
     if any(
@@ -119,7 +120,7 @@ def _differs(message: type[BaseModel], version: str) -> bool:
 
 
 class _Process:
-    """What Airflow's supervisor asks about its process: the pid that heartbeats name."""
+    """A stand-in for the supervised process that provides the PID for heartbeats."""
 
     class ProcessNotFound(Exception):
         """Never raised."""
@@ -129,14 +130,16 @@ class _Process:
 
 
 class TaskSupervisor(ActivitySubprocess):
-    """One attempt of one task, as the API server sees it: start, requests, heartbeats, end, logs.
+    """
+    Reports one task attempt to the API server, and handles its requests, heartbeats and logs.
 
-    :param task: Airflow's keyword arguments of ``execute_task``; without a logger the log is standard output.
-    :param pid: the process that the API server is told about.
-    :param schema_version: what the runtime is served; None or Airflow's own leave messages as they are.
-    :param kill: ends the runtime and its tree before it returns.
-    :param limit: told the seconds that the runtime has named as its limit, and when to stop it: it has
-        Airflow's time to end itself.
+    :param task: The keyword arguments of ``execute_task``. Without a logger, logs go to standard output.
+    :param pid: The PID to report to the API server.
+    :param schema_version: The schema to translate messages to. None or Airflow's newest schema disables
+        translation.
+    :param kill: Terminates the runtime and its descendants, and waits for them.
+    :param limit: Called with the timeout that the runtime set and the deadline for terminating it, which
+        includes Airflow's grace period.
     """
 
     def __init__(
@@ -154,27 +157,28 @@ class TaskSupervisor(ActivitySubprocess):
             process=_Process(pid),  # type: ignore[arg-type]  # only its pid is used here
             process_log=task["logger"] or structlog.get_logger(logger_name="task").bind(),
             start_time=time.monotonic(),
-            stdin=None,  # type: ignore[arg-type]  # what it would carry goes through send_msg
+            stdin=None,  # type: ignore[arg-type]  # send_msg is overridden
             client=_frugal(task["client"]),
             subprocess_schema_version=None if schema_version == newest_schema_version() else schema_version,
             subprocess_logs_to_stdout=bool(task["subprocess_logs_to_stdout"]),
         )
-        self.selector.close()  # every supervisor makes one; ours is the host's
+        self.selector.close()  # The host has its own selector.
         self._task = task
         self._kill_tree, self._limit = kill, limit
-        # In a list: a class that attrs made, as Airflow's, is slow to set an attribute that it does not know.
+        # Use a list because setting undeclared attributes on an attrs class is slow.
         self._replies: list[Reply] = []
         remember_names()
-        self._log = _worker_log.bind()  # else it is bound anew for each line
+        self._log = _worker_log.bind()  # Bind once instead of for every line.
         self._bound: tuple[str, ...] = ()
         self.emit = _emitter(self._loggers())
 
     # -- start
 
     def begin(self) -> dict[str, Any]:
-        """Tell the API server that the task runs; return the body of the startup details.
+        """
+        Mark the task as running and return the body of the startup details.
 
-        :raises Exception: where the API server refuses; the tree was killed before.
+        :raises Exception: If the API server returns an error. The process tree is killed first.
         """
         self._on_child_started(
             ti=self._task["what"],
@@ -182,43 +186,44 @@ class TaskSupervisor(ActivitySubprocess):
             bundle_info=self._task["bundle_info"],
             sentry_integration=self._task["sentry_integration"],
         )
-        self._last_heartbeat_attempt = time.monotonic()  # the start was as good as one
+        self._last_heartbeat_attempt = time.monotonic()  # Starting the task counts as a heartbeat.
         body = dict(self._replies.pop().body or {}) if self._replies else {}
         if self._bound and not (body.get("ti_context") or {}).get("arg_bindings"):
             text = (
-                f"The program is not given the arguments of its task ({', '.join(self._bound)}): the schema "
-                "that it speaks has none. Build it with a later SDK, or let it read the XComs of the tasks "
-                "before it."
+                f"The program does not receive the task's arguments ({', '.join(self._bound)}) because "
+                "its schema version does not support them. Build it with a newer SDK, or read the "
+                "XComs of upstream tasks instead."
             )
             self.emit(30, text, {})
         return body
 
     def _prepare_ti_context(self, ti: Any, ti_context: Any) -> Any:
-        """Remember the arguments of a stub's call: Airflow 3.4 sends them, in its newest schema only."""
+        """Record the stub's argument names, which Airflow 3.4 sends only in its newest schema."""
         self._bound = tuple(str(one.root.name) for one in ti_context.arg_bindings or ())
         return ti_context
 
     @property
     def should_retry(self) -> bool:
-        """Whether a failed attempt would be followed by another."""
+        """Whether Airflow would retry the task if this attempt failed."""
         return bool(self._should_retry)
 
     # -- requests
 
     def parse(self, body: dict[str, Any]) -> Any:
-        """Return Airflow's model of a request.
+        """
+        Return Airflow's model of a request.
 
-        :raises BadRequest: for what the model does not take.
+        :raises BadRequest: If the request is invalid.
         """
         try:
             return self.decoder.validate_python(self._deserialize_request(completed(body)))
         except ValidationError as error:
             raise refusal(error) from error
-        except Exception as error:  # the translator knows no such type
+        except Exception as error:  # The schema migrator does not know this message type.
             raise BadRequest(str(error), 400) from error
 
     def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
-        """Do what a request asks for and return the reply; whatever happens, there is one."""
+        """Handle a request. Errors are returned as replies."""
         self._replies.clear()
         if type(model) is RetryTask and model.retry_reason:
             model = model.model_copy(update={"retry_reason": str(redact(model.retry_reason))})
@@ -230,7 +235,7 @@ class TaskSupervisor(ActivitySubprocess):
             self._log.error("API server error", status_code=error.response.status_code, detail=detail)
             return failure(str(error), error.response.status_code, detail)
         except Exception as error:
-            self._log.exception("A request of the task could not be fulfilled", request_id=request_id)
+            self._log.exception("Failed to handle a task request", request_id=request_id)
             return failure(f"{type(error).__name__}: {error}", None)
         finally:
             if token is not None:
@@ -238,13 +243,13 @@ class TaskSupervisor(ActivitySubprocess):
         if HAS_TOLD_LIMIT and self._execution_timeout_enforce_at is not None:
             self._limit(self._execution_timeout_seconds or 0, self._execution_timeout_enforce_at)
         if not self._replies:
-            return failure(f"Airflow gave no reply to {type(model).__name__}", 501)
+            return failure(f"Airflow did not reply to {type(model).__name__}", 501)
         return self._replies.pop()
 
     def send_msg(
         self, msg: BaseModel | None, request_id: int, error: ErrorResponse | None = None, **dump_opts: Any
     ) -> None:
-        """Keep what Airflow wants to send; the session sends it."""
+        """Capture Airflow's reply for the session to send."""
         if msg is not None:
             mask_structured(msg, mask_secret)
             self._replies.append(Reply(body=self._serialize_response(msg, **dump_opts)))
@@ -265,9 +270,9 @@ class TaskSupervisor(ActivitySubprocess):
         return msg.model_dump(**dump_opts)
 
     def _send_new_log_fd(self, req_id: int) -> None:
-        self._replies.append(failure("file descriptors cannot travel over TCP", 400))
+        self._replies.append(failure("file descriptors cannot be sent over TCP", 400))
 
-    # -- meanwhile
+    # -- heartbeats and termination
 
     @property
     def seconds_to_heartbeat(self) -> float:
@@ -275,33 +280,34 @@ class TaskSupervisor(ActivitySubprocess):
         return max(0.0, self._last_heartbeat_attempt + _supervisor.MIN_HEARTBEAT_INTERVAL - time.monotonic())
 
     def heartbeat(self) -> None:
-        """Send a heartbeat where one is due; kills the tree where the API server wants the task gone."""
+        """Send a heartbeat if one is due, and kill the runtime if the API server requests it."""
         self._send_heartbeat_if_needed()  # type: ignore[no-untyped-call]
 
     def kill(self, signal_to_send: Any = None, escalation_delay: float = 5.0, force: bool = False) -> None:
-        """End the runtime with its whole tree."""
+        """Terminate the runtime and its descendants."""
         self._kill_tree()
 
     @property
     def overtime(self) -> float:
-        """Seconds for which a task may go on after it has reported."""
+        """Seconds that a task may keep running after it reports its outcome."""
         return float(_supervisor.TASK_OVERTIME_THRESHOLD)
 
     @property
     def is_gone(self) -> bool:
-        """Whether the API server said that the task should not run any more."""
+        """Whether the API server has terminated the task."""
         return bool(self._terminal_state == _SERVER_TERMINATED)
 
     # -- end
 
     def conclude(self, exit_code: int | None, failure: str | None) -> str:
-        """Make the API server know how the task ended, upload the logs and return the final state.
+        """
+        Report the outcome to the API server, upload the logs, and return the final state.
 
-        :param failure: why there is no terminal message, else None.
+        :param failure: The error message if there is no terminal message.
         """
         self._exit_code = 1 if exit_code is None else exit_code
         try:
-            state = self._settle(failure)
+            state = self._report_outcome(failure)
             if not self.is_gone:
                 return state
             if HAS_TERMINATION_RECEIPT:
@@ -310,34 +316,34 @@ class TaskSupervisor(ActivitySubprocess):
         finally:
             self._upload_logs()  # type: ignore[no-untyped-call]
 
-    def _settle(self, failure: str | None) -> str:
+    def _report_outcome(self, failure: str | None) -> str:
         if self.is_gone:
             return _SERVER_TERMINATED
         pending = self._pending_terminal_state_msg
         if pending is not None:
-            # The call failed on the way: the runtime was told so, and may have given up on it. Airflow 3.4
-            # also keeps a state or a retry here until the process has ended.
+            # An earlier API call failed and the runtime may not have retried it. Airflow 3.4 also delays
+            # TaskState and RetryTask messages until the process has exited.
             try:
                 self._send_terminal_state_msg(pending)
             except Exception as error:
                 failure = f"Airflow did not accept the task's result: {_reason(error)}"
                 self._pending_terminal_state_msg = self._terminal_state = None
             else:
-                return self._told
+                return self._reported_state
         if self._terminal_state is None:
             return self._fail(failure or "The task ended without a result.")
-        if self._told not in _supervisor.STATES_SENT_DIRECTLY:
-            self._deliver(lambda: self._finish(self._told))
-        return self._told
+        if self._reported_state not in _supervisor.STATES_SENT_DIRECTLY:
+            self._deliver(lambda: self._finish(self._reported_state))
+        return self._reported_state
 
     @property
-    def _told(self) -> str:
+    def _reported_state(self) -> str:
         return str(getattr(self._terminal_state, "value", self._terminal_state))
 
     def _fail(self, failure: str) -> str:
         self.emit(40, failure, {})
         if self.should_retry:
-            # Masked as the line above was on its way: it may repeat what the program printed.
+            # Mask the reason, because it can include the program's output.
             reason = str(redact(failure))[:500]
             message = RetryTask(end_date=datetime.now(tz=timezone.utc), retry_reason=reason)
             if self._deliver(lambda: self._send_terminal_state_msg(message)):
@@ -357,8 +363,8 @@ class TaskSupervisor(ActivitySubprocess):
         try:
             call()
         except Exception as error:
-            # Cleared or marked by somebody meanwhile, or the server is away: the scheduler settles it.
-            self._log.warning("The task's state was not taken", ti_id=str(self.id), reason=_reason(error))
+            # The task was cleared or marked, or the server is unavailable. The scheduler resolves the state.
+            self._log.warning("Failed to update the task state", ti_id=str(self.id), reason=_reason(error))
             return False
         return True
 
@@ -396,7 +402,7 @@ def _emitter(loggers: tuple[Any, ...]) -> Emit:
             try:
                 logger.log(level, event, **fields)
             except Exception:
-                # Fields that cannot be logged; or a full disk, a closed file, which must not end the task.
+                # Invalid fields, a full disk or a closed file must not fail the task.
                 with contextlib.suppress(Exception):
                     logger.log(level, "%s", f"{event} {dict(fields)!r}")
 

@@ -1,4 +1,4 @@
-"""Dag bundles on the disk of this worker, at the version of a run."""
+"""Open Dag bundles on a worker, at the version of a Dag run."""
 
 from __future__ import annotations
 
@@ -13,15 +13,16 @@ from airflow_handoff.exceptions import HandoffError
 
 
 class DagBundleUnavailable(HandoffError):
-    """A Dag bundle that this worker cannot read programs from."""
+    """Raised when a worker cannot read programs from a Dag bundle."""
 
 
 class OpenedBundle(msgspec.Struct, frozen=True):
-    """A Dag bundle as it lies on this worker.
+    """
+    A Dag bundle on the worker's disk.
 
-    :param name: as configured.
-    :param version: of its content; None where the bundle keeps no versions, or the newest is wanted.
-    :param path: of its content.
+    :param name: The configured name.
+    :param version: The version, or None if the bundle is not pinned to one.
+    :param path: The directory that contains the bundle.
     """
 
     name: str
@@ -30,38 +31,39 @@ class OpenedBundle(msgspec.Struct, frozen=True):
 
     @property
     def words(self) -> str:
-        """How a log calls it."""
+        """A description for log messages."""
         if self.version:
             return f"the Dag bundle {self.name!r} at {self.version[:12]}"
-        return f"the Dag bundle {self.name!r}, which is as it is now"
+        return f"the Dag bundle {self.name!r} (unversioned)"
 
 
 @contextlib.contextmanager
 def opened(info: Any, name: str | None = None) -> Iterator[OpenedBundle]:
-    """Have a Dag bundle on this worker, and keep it there until the end.
+    """
+    Make a Dag bundle available on this worker for the duration of the context.
 
-    :param info: the bundle of the task, with its name, the version of the run, and its path where it is open.
-    :param name: another configured bundle; its newest version is taken, once, and stays as it is.
-    :raises DagBundleUnavailable: with what to do.
+    :param info: The task's bundle, with its name, the Dag run's version, and its path if already open.
+    :param name: Another configured bundle to open instead, pinned to its current version.
+    :raises DagBundleUnavailable: If the bundle is not configured or cannot be initialized.
     """
     own = str(getattr(info, "name", "") or "")
     version = getattr(info, "version", None)
     path = getattr(info, "path", None)
     follows = version is None and getattr(info, "supports_versioning", False)
     if name in (None, own) and path is not None and not follows:
-        yield OpenedBundle(own, version, Path(path))  # the task holds it already
+        yield OpenedBundle(own, version, Path(path))  # The task has already locked it.
         return
     wanted, wanted_version = (own, version) if name in (None, own) else (str(name), None)
     if not wanted:
         raise DagBundleUnavailable(
-            "this task came without a Dag bundle, so there is none to look for programs in: name a folder"
+            "This task has no Dag bundle to search for programs. Configure a directory for the coordinator."
         )
     if wanted_version is None:
-        # The folder of the newest content follows each commit, also while a program runs.
-        with _held(wanted, None) as newest:
+        # Pin the version, because the tracking directory can change while a program is running.
+        with _locked(wanted, None) as newest:
             found = newest.get_current_version()
-            wanted_version = getattr(found, "version", found)  # a text before Airflow 3.3
-    with _held(wanted, wanted_version) as bundle:
+            wanted_version = getattr(found, "version", found)  # This is a string before Airflow 3.3.
+    with _locked(wanted, wanted_version) as bundle:
         content = Path(bundle.path)
         if not content.exists():
             raise DagBundleUnavailable(f"the Dag bundle {wanted!r} has no content at {content}")
@@ -69,8 +71,8 @@ def opened(info: Any, name: str | None = None) -> Iterator[OpenedBundle]:
 
 
 @contextlib.contextmanager
-def _held(name: str, version: str | None) -> Iterator[Any]:
-    """Have one version of a bundle, or the newest content, and let nobody clear it away meanwhile."""
+def _locked(name: str, version: str | None) -> Iterator[Any]:
+    """Initialize a bundle version, or the latest content, and lock it against cleanup."""
     from airflow.dag_processing.bundles.base import BundleVersionLock
     from airflow.dag_processing.bundles.manager import DagBundlesManager
 
@@ -86,7 +88,7 @@ def _held(name: str, version: str | None) -> Iterator[Any]:
         try:
             bundle.initialize()
         except Exception as error:
-            told = f"{type(error).__name__}: {error}"
-            reason = f"the Dag bundle {name!r} cannot be had on this worker: {told}"
+            cause = f"{type(error).__name__}: {error}"
+            reason = f"the Dag bundle {name!r} cannot be initialized on this worker: {cause}"
             raise DagBundleUnavailable(reason) from error
         yield bundle

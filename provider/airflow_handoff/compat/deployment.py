@@ -1,4 +1,4 @@
-"""What a deployment's configuration and database say, for whoever checks them."""
+"""Read a deployment's configuration and database for ``handoff doctor``."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from airflow_handoff.compat import settings
 from airflow_handoff.compat.foreign import HAS_COORDINATORS, configured
-from airflow_handoff.compat.limits import unheeded
+from airflow_handoff.compat.limits import ignored_options
 from airflow_handoff.compat.queues import trouble
 from airflow_handoff.compat.secrets import link_keys
 from airflow_handoff.compat.versions import installed_airflow
@@ -19,9 +19,9 @@ __all__ = [
     "Stub",
     "airflow_version",
     "configured",
+    "invalid_settings",
     "link_key_texts",
     "plugin_registered",
-    "slips",
     "text",
     "trouble",
     "used_queues",
@@ -38,19 +38,19 @@ _DISTRIBUTIONS = (
 
 
 def text(section: str, name: str) -> str:
-    """Return a setting as text; empty where it is not set."""
+    """Return an option as a string, which is empty if the option is not set."""
     from airflow.configuration import conf
 
     return str(conf.get(section, name, fallback="") or "")
 
 
 def airflow_version() -> str:
-    """Return major and minor version of the installed Airflow, or an empty text."""
+    """Return the major and minor version of Airflow, or an empty string if it is not installed."""
     return ".".join(map(str, installed_airflow() or ()))
 
 
 def versions() -> dict[str, str]:
-    """Return the versions of the distributions that matter here, by name, where they are installed."""
+    """Return the installed versions of the relevant distributions, by name."""
     found = {}
     for name in _DISTRIBUTIONS:
         try:
@@ -61,17 +61,17 @@ def versions() -> dict[str, str]:
 
 
 def plugin_registered() -> bool:
-    """Say whether Airflow finds the plugin of this package among its entry points."""
+    """Return whether Handoff's plugin is registered as an entry point."""
     return any(one.name == "handoff" for one in importlib.metadata.entry_points(group="airflow.plugins"))
 
 
 def link_key_texts() -> list[str]:
-    """Return the keys of links, never to be shown."""
+    """Return the link signing keys, which must never be displayed."""
     return [key.strip() for key in link_keys().split(",") if key.strip()]
 
 
-def slips() -> list[str]:
-    """Say which numbers and switches of ``[handoff]`` are not what they should be."""
+def invalid_settings() -> list[str]:
+    """Return an error message for each invalid numeric ``[handoff]`` option."""
     from airflow.configuration import conf
 
     found = []
@@ -85,24 +85,23 @@ def slips() -> list[str]:
         except ValueError:
             fits = False
         if not fits:
-            found.append(
-                f"[handoff] {name} is {value!r}, a number from {lowest:g} to {highest:g} was expected"
-            )
+            found.append(f"[handoff] {name} is {value!r}, expected a number from {lowest:g} to {highest:g}")
     return found
 
 
 class Stub(NamedTuple):
-    """A task in another language, and what its Dag gives it that nobody heeds."""
+    """A stub task and its ignored options."""
 
     dag_id: str
     task_id: str
-    unheeded: Sequence[str] = ()
+    ignored_options: Sequence[str] = ()
 
 
 def used_queues() -> dict[str, list[Stub]]:
-    """Return the queues of stub tasks with the tasks of each, out of Airflow's database.
+    """
+    Return the stub tasks in the metadata database, grouped by queue.
 
-    :raises Exception: where the database cannot be read.
+    :raises Exception: If the database cannot be read.
     """
     from airflow.models.serialized_dag import SerializedDagModel
     from airflow.utils.session import create_session
@@ -113,6 +112,6 @@ def used_queues() -> dict[str, list[Stub]]:
             for task in dag.tasks:
                 named: Any = getattr(task, "operator_name", None) or getattr(task, "task_type", "")
                 if named in ("@task.stub", "_StubOperator"):
-                    stub = Stub(str(dag_id), task.task_id, unheeded(task))
+                    stub = Stub(str(dag_id), task.task_id, ignored_options(task))
                     found.setdefault(str(task.queue or "default"), []).append(stub)
     return found

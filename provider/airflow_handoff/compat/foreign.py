@@ -1,4 +1,4 @@
-"""What every runtime needs of its Airflow, whichever way it runs: settings, schemas, the base class."""
+"""The Airflow settings, schema versions and base class that all runtimes use."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from airflow_handoff.compat.versions import HAS_COORDINATORS, installed_airflow, require_airflow
 from airflow_handoff.exceptions import EnvironmentUnfit
 
-require_airflow("Running programs in other languages")
+require_airflow("Running non-Python tasks")
 
 __all__ = [
     "HAS_COORDINATORS",
@@ -24,19 +24,19 @@ __all__ = [
     "logging_environment",
 ]
 
-#: What programs are served where Airflow itself knows no schemas.
+#: The schema to use on Airflow versions that do not have versioned schemas.
 _BRIDGED_SCHEMA = "2026-06-16"
 
 
 class NoCoordinators(EnvironmentUnfit):
-    """Something that only coordinators can do was asked of an Airflow that has none."""
+    """Raised when a coordinator is used on an Airflow version that does not support them."""
 
     def __init__(self) -> None:
         found = installed_airflow()
         super().__init__(
-            "Coordinators need Apache Airflow 3.3 or later and "
-            f"{'.'.join(map(str, found)) if found else 'none'} is installed: upgrade apache-airflow, or run "
-            "the program with airflow_handoff.operators.runtime.ExternalRuntimeOperator."
+            "Coordinators require Apache Airflow 3.3 or later, but "
+            f"{'.'.join(map(str, found)) if found else 'none'} is installed. Upgrade apache-airflow, or "
+            "run the program with airflow_handoff.operators.runtime.ExternalRuntimeOperator."
         )
 
 
@@ -45,7 +45,7 @@ if TYPE_CHECKING or HAS_COORDINATORS:
 else:
 
     class BaseCoordinator:
-        """Stands in for Airflow's class, so that a runtime is written once for all versions."""
+        """A substitute for Airflow's class, so that coordinators can be defined on all versions."""
 
         class ExecutionResult(NamedTuple):
             """As in Airflow 3.3."""
@@ -56,9 +56,10 @@ else:
 
 @functools.cache
 def newest_schema_version() -> str:
-    """Return the supervisor schema that this Airflow itself speaks.
+    """
+    Return the newest supervisor schema that the installed Airflow supports.
 
-    Read from a file: the translator behind :func:`known_schema_versions` takes most of a second to import.
+    It is read from a file because Airflow's schema migrator takes almost a second to import.
     """
     if not HAS_COORDINATORS:
         return _BRIDGED_SCHEMA
@@ -76,9 +77,10 @@ def _translatable() -> tuple[str, ...]:
 
 
 def known_schema_versions(spoken: str | None = None) -> tuple[str, ...]:
-    """Return the supervisor schemas that this Airflow can translate, newest first.
+    """
+    Return the supervisor schemas that Airflow can translate, newest first.
 
-    :param spoken: what a runtime speaks; schemas that cannot matter to it may be left out.
+    :param spoken: The runtime's schema. Versions that are irrelevant to it may be omitted.
     """
     newest = newest_schema_version()
     if not HAS_COORDINATORS or spoken is None or spoken >= newest:
@@ -95,9 +97,10 @@ def _conf() -> Any:
 
 
 def logging_environment(settings: Iterable[str] = ()) -> dict[str, str]:
-    """Return Airflow's logging settings as environment variables for a runtime.
+    """
+    Return Airflow's logging settings as environment variables for a runtime.
 
-    :param settings: names of further settings of the section ``[logging]``; one that is not set is left out.
+    :param settings: Additional ``[logging]`` options to include if they are set.
     """
     conf = _conf()
     values = {
@@ -117,9 +120,10 @@ def host_environment() -> Mapping[str, str]:
 
 
 def configured(section: str, name: str) -> Any:
-    """Return a setting that holds JSON; nothing where it is not set.
+    """
+    Return the value of a JSON option, or an empty dictionary if it is not set.
 
-    :raises ValueError: where it is no JSON, naming the setting.
+    :raises ValueError: If the value is not valid JSON.
     """
     text = _conf().get(section, name, fallback=None)
     if not text:

@@ -1,8 +1,9 @@
-"""What a Dag sets for a task that runs as a program: its ``execution_timeout``, and what nobody heeds.
+"""
+Look up a stub task's ``execution_timeout`` and the options that have no effect on it.
 
-Airflow sends a worker the names of a task and none of its arguments: the process of a Python task reads them
-in the Dag's file. The api-server has them in the serialized Dag. So the worker asks for an XCom that does not
-exist, which :mod:`airflow_handoff.server.airflow.xcoms` answers.
+Airflow sends only a task's identity to the worker, because Python tasks read their options from the Dag file.
+The API server has them in the serialized Dag, so the worker requests a virtual XCom that Handoff's middleware
+serves.
 """
 
 from __future__ import annotations
@@ -12,10 +13,10 @@ from typing import Any
 
 from airflow_handoff.exceptions import HandoffError
 
-#: The key of that XCom; its value is a list, the limit first.
+#: The key of the virtual XCom. Its value is a list of the timeout followed by the ignored options.
 KEY = "handoff_execution_timeout"
-#: As a serialized task has them.
-_HEEDED_IN_PYTHON = (
+#: Attribute names in a serialized task.
+_PYTHON_ONLY_OPTIONS = (
     "outlets",
     "has_on_execute_callback",
     "has_on_success_callback",
@@ -31,28 +32,28 @@ _HEEDED_IN_PYTHON = (
 
 
 class LimitUnknown(HandoffError):
-    """The api-server does not tell how long a task may take."""
+    """Raised when the API server does not provide a task's options."""
 
 
 def ask_limit(client: Any, what: Any) -> tuple[float | None, list[str]]:
-    """Return the limit of a task in seconds, None where the Dag sets none, and :func:`unheeded`.
-
-    For the worker.
-
-    :param client: Airflow's API client with the task's token.
-    :param what: Airflow's task instance.
-    :raises Exception: where it cannot be had; a :class:`LimitUnknown` says what to install.
     """
-    told = client.xcoms.get(what.dag_id, what.run_id, what.task_id, KEY).value
-    if not isinstance(told, list):
-        raise LimitUnknown("Handoff is not installed where the api-server runs")
-    return None if told[0] is None else float(told[0]), [str(name) for name in told[1:]]
+    Fetch a task's timeout in seconds (or None) and its ignored options. This runs on the worker.
+
+    :param client: Airflow's API client, with the task's token.
+    :param what: The task instance.
+    :raises LimitUnknown: If Handoff is not installed on the API server. Client errors also propagate.
+    """
+    options = client.xcoms.get(what.dag_id, what.run_id, what.task_id, KEY).value
+    if not isinstance(options, list):
+        raise LimitUnknown("Handoff is not installed on the API server")
+    return None if options[0] is None else float(options[0]), [str(name) for name in options[1:]]
 
 
 def read_limit(attempt: str) -> list[Any]:
-    """Return the same out of the serialized Dag, in one list. For the api-server.
+    """
+    Read the value of the virtual XCom from the serialized Dag. This runs on the API server.
 
-    :param attempt: the id of a task instance's attempt.
+    :param attempt: The task instance ID.
     """
     from airflow.models.serialized_dag import SerializedDagModel
     from airflow.models.taskinstance import TaskInstance as TI
@@ -68,25 +69,26 @@ def read_limit(attempt: str) -> list[Any]:
         task_id, model = session.execute(query).one()
         task = model.dag.get_task(task_id)
     limit = task.execution_timeout
-    return [None if limit is None else float(limit.total_seconds()), *unheeded(task)]
+    return [None if limit is None else float(limit.total_seconds()), *ignored_options(task)]
 
 
-def unheeded(task: Any) -> list[str]:
-    """Return what the Dag gives a stub and nobody heeds: Airflow does it in the process of a Python task.
-
-    :param task: out of a serialized Dag.
+def ignored_options(task: Any) -> list[str]:
     """
-    found = [name for name in _HEEDED_IN_PYTHON if getattr(task, name, None)]
+    Return the options of a stub that have no effect because only the Python task runner applies them.
+
+    :param task: A task from a serialized Dag.
+    """
+    found = [name for name in _PYTHON_ONLY_OPTIONS if getattr(task, name, None)]
     if not getattr(task, "do_xcom_push", True):
         found.append("do_xcom_push")
-    if getattr(task, "multiple_outputs", False):  # so it is for `-> dict`; it matters where a key is read
+    if getattr(task, "multiple_outputs", False):  # Implied by `-> dict`, so report it only if a key is read.
         read = re.compile(f"task_ids='{re.escape(task.task_id)}'[^)]*key='(?!return_value')")
         if any(read.search(f"{vars(one)}") for one in task.downstream_list):
             found.append("multiple_outputs")
     if hasattr(task, "arg_bindings"):
         if any("{{" in str(one.get("value")) for one in task.arg_bindings or ()):
             found.append("templates in its arguments")
-    else:  # Airflow 3.3 has but the order of tasks from a call
+    else:  # Airflow 3.3 derives only dependencies from the arguments.
         given = [*(getattr(task, "op_args", None) or ()), *(getattr(task, "op_kwargs", None) or {}).values()]
         if any(not str(value).startswith("{{ task_instance.xcom_pull(") for value in given):
             found.append("arguments")

@@ -1,4 +1,4 @@
-"""Whole Dags in another language: how Airflow 3.4 has them parsed by a coordinator."""
+"""Integration with native Dag parsing in Airflow 3.4 and later."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from airflow_handoff.compat.versions import HAS_WHOLE_DAGS
 
 
 def is_native(dag_file: Any) -> bool:
-    """Return whether a Dag's file is a program, which runs the Dag's own tasks."""
+    """Return whether a Dag file is an executable that also runs the Dag's tasks."""
     return bool(dag_file) and PurePath(dag_file).suffix == ""
 
 
@@ -72,7 +72,7 @@ def _parse_where_unsaid(ours: str) -> None:
 
 
 def queue_of(coordinator: Any) -> str:
-    """Return a queue that leads to a coordinator, for tasks that name none; empty where there is none."""
+    """Return a queue that is routed to a coordinator, or an empty string if there is none."""
     from airflow.sdk.execution_time.coordinator import get_coordinator_manager
 
     manager = get_coordinator_manager()

@@ -1,13 +1,12 @@
-"""A foreign task that no coordinator runs says so in its own log.
+"""
+Explain in the task log why a stub task was not run by a coordinator.
 
-Airflow runs a task of an unknown queue as Python, where a stub fails without a word about queues. Of a
-coordinator that it cannot make it tells the worker's log only, before the task has one: there the scheduler
-writes the line, to the place where the task's log would be.
+Airflow runs a stub with an unrouted queue as a Python task, and the resulting error does not mention the
+queue.
 """
 
 from __future__ import annotations
 
-import difflib
 import importlib
 import inspect
 import json
@@ -16,14 +15,16 @@ from collections.abc import Mapping
 from datetime import datetime, timezone
 from typing import Any
 
+from airflow_handoff.suggestions import did_you_mean
+
 log = logging.getLogger("airflow.task")
 
 
 def speak_up(task_instance: Any) -> None:
-    """Write one line where the task that is about to run in this process is a stub."""
+    """Log an error if the Python task that is about to run is a stub."""
     task = getattr(task_instance, "task", None)
     stub = type(task).__name__ in ("_StubOperator", "StubOperator")
-    if stub and "execute" not in vars(task):  # a test runs its program
+    if stub and "execute" not in vars(task):  # The test fixtures override execute to run the program.
         log.error(explain(str(getattr(task, "queue", None) or "default"), _queues()))
 
 
@@ -42,31 +43,26 @@ def _setting(name: str) -> Mapping[str, Any]:
 
 
 def explain(queue: str, queues: Mapping[str, Any]) -> str:
-    """Say why a stub runs as Python and what to do.
+    """
+    Explain why a stub is running as a Python task.
 
-    :param queue: the task's.
-    :param queues: what ``[sdk] queue_to_coordinator`` holds.
+    :param queue: The task's queue.
+    :param queues: The value of ``[sdk] queue_to_coordinator``.
     """
     from airflow_handoff.compat.versions import HAS_COORDINATORS
 
     if not HAS_COORDINATORS:
-        return "This stub runs as Python and will fail: tasks in other languages need Airflow 3.3 or later."
-    near = difflib.get_close_matches(queue, list(queues), n=1)
-    if near:
-        hint = f"did you mean {near[0]!r}?"
-    elif queues:
-        hint = f"it leads the queues {', '.join(sorted(queues))}"
-    else:
-        hint = "it is empty"
+        return "This stub runs as Python and will fail: @task.stub requires Airflow 3.3 or later."
+    hint = did_you_mean(queue, queues, or_list=True) or "; the option is empty"
     return (
-        f"This stub runs as Python and will fail: [sdk] queue_to_coordinator does not lead "
-        f"its queue {queue!r} to a coordinator; {hint}"
+        "This stub runs as Python and will fail: "
+        f"its queue {queue!r} is not in [sdk] queue_to_coordinator{hint}"
     )
 
 
 # -- a coordinator that cannot be made
 
-#: What a misspelt classpath may have meant.
+#: Suggestions for a misspelled class path.
 _KNOWN = tuple(
     f"{module}.{name}"
     for module, names in (
@@ -80,7 +76,7 @@ _KNOWN = tuple(
     )
     for name in names
 )
-#: What Airflow's own coordinators took before 3.4, and ours take.
+#: Arguments that Airflow 3.4 removed from its coordinators and that Handoff's still accept.
 _ENDED = ("executables_root", "jars_root")
 _TOLD = "Extra info: "
 
@@ -104,49 +100,44 @@ def speak_for(task_instance: Any, error: Any) -> None:
 
 
 def trouble(key: str, coordinators: Mapping[str, Any], setting: str = "[sdk] coordinators") -> str | None:
-    """Say why Airflow cannot make a coordinator, with the nearest valid name; None where nothing is seen.
+    """
+    Return the reason that Airflow cannot instantiate a coordinator, or None if it looks valid.
 
-    :param key: what ``[sdk] queue_to_coordinator`` leads to.
-    :param coordinators: what the setting holds.
-    :param setting: how messages call it.
+    :param key: The coordinator's name.
+    :param coordinators: The configured coordinators.
+    :param setting: The option name to use in messages.
     """
     spec = coordinators.get(key)
     if not isinstance(spec, Mapping):
-        return f"{setting} has no {key!r}{_near(key, coordinators)}"
+        return f"{setting} has no {key!r}{did_you_mean(key, coordinators)}"
     classpath = str(spec.get("classpath", ""))
     where = f"{setting} names {classpath!r} for {key!r}"
     module_name, _, name = classpath.rpartition(".")
     try:
         module = importlib.import_module(module_name)
     except Exception as error:
-        return (
-            f"{where}, which cannot be imported ({type(error).__name__}: {error}){_near(classpath, _KNOWN)}"
-        )
+        hint = did_you_mean(classpath, _KNOWN)
+        return f"{where}, which cannot be imported ({type(error).__name__}: {error}){hint}"
     try:
         cls = getattr(module, name)
     except AttributeError:
         offered = [f"{module_name}.{other}" for other in dir(module) if other[0] != "_"]
-        return f"{where}, and there is no {name!r}{_near(classpath, [*_KNOWN, *offered])}"
+        return f"{where}, but the module has no {name!r}{did_you_mean(classpath, [*_KNOWN, *offered])}"
     if not hasattr(cls, "execute_task"):
-        return f"{where}, which is no coordinator: it has no execute_task"
+        return f"{where}, which is not a coordinator: it has no execute_task method"
     kwargs = spec.get("kwargs") or {}
     takes = inspect.signature(cls).parameters
     if not any(one.kind is one.VAR_KEYWORD for one in takes.values()):
         for given in kwargs:
             if given not in takes:
                 ended = given in _ENDED and classpath.startswith("airflow.sdk.")
-                hint = f"; airflow_handoff.coordinators.{name} does" if ended else _near(given, takes)
+                hint = f"; airflow_handoff.coordinators.{name} does" if ended else did_you_mean(given, takes)
                 return f"{where}, which does not take {given!r}{hint}"
     try:
         inspect.signature(cls).bind(**kwargs)
     except TypeError as error:
-        return f"{where}, and its kwargs do not fit: {error}"
+        return f"{where}, but its kwargs are invalid: {error}"
     return None
-
-
-def _near(wrong: str, valid: Any) -> str:
-    found = difflib.get_close_matches(wrong, [str(one) for one in valid], n=1)
-    return f"; did you mean {found[0]!r}?" if found else ""
 
 
 def _write(task_instance: Any, text: str) -> None:

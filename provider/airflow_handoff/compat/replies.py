@@ -1,4 +1,4 @@
-"""What Airflow says to a request of a foreign task, on every version: replies, refusals, masking."""
+"""Replies, errors and secret masking for the requests of non-Python tasks."""
 
 from __future__ import annotations
 
@@ -11,17 +11,18 @@ Emit = Callable[[int, str, Mapping[str, Any]], None]
 
 
 class Reply(NamedTuple):
-    """What the runtime is told: a body, or an error as the third element of the frame."""
+    """A reply to a runtime, with either a body or an error."""
 
     body: dict[str, Any] | None = None
     error: dict[str, Any] | None = None
 
 
 class BadRequest(Exception):
-    """A request that Airflow's own models do not take.
+    """
+    Raised when a request fails validation by Airflow's models.
 
-    :param reason: what was expected and what came.
-    :param status_code: 400 for an unknown type, 422 for wrong fields.
+    :param reason: A description of the problem.
+    :param status_code: 400 for an unknown type, 422 for invalid fields.
     """
 
     def __init__(self, reason: str, status_code: int) -> None:
@@ -31,7 +32,7 @@ class BadRequest(Exception):
 
 
 def failure(message: str, status_code: int | None, detail: Any = None) -> Reply:
-    """Return an error in the form in which Airflow reports its API server's."""
+    """Return an error reply in the format that Airflow uses for API server errors."""
     body: dict[str, Any] = {"status_code": status_code, "message": message}
     if detail is not None:
         body["detail"] = detail
@@ -39,7 +40,7 @@ def failure(message: str, status_code: int | None, detail: Any = None) -> Reply:
 
 
 def completed(body: dict[str, Any]) -> dict[str, Any]:
-    """Return a request with the fields filled that the API server refuses as null."""
+    """Replace null fields that the API server does not accept."""
     if body.get("type") != "CreateHITLDetailPayload":
         return body
     return {**body, "params": body.get("params") or {}, "assigned_users": body.get("assigned_users") or []}
@@ -54,7 +55,10 @@ def refusal(error: Any) -> BadRequest:
 
 
 def mask_structured(message: Any, mask: Callable[[Any, Any], None]) -> None:
-    """Mask the sensitive values *inside* what a task fetches; Airflow masks the texts as a whole.
+    """
+    Mask sensitive values nested in a JSON variable or connection extra.
+
+    Airflow only masks the string as a whole.
 
     :param message: Airflow's model of the reply.
     :param mask: Airflow's ``mask_secret``.

@@ -1,4 +1,4 @@
-"""Secrets out of Airflow's configuration, and words that no log may tell."""
+"""Read secrets from Airflow's configuration and mask them in logs."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 
 
 def link_keys() -> str:
-    """Return ``[handoff] secret_key``, also where a command or a secrets backend has it; empty if unset."""
+    """Return ``[handoff] secret_key`` from any source, including commands and secrets backends, or ""."""
     from airflow.configuration import conf
 
     found = conf.get("handoff", "secret_key", fallback="")
@@ -18,7 +18,7 @@ def link_keys() -> str:
 
 @functools.cache
 def _load_provider_options() -> bool:
-    """Airflow 3.1's workers do not know which options of a provider may come from a command."""
+    """Load provider options, so that Airflow 3.1 workers know which ones can come from a command."""
     from airflow.providers_manager import ProvidersManager
 
     load = getattr(ProvidersManager, "initialize_providers_configuration", None)
@@ -28,14 +28,14 @@ def _load_provider_options() -> bool:
 
 
 def api_secret() -> str:
-    """Return ``[api] secret_key``: the same in all api-servers of a deployment."""
+    """Return ``[api] secret_key``, which all API servers in a deployment share."""
     from airflow.configuration import conf
 
     return str(conf.get("api", "secret_key", fallback="") or "")
 
 
 def redacted(value: Any) -> Any:
-    """Return *value* as Airflow's logs have it: passwords and the like are stars."""
+    """Return *value* with secrets masked as in Airflow's logs."""
     from airflow.sdk.log import redact  # type: ignore[attr-defined]
 
     return redact(value)
@@ -54,7 +54,7 @@ def remember_names() -> None:
 
 
 def mask(text: str) -> None:
-    """Let no log of this process tell *text*."""
+    """Mask *text* in the logs of this process."""
     from airflow.sdk.log import mask_secret
 
     mask_secret(text)

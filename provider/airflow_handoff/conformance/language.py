@@ -80,7 +80,7 @@ def write_language(root: Path, name: str, title: str | None = None) -> list[str]
         config.write_text(listed, encoding="utf-8")
         written.append(CONFIG)
     read = read_config(config)
-    tables = Project(read.sdks, read.features).render(read.targets)
+    tables = Project(read.sdks, read.features, read.style).render(read.targets)
     return written + [str(path.relative_to(root)) for path in tables]
 
 

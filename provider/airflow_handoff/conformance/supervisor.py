@@ -198,7 +198,7 @@ class FakeSupervisor:
             return rule.body, None
         return ({**(body or {}), **rule.body} if do == "extend" else body), None
 
-    def object_to(self, event: RequestRefused | Violation) -> None:
+    def on_invalid(self, event: RequestRefused | Violation) -> None:
         """Record an invalid request or a protocol violation."""
         if isinstance(event, RequestRefused):
             self._add_problem(f"{event.type_name or 'a message without a type'}: {event.reason}")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import difflib
 import json
 import re
 import subprocess
@@ -19,6 +18,7 @@ from airflow_handoff.conformance.startup import startup_details
 from airflow_handoff.conformance.stores import Stores
 from airflow_handoff.conformance.supervisor import Answers, FakeSupervisor
 from airflow_handoff.exceptions import ConformanceError
+from airflow_handoff.suggestions import closest
 from airflow_handoff.wire.frames import encode_frame
 from airflow_handoff.wire.readable import plain
 from airflow_handoff.wire.values import DagRun, TaskInstance, TIRunContext
@@ -90,8 +90,8 @@ def why_removed(target: Target, task: str) -> str:
     except (OSError, ValueError, subprocess.SubprocessError):
         return f"the program does not have {task}"
     names = [f"{dag_id}.{name}" for dag_id, dag in dags.items() for name in dag.tasks]
-    near = difflib.get_close_matches(task, names, n=1)
-    hint = f"did you mean {near[0]}?" if near else f"available tasks: {', '.join(names)}"
+    near = closest(task, names)
+    hint = f"did you mean {near}?" if near else f"available tasks: {', '.join(names)}"
     return f"the program does not have {task}; {hint}"
 
 
@@ -102,8 +102,8 @@ def misspelt(key: str) -> str | None:
     Other keys may be from newer schemas.
     """
     names = [name for part in (TaskInstance, TIRunContext, DagRun) for name in part.__struct_fields__]
-    near = difflib.get_close_matches(key, names, n=1)
-    return f"unknown field {key!r}; did you mean {near[0]!r}?" if near and key not in names else None
+    near = closest(key, names)
+    return f"unknown field {key!r}; did you mean {near!r}?" if near and key not in names else None
 
 
 def try_task(

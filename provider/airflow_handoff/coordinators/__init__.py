@@ -1,9 +1,10 @@
-"""Coordinators: run task bodies written in other languages.
+"""
+Coordinators, which run non-Python tasks.
 
-The classes are loaded when they are asked for. On Airflow 3.3 and later they are what ``[sdk] coordinators``
-names; on every version ``ExternalRuntimeOperator`` runs the same programs with them from inside a Python
-task. Where Airflow has no coordinators, ``execute_task`` is an
-:class:`~airflow_handoff.exceptions.EnvironmentUnfit` which says so.
+On Airflow 3.3 and later, reference these classes in ``[sdk] coordinators``. On all versions,
+``ExternalRuntimeOperator`` uses them to run the same programs from a Python task. On Airflow versions without
+coordinators, ``execute_task`` raises :class:`~airflow_handoff.exceptions.EnvironmentUnfit`. The classes are
+imported lazily.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ _NAMES = (
 
 def __getattr__(name: str) -> Any:
     if name not in _NAMES:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}; it has {', '.join(_NAMES)}")
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}; available: {', '.join(_NAMES)}")
     found = getattr(importlib.import_module(f"{__name__}.base"), name)
     if "airflow.sdk.coordinators" not in sys.modules:
         return found

@@ -1,7 +1,8 @@
-"""Arguments of a foreign task: what Airflow's next schema calls bindings, made of rendered values.
+"""
+Convert the rendered arguments of a non-Python task into Airflow's argument bindings.
 
-Only literals are sent, in the order in which they were written; what JSON cannot hold is refused before the
-program starts.
+Arguments are sent as literals, in declaration order. A value that is not JSON serializable raises an error
+before the program starts.
 """
 
 from __future__ import annotations
@@ -18,57 +19,60 @@ from airflow_handoff.exceptions import HandoffError
 if TYPE_CHECKING:
     from airflow_handoff.coordinators.launch import Launch
 
-#: The first supervisor schema with arguments: an SDK that speaks it binds them.
+#: The first supervisor schema with arguments. SDKs that support it can bind them.
 SCHEMA_WITH_ARGUMENTS = "2026-10-30"
-#: Older SDKs that bind none, as bundles name them: in every version, or in one.
+#: Older SDKs that cannot bind arguments, as "language" or "language version".
 BIND_NOTHING = frozenset({"go", "java", "typescript 0.1.0-beta1"})
 
 
 class InvalidArguments(HandoffError, ValueError):
-    """Arguments that cannot be handed to a program."""
+    """Raised when arguments cannot be passed to a program."""
 
 
 def folded(name: str) -> str:
-    """Return a name as SDKs compare it that bind by name."""
+    """Normalize a name in the same way as SDKs that bind arguments by name."""
     return name.replace("_", "").lower()
 
 
 def check_names(names: Sequence[str]) -> None:
-    """Refuse names of arguments that a program could not tell apart.
+    """
+    Check that a program can distinguish the argument names.
 
-    :raises InvalidArguments: naming both.
+    :raises InvalidArguments: If a name is invalid or two names collide.
     """
     seen: dict[str, str] = {}
     for name in names:
         if not isinstance(name, str) or not name:
-            raise InvalidArguments(f"the name of an argument must be a text and {name!r} came")
+            raise InvalidArguments(f"An argument name must be a non-empty string, got {name!r}")
         before = seen.setdefault(folded(name), name)
         if before != name:
             raise InvalidArguments(
-                f"the arguments {before!r} and {name!r} are the same to a program that binds by name, "
-                "which looks at neither case nor underscores: rename one"
+                f"The arguments {before!r} and {name!r} collide because programs ignore case and "
+                "underscores in names: rename one"
             )
 
 
 def bind_arguments(arguments: Mapping[str, Any]) -> list[dict[str, Any]]:
-    """Return the bindings of rendered arguments.
+    """
+    Return the bindings for rendered arguments.
 
-    :raises InvalidArguments: for what cannot be sent.
+    :raises InvalidArguments: If a value cannot be sent.
     """
     check_names(list(arguments))
     return [_binding(name, value) for name, value in arguments.items()]
 
 
-def check_taken(runtime: Any, names: Collection[str], launch: Launch | None = None) -> None:
-    """Refuse arguments that a program would never see.
+def check_accepts_arguments(runtime: Any, names: Collection[str], launch: Launch | None = None) -> None:
+    """
+    Check that the program can receive arguments.
 
-    :param runtime: the coordinator that is to run it.
-    :param launch: the program, once it is found: a coordinator may run those of several SDKs.
-    :raises InvalidArguments: naming the arguments, and what works in their place.
+    :param runtime: The coordinator that runs the program.
+    :param launch: The program, if known. One coordinator can run programs from several SDKs.
+    :raises InvalidArguments: If there are arguments and the program cannot receive them.
     """
     if not names:
         return
-    # What a deployment has set goes before what is known of the SDK.
+    # An explicit takes_arguments setting overrides what is known about the SDK.
     sdk = launch.sdk if launch else ""
     known = getattr(runtime, "takes_arguments", True) and BIND_NOTHING.isdisjoint(
         (sdk, sdk.partition(" ")[0])
@@ -77,9 +81,9 @@ def check_taken(runtime: Any, names: Collection[str], launch: Launch | None = No
         known = True
     if not getattr(runtime, "__dict__", {}).get("takes_arguments", known):
         raise InvalidArguments(
-            f"{type(runtime).__name__} cannot hand arguments to {sdk or 'its'} programs and was given "
-            f"{', '.join(names)}: return them from a task before this one, whose XCom the program reads; "
-            "or set takes_arguments where the program's SDK binds them"
+            f"{type(runtime).__name__} cannot pass arguments to {sdk or 'its'} programs, but got "
+            f"{', '.join(names)}. Return them from an upstream task and read its XCom in the program, "
+            "or set takes_arguments if the program's SDK supports arguments."
         )
 
 
@@ -106,22 +110,20 @@ def _plain(value: Any, where: str) -> tuple[Any, str | None]:
     if isinstance(value, Mapping):
         for key in value:
             if not isinstance(key, str):
-                raise InvalidArguments(f"the argument {where} has the key {key!r}, and keys must be texts")
+                raise InvalidArguments(f"Argument {where} must have string keys, got the key {key!r}")
         return {key: _plain(item, f"{where}.{key}")[0] for key, item in value.items()}, None
-    if isinstance(value, (list, tuple)):
-        return [_plain(item, f"{where}[{at}]")[0] for at, item in enumerate(value)], None
-    if isinstance(value, Sequence) and not isinstance(value, (bytes, bytearray)):  # mapped XComs, read lazily
+    if isinstance(value, Sequence) and not isinstance(value, (bytes, bytearray)):  # Includes lazy XComs.
         return [_plain(item, f"{where}[{at}]")[0] for at, item in enumerate(value)], None
     raise InvalidArguments(
-        f"the argument {where} is of type {type(value).__name__}, which JSON cannot hold: "
-        "send a text, a number, a list or a mapping of them"
+        f"Argument {where} has type {type(value).__name__}, which is not JSON serializable. Use "
+        "strings, numbers, lists or mappings."
     )
 
 
 def _text(value: Any, where: str) -> tuple[str, str] | None:
     if isinstance(value, _datetime.datetime):
         if value.tzinfo is None:
-            raise InvalidArguments(f"the argument {where} is a time without a time zone: give it one")
+            raise InvalidArguments(f"Argument {where} is a datetime without a time zone. Add one.")
         return _datetime.datetime.fromisoformat(value.isoformat()).isoformat(), "date-time"
     if isinstance(value, _datetime.date):
         return value.isoformat(), "date"
@@ -139,4 +141,4 @@ def _text(value: Any, where: str) -> tuple[str, str] | None:
 
 
 def _not_finite(where: str, value: object) -> InvalidArguments:
-    return InvalidArguments(f"the argument {where} is {value}, which JSON cannot hold: send None or a text")
+    return InvalidArguments(f"Argument {where} is {value}, which is not valid in JSON. Use None or a string.")

@@ -1,4 +1,4 @@
-"""One attempt of a stub task, between Airflow and whoever does its work: a program, or a method."""
+"""Run one attempt of a stub task, using either a program or a coordinator method."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ from airflow_handoff.exceptions import HandoffError, LaunchError
 if TYPE_CHECKING:
     from airflow_handoff.wire.requests import Terminal
 
-#: Seconds for which a program may go on that has parked its task: the next one could already be on its way.
-PARKED_OVERTIME = 2.0
-#: Seconds after which Airflow is asked how long the task may take: most programs have ended by then.
+#: Seconds that a program may keep running after it suspends its task, which could resume at any time.
+SUSPENDED_OVERTIME = 2.0
+#: Seconds to wait before fetching the task's execution timeout. Most programs finish sooner.
 ASK_LIMIT_AFTER = 1.0
 _INFO, _WARNING = 20, 30
 
@@ -31,24 +31,25 @@ _INFO, _WARNING = 20, 30
 def run_program(
     settings: RunSettings, prepare: Callable[[], Prepared], task: Mapping[str, Any]
 ) -> tuple[int, str]:
-    """Run the program of a task to its end; return its exit code and the final state of the task.
-
-    :param prepare: finds what to launch; called while the guard process boots.
-    :param task: Airflow's keyword arguments of ``execute_task``.
-    :raises Exception: where the API server refuses the start.
     """
-    seen = ProgramRun(settings.name, task["what"])
+    Run a task's program, and return its exit code and the final task state.
+
+    :param prepare: Determines what to launch. It is called while the watchdog process starts.
+    :param task: The keyword arguments that Airflow passed to ``execute_task``.
+    :raises Exception: If the API server does not allow the task to start.
+    """
+    telemetry = ProgramRun(settings.name, task["what"])
     try:
         run = Run()
-    except LaunchError as error:  # this worker has no process left: the task log says so
+    except LaunchError as error:  # The worker cannot start a process. Report this in the task log.
         supervisor = TaskSupervisor(task, pid=os.getpid())
         supervisor.begin()
         code: int = 1
         failure: str | None = str(error)
     else:
-        with run, _heeding_signals(run):
+        with run, _handling_signals(run):
             prepared = prepare_safely(prepare)
-            run.launch(settings, prepared, seen.launching)
+            run.launch(settings, prepared, telemetry.launching)
             supervisor = TaskSupervisor(
                 task,
                 pid=run.host.pid,
@@ -56,14 +57,14 @@ def run_program(
                 kill=run.end,
                 limit=run.limit_to,
             )
-            code, failure = _serve(run, supervisor, seen, task)
+            code, failure = _serve(run, supervisor, telemetry, task)
     state = supervisor.conclude(code, failure)
-    seen.ended(code, state)
+    telemetry.ended(code, state)
     return code, state
 
 
 def _serve(
-    run: Run, supervisor: TaskSupervisor, seen: ProgramRun, task: Mapping[str, Any]
+    run: Run, supervisor: TaskSupervisor, telemetry: ProgramRun, task: Mapping[str, Any]
 ) -> tuple[int, str | None]:
     from airflow_handoff.coordinators.supervisor import AirflowSupervisor
     from airflow_handoff.wire.requests import RetryTask
@@ -72,58 +73,65 @@ def _serve(
         supervisor.heartbeat()
         run.at(time.monotonic() + max(supervisor.seconds_to_heartbeat, 0.1), beat)
 
-    unheeded: list[str] | None = None
+    ignored: list[str] | None = None
 
-    def heed_limit() -> None:
-        """Ask for the limit that the Dag sets, once the program has run for a while."""
-        nonlocal unheeded
+    def apply_timeout() -> None:
+        """Fetch and apply the Dag's execution timeout once the program has run for a while."""
+        nonlocal ignored
         due = (run.started or time.monotonic()) + ASK_LIMIT_AFTER
         if time.monotonic() < due:
-            run.at(due, heed_limit)
+            run.at(due, apply_timeout)
         elif run.reported is None:
             try:
-                seconds, unheeded = ask_limit(task["client"], task["what"])
+                seconds, ignored = ask_limit(task["client"], task["what"])
             except Exception as error:
                 reason = str(error) or type(error).__name__
-                supervisor.emit(_WARNING, f"An execution_timeout in the Dag does not hold: {reason}", {})
+                supervisor.emit(_WARNING, f"Cannot enforce an execution_timeout set in the Dag: {reason}", {})
             else:
                 if seconds is not None:
                     run.limit_to(seconds, due - ASK_LIMIT_AFTER + seconds)
 
     run.at(0, beat)
-    run.at(0, heed_limit)
+    run.at(0, apply_timeout)
     ended = run.serve(
-        AirflowSupervisor(supervisor, seen), supervisor.begin, supervisor.overtime, PARKED_OVERTIME
+        AirflowSupervisor(supervisor, telemetry), supervisor.begin, supervisor.overtime, SUSPENDED_OVERTIME
     )
-    failed = ended.report is None or ended.report.state in ("failed", "up_for_retry")
-    if unheeded is None and failed and not supervisor.is_gone:
-        with contextlib.suppress(Exception):
-            unheeded = ask_limit(task["client"], task["what"])[1]
-    if getattr(ended.report, "task_outlets", None):  # the program has made their events itself
-        unheeded = [name for name in unheeded or () if name != "outlets"]
-    if unheeded:
-        text = (
-            f"The Dag gives this task what Airflow heeds in a Python task only: {', '.join(unheeded)}. "
-            "`@task.runtime` runs the same program in one."
-        )
-        supervisor.emit(_WARNING, text, {})
+    _warn_about_ignored(supervisor, task, ended.report, ignored)
     if isinstance(ended.report, RetryTask) and ended.report.retry_reason:
-        supervisor.emit(_INFO, f"To be tried again: {ended.report.retry_reason}", {})
+        supervisor.emit(_INFO, f"The task will be retried: {ended.report.retry_reason}", {})
     code = run.host.exit_code
     return (0 if ended.report else 1) if code is None else code, ended.failure
 
 
+def _warn_about_ignored(
+    supervisor: TaskSupervisor, task: Mapping[str, Any], report: Terminal | None, ignored: list[str] | None
+) -> None:
+    """Log the task options that have no effect on a stub, fetching them if the task failed early."""
+    failed = report is None or report.state in ("failed", "up_for_retry")
+    if ignored is None and failed and not supervisor.is_gone:
+        with contextlib.suppress(Exception):
+            ignored = ask_limit(task["client"], task["what"])[1]
+    if getattr(report, "task_outlets", None):  # The program emitted the asset events itself.
+        ignored = [name for name in ignored or () if name != "outlets"]
+    if ignored:
+        text = (
+            f"Airflow applies these options to Python tasks only: {', '.join(ignored)}. "
+            "Use `@task.runtime` to run the same program from a Python task."
+        )
+        supervisor.emit(_WARNING, text, {})
+
+
 @contextlib.contextmanager
-def _heeding_signals(run: Run) -> Iterator[None]:
-    """End the program where the worker is told to end."""
+def _handling_signals(run: Run) -> Iterator[None]:
+    """Terminate the program if the worker receives SIGTERM or SIGINT."""
     if threading.current_thread() is not threading.main_thread():
         yield  # Python delivers signals to the main thread only
         return
 
-    def heed(number: int, frame: Any) -> None:
-        run.kill(f"The worker was told to stop ({signal.Signals(number).name}) while the task ran.")
+    def handle(number: int, frame: Any) -> None:
+        run.kill(f"The worker received {signal.Signals(number).name} while the task was running.")
 
-    before = {number: signal.signal(number, heed) for number in (signal.SIGTERM, signal.SIGINT)}
+    before = {number: signal.signal(number, handle) for number in (signal.SIGTERM, signal.SIGINT)}
     try:
         yield
     finally:
@@ -135,20 +143,22 @@ def _heeding_signals(run: Run) -> Iterator[None]:
 
 
 class RequestFailed(HandoffError):
-    """A request that Airflow refused.
+    """
+    Raised when Airflow returns an error for a request.
 
-    :param reply: the error as a program would get it.
+    :param reply: The error, as a program would receive it.
     """
 
     def __init__(self, reply: Mapping[str, Any]) -> None:
-        super().__init__(f"Airflow refused the request: {reply.get('detail') or reply}")
+        super().__init__(f"The request to Airflow failed: {reply.get('detail') or reply}")
         self.reply = reply
 
 
 class RunningTask:
-    """One attempt of a task, as the method sees it that does its work.
+    """
+    The task attempt that is passed to ``DirectCoordinator.run_task``.
 
-    :param details: the startup details: ``ti``, ``ti_context``, ``dag_rel_path`` and more.
+    :param details: The startup details, including ``ti``, ``ti_context`` and ``dag_rel_path``.
     """
 
     def __init__(self, supervisor: TaskSupervisor, details: Mapping[str, Any]) -> None:
@@ -157,13 +167,14 @@ class RunningTask:
 
     @property
     def should_retry(self) -> bool:
-        """Whether a failed attempt would be followed by another."""
+        """Whether Airflow would retry the task if this attempt failed."""
         return self._supervisor.should_retry
 
     def ask(self, type_name: str, **fields: Any) -> dict[str, Any] | None:
-        """Send one of the wire's requests and return the body of the reply.
+        """
+        Send a wire protocol request and return the reply body.
 
-        :raises RequestFailed: where Airflow does not fulfil it.
+        :raises RequestFailed: If Airflow returns an error.
         """
         try:
             model = self._supervisor.parse({"type": type_name, **fields})
@@ -179,9 +190,10 @@ class RunningTask:
         self._supervisor.emit(level, text, fields)
 
     def heartbeat(self) -> bool:
-        """Keep the task alive; call it every few seconds.
+        """
+        Send a heartbeat if one is due. Call this every few seconds.
 
-        :returns: False where Airflow wants the task gone: stop the work and return.
+        :returns: False if Airflow has terminated the task, in which case the caller must stop and return.
         """
         if not self._supervisor.is_gone:
             self._supervisor.heartbeat()
@@ -189,10 +201,11 @@ class RunningTask:
 
 
 def run_method(work: Callable[[RunningTask], Terminal], task: Mapping[str, Any]) -> tuple[int, str]:
-    """Have a method do the work of a task; return an exit code and the final state of the task.
+    """
+    Run a task by calling a method, and return an exit code and the final task state.
 
-    :param work: returns how the task ended; an exception fails it, or retries it where a retry is left.
-    :param task: Airflow's keyword arguments of ``execute_task``.
+    :param work: Returns a terminal message. An exception fails the task, or retries it if retries remain.
+    :param task: The keyword arguments that Airflow passed to ``execute_task``.
     """
     from airflow_handoff.wire.ending import normalize_terminal
 

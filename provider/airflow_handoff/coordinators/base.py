@@ -1,9 +1,8 @@
-"""The coordinators: for any program that speaks the wire, for each language, and for no program at all."""
+"""The coordinator base classes and the coordinators for each language."""
 
 from __future__ import annotations
 
 import contextlib
-import difflib
 import inspect
 import math
 import os
@@ -23,7 +22,7 @@ from airflow_handoff.compat.foreign import (
     newest_schema_version,
 )
 from airflow_handoff.compat.native import is_native
-from airflow_handoff.coordinators.arguments import check_taken
+from airflow_handoff.coordinators.arguments import check_accepts_arguments
 from airflow_handoff.coordinators.languages import (
     Executables,
     Jars,
@@ -41,20 +40,21 @@ from airflow_handoff.coordinators.launch import (
     apply_policy,
 )
 from airflow_handoff.process import allowed_environment
+from airflow_handoff.suggestions import did_you_mean
 from airflow_handoff.wire.limits import DEFAULT_MAX_FRAME, DEFAULT_MAX_LINE, Limits
 
 if TYPE_CHECKING:
     from airflow_handoff.coordinators.attempt import RunningTask
     from airflow_handoff.wire.requests import Terminal
 
-if HAS_COORDINATORS:  # not when a task runs: what has moved in Airflow is said as the class is loaded
+if HAS_COORDINATORS:  # Detect an incompatible Airflow at import time, before any task runs.
     import airflow_handoff.compat.coordinator  # noqa: F401
 
 _INFO, _WARNING = 20, 30
 
 
 class Coordinator(BaseCoordinator):
-    """What Airflow calls, whatever does the work of a task."""
+    """Base class that implements Airflow's coordinator interface."""
 
     def execute_task(
         self,
@@ -68,9 +68,11 @@ class Coordinator(BaseCoordinator):
         subprocess_logs_to_stdout: bool = False,
         **kwargs: Any,
     ) -> BaseCoordinator.ExecutionResult:
-        """Run one task to its end.
+        """
+        Run one task to completion.
 
-        :param kwargs: what later versions of Airflow pass; a coordinator of programs hands it to ``launch``.
+        :param kwargs: Arguments added by later Airflow versions. Subprocess coordinators pass them to
+            ``launch``.
         """
         if not HAS_COORDINATORS:
             raise NoCoordinators
@@ -91,14 +93,15 @@ class Coordinator(BaseCoordinator):
 
 
 class DirectCoordinator(Coordinator):
-    """Runs a task by a method call; a subclass says what that does. Safe to use from many threads."""
+    """Run tasks by calling :meth:`run_task`, which subclasses implement. This class is thread-safe."""
 
     def run_task(self, task: RunningTask) -> Terminal:
-        """Do the work and return how it ended, one of the wire's terminal messages.
-
-        An exception fails the task, or retries it where a retry is left.
         """
-        raise NotImplementedError(f"{type(self).__name__} must say what running a task is")
+        Run the task and return a terminal message that describes its outcome.
+
+        An exception fails the task, or retries it if retries remain.
+        """
+        raise NotImplementedError(f"{type(self).__name__} must implement run_task()")
 
     def _attempt(self, task: Mapping[str, Any], more: Mapping[str, Any]) -> tuple[int, str]:
         from airflow_handoff.coordinators.attempt import run_method
@@ -107,27 +110,28 @@ class DirectCoordinator(Coordinator):
 
 
 class SubprocessCoordinator(Language, Coordinator):
-    """Runs each task in a program of its own, under Airflow's supervisor; safe to use from many threads.
+    """
+    Run each task in a separate process under Airflow's supervisor. This class is thread-safe.
 
-    A language is a subclass with two methods: :meth:`~Language.read_bundle` says which files are bundles, and
-    :meth:`~Language.command` how one is run. Everything below is a keyword of ``[sdk] coordinators``. What
-    is wrong with them is said in the log of every task that would have run.
+    To add a language, subclass it and implement :meth:`~Language.read_bundle` and :meth:`~Language.command`.
+    Set the parameters as ``kwargs`` in ``[sdk] coordinators``. Invalid values are reported in the log of each
+    affected task.
 
-    :param bundles_root: a folder, or several, that are searched for bundles with everything below them.
-    :param dag_bundle_name: in its place, a configured Dag bundle. With neither, the task's own Dag bundle is
-        searched, at the version of the run.
-    :param task_handler_bundle_name: the same, as Airflow's own coordinators call it.
-    :param task_startup_timeout: seconds that a program has to connect.
-    :param execution_timeout: seconds that a task may take once it has started; a value in a bundle's metadata
-        goes before. No limit by default.
-    :param kill_grace: seconds between TERM and KILL when a tree is ended.
+    :param bundles_root: One or more directories to search recursively for bundles.
+    :param dag_bundle_name: A configured Dag bundle to search instead. If neither is set, the task's Dag
+        bundle is searched at the version of the Dag run.
+    :param task_handler_bundle_name: An alias for ``dag_bundle_name``, as used by Airflow's coordinators.
+    :param task_startup_timeout: Seconds to wait for a program to connect.
+    :param execution_timeout: The maximum run time of a task, in seconds. A value in the bundle metadata takes
+        precedence. Defaults to no limit.
+    :param kill_grace: Seconds between SIGTERM and SIGKILL when terminating a process tree.
     :param schema_policy: ``strict``, ``newest-known`` or ``unmigrated``.
-    :param env: set for the program, whatever the worker has.
-    :param pass_env: names that are passed on beyond the allow-list; ``*`` is a wildcard.
-    :param logging_settings: further names of ``[logging]`` that are passed on as environment variables.
-    :param max_frame: the largest message, in bytes.
-    :param max_line: the longest line of a log, in bytes; longer ones are cut with a mark.
-    :param takes_arguments: whether its programs can bind arguments; by default what is known of the language.
+    :param env: Environment variables to set for the program.
+    :param pass_env: Worker environment variables to pass in addition to the allow-list. ``*`` is a wildcard.
+    :param logging_settings: Additional ``[logging]`` options to pass as environment variables.
+    :param max_frame: The maximum message size, in bytes.
+    :param max_line: The maximum log line length, in bytes. Longer lines are truncated and marked.
+    :param takes_arguments: Whether the programs can bind arguments. The default depends on the language.
     """
 
     def __init__(
@@ -163,41 +167,44 @@ class SubprocessCoordinator(Language, Coordinator):
             limits=Limits(max_frame=max_frame, max_line=max_line),
             name=type(self).__name__,
         )
-        # Airflow reports an error of a constructor as "Cannot instantiate coordinator", and not to the task.
+        # Collect errors instead of raising them, because Airflow keeps constructor errors out of the task
+        # log.
         self.problems = (
             *self._unknown_keywords(unknown),
-            *self._wrong_values(),
-            *self._wrong_texts(bundles_root, env),
+            *self._invalid_values(),
+            *self._invalid_strings(bundles_root, env),
         )
-        self._said_what_is_withheld = threading.Event()
+        self._logged_withheld = threading.Event()
 
     def _attempt(self, task: Mapping[str, Any], more: Mapping[str, Any]) -> tuple[int, str]:
         from airflow_handoff.coordinators.attempt import run_program
 
         def prepare() -> Prepared:
-            came = {"bundle_info": task["bundle_info"], "dag_file": task["dag_rel_path"]}
-            return self.prepare(task["what"], **came, **more)
+            origin = {"bundle_info": task["bundle_info"], "dag_file": task["dag_rel_path"]}
+            return self.prepare(task["what"], **origin, **more)
 
         return run_program(self.settings, prepare, task)
 
     # -- preparing
 
     def launch(self, what: Any, **kwargs: Any) -> Launch:
-        """Say what is started for a task; the bundle that has its Dag unless a subclass knows better.
+        """
+        Return the program to start for a task. By default, this is the bundle that contains its Dag.
 
-        :param what: Airflow's task instance.
-        :param kwargs: what else Airflow passed to :meth:`execute_task`.
-        :raises HandoffError: where there is nothing to start, with the line for the task log.
+        :param what: The task instance.
+        :param kwargs: Additional arguments that Airflow passed to :meth:`execute_task`.
+        :raises HandoffError: If no program is found. The message is written to the task log.
         """
         return self.find(what.dag_id, what.task_id, kwargs.get("roots", ()))
 
     def prepare(self, what: Any, **kwargs: Any) -> Prepared:
-        """Say what is started for a task, in which environment, speaking which schema.
+        """
+        Determine the program, environment and schema version for a task.
 
-        :param what: Airflow's task instance.
-        :param kwargs: for :meth:`launch`; ``bundle_info`` says which Dag bundle the task came from,
-            ``dag_file`` which file of it, and ``arguments`` names those that the program is given.
-        :raises HandoffError: where there is nothing to start.
+        :param what: The task instance.
+        :param kwargs: ``bundle_info`` is the task's Dag bundle, ``dag_file`` is its file in that bundle, and
+            ``arguments`` lists the argument names. Other keys are passed to :meth:`launch`.
+        :raises HandoffError: If no program is found.
         """
         if self.problems:
             return Prepared(failure=f"{type(self).__name__} cannot run tasks: {'; '.join(self.problems)}")
@@ -214,10 +221,10 @@ class SubprocessCoordinator(Language, Coordinator):
 
             bundle = held.enter_context(opened(info, None if native else self.dag_bundle_name))
             kwargs["roots"] = (bundle.path / dag_file if native else bundle.path,)
-            notes.append((_INFO, f"Programs are looked for in {bundle.words}"))
+            notes.append((_INFO, f"Searching for programs in {bundle.words}"))
         arguments = kwargs.pop("arguments", ())
         launch = self.launch(what, **kwargs)
-        check_taken(self, arguments, launch)
+        check_accepts_arguments(self, arguments, launch)
         notes += [(_WARNING, note) for note in launch.notes]
         spoken = launch.spoken(newest_schema_version())
         version, decided = apply_policy(self.schema_policy, spoken, known_schema_versions(spoken))
@@ -227,20 +234,20 @@ class SubprocessCoordinator(Language, Coordinator):
             pass_env=self.pass_env,
             env={**logging_environment(self.logging_settings), **launch.environment, **self.env},
         )
-        if environment.withheld and not self._said_what_is_withheld.is_set():
-            self._said_what_is_withheld.set()
+        if environment.withheld and not self._logged_withheld.is_set():
+            self._logged_withheld.set()
             names = ", ".join(environment.withheld)
-            text = f"Withheld from the program's environment (pass_env passes them on): {names}"
+            text = f"Withheld from the program's environment (use pass_env to include them): {names}"
             notes.append((_INFO, text))
         return Prepared(launch, version, environment.values, notes)
 
     @property
     def _needs_dag_bundle(self) -> bool:
-        # A subclass that launches something of its own looks for nothing.
+        # A subclass that overrides launch() does not search for bundles.
         searches = type(self).launch is SubprocessCoordinator.launch
         return searches and not self.roots and not self.finds_itself
 
-    # -- problems of the configuration
+    # -- validating the configuration
 
     def _unknown_keywords(self, unknown: Mapping[str, Any]) -> list[str]:
         if not unknown:
@@ -254,19 +261,13 @@ class SubprocessCoordinator(Language, Coordinator):
                 if parameter.kind is inspect.Parameter.KEYWORD_ONLY
             }
         )
-        found = []
-        for name in unknown:
-            near = difflib.get_close_matches(name, known, n=1)
-            hint = f"did you mean {near[0]!r}?" if near else f"it takes {', '.join(known)}"
-            found.append(f"it does not take {name!r}, {hint}")
-        return found
+        return [f"unknown keyword {name!r}{did_you_mean(name, known, or_list=True)}" for name in unknown]
 
-    def _wrong_values(self) -> list[str]:
+    def _invalid_values(self) -> list[str]:
         found = []
         if self.schema_policy not in SCHEMA_POLICIES:
-            near = difflib.get_close_matches(str(self.schema_policy), SCHEMA_POLICIES, n=1)
-            hint = f"did you mean {near[0]!r}?" if near else f"it is one of {', '.join(SCHEMA_POLICIES)}"
-            found.append(f"schema_policy is {self.schema_policy!r}, {hint}")
+            hint = did_you_mean(self.schema_policy, SCHEMA_POLICIES, or_list=True)
+            found.append(f"unknown schema_policy {self.schema_policy!r}{hint}")
         for name in ("startup_timeout", "execution_timeout", "kill_grace"):
             value = getattr(self.settings, name)
             if value is None and name == "execution_timeout":
@@ -274,54 +275,53 @@ class SubprocessCoordinator(Language, Coordinator):
             seconds = isinstance(value, (int, float)) and not isinstance(value, bool)
             if not (seconds and math.isfinite(value) and value >= 0):
                 shown = f"task_{name}" if name == "startup_timeout" else name
-                found.append(f"{shown} is {value!r}, a number of seconds was expected")
+                found.append(f"{shown} must be a number of seconds, got {value!r}")
         for name in ("max_frame", "max_line"):
             value = getattr(self.settings.limits, name)
             if isinstance(value, bool) or not isinstance(value, int) or value <= 0:
-                found.append(f"{name} is {value!r}, a number of bytes was expected")
+                found.append(f"{name} must be a number of bytes, got {value!r}")
         return found
 
-    def _wrong_texts(self, roots: Any, env: Any) -> list[str]:
+    def _invalid_strings(self, roots: Any, env: Any) -> list[str]:
         named = [(name, getattr(self, name)) for name in (*self.texts, "pass_env", "logging_settings")]
         found = [
-            f"{name} has {value!r}, a text was expected"
+            f"{name} expects strings, got {value!r}"
             for name, values in ((self.root_name, roots), *named)
             for value in several(values)
             if not isinstance(value, (str, os.PathLike))
         ]
         if self.dag_bundle_name is not None and not isinstance(self.dag_bundle_name, str):
-            found.append(f"dag_bundle_name is {self.dag_bundle_name!r}, a text was expected")
+            found.append(f"dag_bundle_name must be a string, got {self.dag_bundle_name!r}")
         elif self.dag_bundle_name and self.roots:
-            found.append(f"{self.root_name} and dag_bundle_name were given: keep one of them")
+            found.append(f"{self.root_name} and dag_bundle_name are mutually exclusive")
         if env is not None and not isinstance(env, Mapping):
-            # Never a value: this is where secrets are, and nothing has told Airflow to mask them.
-            found.append(f"env is a {type(env).__name__}, names with their values were expected")
+            # Never include the value, which may contain secrets that Airflow does not mask.
+            found.append(f"env must be a mapping, got {type(env).__name__}")
         for name, value in self.env.items():
             if not isinstance(value, str):
-                found.append(
-                    f"env has a value of type {type(value).__name__} for {name}, a text was expected"
-                )
+                found.append(f"env value {name} must be a string, got {type(value).__name__}")
         return found
 
 
 class ExecutableCoordinator(Executables, SubprocessCoordinator):
-    """Runs the bundle that holds a task's Dag: Go, Rust, C, or a script that starts itself."""
+    """Run executable bundles, such as Go, Rust or C binaries and scripts with a shebang line."""
 
 
 class GoCoordinator(Executables, SubprocessCoordinator):
-    """Runs the Go bundle that holds a task's Dag.
+    """
+    Run Go bundles.
 
-    Override ``read_bundle`` and ``command`` where a Go program is not an AFBNDL01 file that starts itself.
+    Override ``read_bundle`` and ``command`` if your Go programs are not executable AFBNDL01 files.
     """
 
 
 class JavaCoordinator(Jars, SubprocessCoordinator):
-    """Runs a class of the jars below a root."""
+    """Run a main class from the JARs in a directory."""
 
 
 class NodeCoordinator(NodeBundles, SubprocessCoordinator):
-    """Runs the Node bundle that holds a task's Dag."""
+    """Run Node.js bundles."""
 
 
 class PythonCoordinator(PythonPrograms, SubprocessCoordinator):
-    """Runs a task with the SDK that this package carries, in any Python from 3.8 on."""
+    """Run tasks with Handoff's Python SDK in a separate interpreter (Python 3.8 or later)."""

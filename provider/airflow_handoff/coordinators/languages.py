@@ -1,4 +1,4 @@
-"""Languages: which files are a language's bundles and how one is run. No Airflow is needed here."""
+"""Find and launch the bundles of each language. This module does not depend on Airflow."""
 
 from __future__ import annotations
 
@@ -12,18 +12,19 @@ from airflow_handoff.coordinators.launch import CoordinatorMisconfigured, Launch
 from airflow_handoff.sdk_path import python_sdk_path
 from airflow_handoff.wire.limits import OLDEST_SCHEMA_VERSION, SCHEMA_VERSION
 
-if TYPE_CHECKING:  # a runtime that finds its program without any bundle needs none of it
+if TYPE_CHECKING:  # Imported lazily, because some runtimes do not use bundles.
     from airflow_handoff.bundles.index import BundleIndex, Catalogue
     from airflow_handoff.bundles.metadata import Bundle
 
-#: How many bundles that could not be used a task log names.
+#: The maximum number of invalid bundles to list in a task log.
 NAMED = 20
 
 
 def several(value: Any) -> tuple[Any, ...]:
-    """Return one value or several as several, whatever they are: a constructor must not raise.
+    """
+    Normalize a single value or an iterable to a tuple.
 
-    Airflow tells an error of a constructor to nobody who looks at a task.
+    This accepts any type, because errors in a coordinator's constructor do not reach the task log.
     """
     if value is None or value == "":
         return ()
@@ -32,44 +33,47 @@ def several(value: Any) -> tuple[Any, ...]:
 
 
 class Language:
-    """Finds the bundle that holds a Dag and says how it is run; safe to use from many threads.
+    """
+    Find the bundle that contains a Dag and build its command. This class is thread-safe.
 
-    :param bundles_root: a folder, or several, that are searched with everything below them.
+    :param bundles_root: One or more directories to search recursively.
     """
 
-    #: How messages call the roots, and the bundles in them.
+    #: The option name and bundle kind to use in messages.
     root_name = "bundles_root"
     kind = ""
-    #: Attributes that hold a text, or several.
+    #: The attributes that must be a string or a sequence of strings.
     texts: tuple[str, ...] = ()
 
     @property
     def finds_itself(self) -> bool:
-        """Whether it knows without any bundle what to run."""
+        """Whether the program is configured directly, without a bundle."""
         return False
 
-    #: Whether its SDKs bind the arguments that a Python task hands on.
+    #: Whether the SDKs for this language can bind task arguments.
     takes_arguments = True
 
     def __init__(self, *, bundles_root: Any = ()) -> None:
         self.roots = tuple(Path(os.path.expanduser(str(root))) for root in several(bundles_root))
 
     def read_bundle(self, path: Path) -> Bundle | None:
-        """Return what a file says about itself, or None where it is no bundle of this language.
-
-        :raises BundleError: where it is one and cannot be used.
         """
-        raise NotImplementedError(f"{type(self).__name__} must say which files are bundles")
+        Read a bundle, or return None if the file is not a bundle for this language.
+
+        :raises BundleError: If the bundle is invalid.
+        """
+        raise NotImplementedError(f"{type(self).__name__} must implement read_bundle()")
 
     def command(self, bundle: Bundle) -> Sequence[str]:
         """Return the command that runs a bundle; ``--comm`` and ``--logs`` are appended to it."""
-        raise NotImplementedError(f"{type(self).__name__} must say how a bundle is run")
+        raise NotImplementedError(f"{type(self).__name__} must implement command()")
 
     def index(self, roots: Sequence[Path] = ()) -> BundleIndex:
-        """What is remembered of the bundles below some roots, by all processes of this user.
+        """
+        Return the bundle index, whose cache is shared by all processes of the current user.
 
-        :param roots: searched in place of the configured ones.
-        :raises CoordinatorMisconfigured: where there are no roots.
+        :param roots: Overrides the configured directories.
+        :raises CoordinatorMisconfigured: If there are no directories to search.
         """
         from airflow_handoff.bundles.index import BundleIndex
         from airflow_handoff.bundles.readers import READERS
@@ -77,9 +81,10 @@ class Language:
         roots = tuple(roots) or self.roots
         if not roots:
             raise CoordinatorMisconfigured(
-                f"{type(self).__name__} has no {self.root_name}: name the folder that holds the bundles"
+                f"{type(self).__name__} has no {self.root_name}: set it to the directory that contains "
+                "the bundles"
             )
-        # Two readers must not share what they remember, so a subclass with a reader of its own has its own.
+        # Readers must not share a cache, so a subclass with a custom reader gets a separate one.
         reader = type(self).read_bundle
         shared = self.kind and reader.__module__.startswith("airflow_handoff.")
         if shared:
@@ -87,22 +92,23 @@ class Language:
         return BundleIndex(roots, self.read_bundle, f"{reader.__module__}.{reader.__qualname__}")
 
     def find(self, dag_id: str, task_id: str, roots: Sequence[Path] = ()) -> Launch:
-        """Find the one bundle that holds a Dag.
+        """
+        Find the bundle that contains a Dag.
 
-        :param roots: searched in place of the configured ones.
-        :raises BundleError: where none does, or several do; every bundle that was passed over is named.
+        :param roots: Overrides the configured directories.
+        :raises BundleError: If there is not exactly one such bundle. The message lists any skipped bundles.
         """
         catalogue = self.index(roots).scan()
         bundle = catalogue.find(dag_id)
-        notes = list(passed_over(catalogue))
+        notes = list(skipped_bundles(catalogue))
         tasks = bundle.metadata.dags[dag_id].tasks
         if tasks and task_id not in tasks:
-            notes.append(f"{bundle.path} declares {', '.join(tasks)} for this Dag and not {task_id}")
+            notes.append(f"{bundle.path} declares {', '.join(tasks)} for this Dag, but not {task_id}")
         timeout = bundle.metadata.execution_timeout(dag_id, task_id)
         return replace(self.launch_of(bundle), execution_timeout=timeout, notes=notes)
 
     def launch_of(self, bundle: Bundle) -> Launch:
-        """Say how a bundle is started, whatever for."""
+        """Return the launch details for a bundle, independent of any task."""
         named = bundle.metadata.sdk
         sdk = " ".join(word for word in (named.language, named.version) if word)
         return Launch(
@@ -114,8 +120,8 @@ class Language:
         )
 
 
-def passed_over(catalogue: Catalogue) -> Iterable[str]:
-    """Yield a line for each bundle that cannot be used."""
+def skipped_bundles(catalogue: Catalogue) -> Iterable[str]:
+    """Yield a log message for each invalid bundle or unreadable directory."""
     for item in catalogue.rejected[:NAMED]:
         yield f"Not used: {item}"
     if len(catalogue.rejected) > NAMED:
@@ -125,9 +131,10 @@ def passed_over(catalogue: Catalogue) -> Iterable[str]:
 
 
 class Executables(Language):
-    """Native programs, and scripts that start themselves, in the format AFBNDL01.
+    """
+    Native binaries and executable scripts in the AFBNDL01 format.
 
-    :param executables_root: a folder, or several, that are searched for bundles.
+    :param executables_root: One or more directories to search for bundles.
     """
 
     root_name = "executables_root"
@@ -148,7 +155,7 @@ class Executables(Language):
         return [str(bundle.path)]
 
     def launch_of(self, bundle: Bundle) -> Launch:
-        """Say how a bundle is started; a Python program finds the SDK that this package carries."""
+        """Return the launch details, adding Handoff's SDK to the path of a Python program."""
         launch = super().launch_of(bundle)
         if bundle.metadata.sdk.language != "python":
             return launch
@@ -156,12 +163,13 @@ class Executables(Language):
 
 
 class Jars(Language):
-    """Java, Kotlin or Scala: the jars of a root are the classpath of one program.
+    """
+    Java, Kotlin or Scala programs. All JARs that are found form one classpath.
 
-    :param jars_root: a folder, or several, that are searched for jars.
-    :param java_executable: the JVM, found on ``PATH``.
-    :param jvm_args: put before the class.
-    :param main_class: what is run; by default what a jar's manifest names.
+    :param jars_root: One or more directories to search for JARs.
+    :param java_executable: The Java executable, looked up on ``PATH``.
+    :param jvm_args: Arguments to insert before the class name.
+    :param main_class: The class to run. Defaults to the ``Main-Class`` in a JAR manifest.
     """
 
     root_name = "jars_root"
@@ -193,7 +201,7 @@ class Jars(Language):
         return self._run([bundle.path], self.main_class or bundle.metadata.main_class or "")
 
     def find(self, dag_id: str, task_id: str, roots: Sequence[Path] = ()) -> Launch:
-        """Put all jars together; they do not say which Dags they hold."""
+        """Combine all JARs into one classpath, because JARs do not declare their Dags."""
         from airflow_handoff.bundles.jar import assemble
 
         catalogue = self.index(roots).scan()
@@ -202,7 +210,7 @@ class Jars(Language):
             command=self._run(program.classpath, program.main_class),
             schema_version=program.schema_version,
             what=f"{program.main_class} with {len(program.classpath)} jars",
-            notes=list(passed_over(catalogue)),
+            notes=list(skipped_bundles(catalogue)),
         )
 
     def _run(self, classpath: Sequence[Path], main_class: str) -> list[str]:
@@ -211,11 +219,12 @@ class Jars(Language):
 
 
 class NodeBundles(Language):
-    """JavaScript and TypeScript, in either generation of Node bundles.
+    """
+    JavaScript and TypeScript programs, in either version of the Node.js bundle format.
 
-    :param bundles_root: a folder, or several, that are searched for bundles.
-    :param node_executable: found on ``PATH``.
-    :param node_args: put before the bundle.
+    :param bundles_root: One or more directories to search for bundles.
+    :param node_executable: The Node.js executable, looked up on ``PATH``.
+    :param node_args: Arguments to insert before the bundle path.
     """
 
     kind = "node"
@@ -233,7 +242,7 @@ class NodeBundles(Language):
         super().__init__(bundles_root=bundles_root, **options)
 
     def read_bundle(self, path: Path) -> Bundle | None:
-        """Read a ``.mjs`` file and check the digests that it has."""
+        """Read a ``.mjs`` bundle and verify its digests, if any."""
         from airflow_handoff.bundles.readers import read_node_bundle
 
         return read_node_bundle(path)
@@ -244,13 +253,14 @@ class NodeBundles(Language):
 
 
 class PythonPrograms(Language):
-    """Python in an interpreter of its own, 3.8 or later, with the SDK that this package carries.
+    """
+    Python programs that use Handoff's SDK in a separate interpreter (Python 3.8 or later).
 
-    :param python_executable: found on ``PATH``.
-    :param bundles_root: a folder, or several, that are searched for bundles.
-    :param module: in their place, a module that the interpreter can import, or a file.
-    :param python_args: put before ``-m airflow_handoff_sdk.run``.
-    :param env: as for every coordinator; a ``PYTHONPATH`` in it comes behind the SDK's folder.
+    :param python_executable: The interpreter, looked up on ``PATH``.
+    :param bundles_root: One or more directories to search for bundles.
+    :param module: An importable module or a file to run instead of a bundle.
+    :param python_args: Arguments to insert before ``-m airflow_handoff_sdk.run``.
+    :param env: Environment variables for the program. ``PYTHONPATH`` is appended to the SDK's directory.
     """
 
     kind = "python"
@@ -290,13 +300,13 @@ class PythonPrograms(Language):
 
     @property
     def finds_itself(self) -> bool:
-        """Whether there is a module."""
+        """Whether ``module`` is set."""
         return bool(self.module)
 
     def find(self, dag_id: str, task_id: str, roots: Sequence[Path] = ()) -> Launch:
-        """Run the module where there is one, else the bundle that holds the Dag."""
+        """Return the launch details for ``module`` if it is set, otherwise for the Dag's bundle."""
         if self.module and self.roots:
-            raise CoordinatorMisconfigured("a module and a bundles_root were given: keep one of them")
+            raise CoordinatorMisconfigured("module and bundles_root are mutually exclusive")
         if self.module:
             launch = Launch(
                 command=self._run(self.module),

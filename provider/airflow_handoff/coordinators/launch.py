@@ -1,4 +1,4 @@
-"""What is decided before a program runs: command, schema and limits, and what the task log says of them."""
+"""The command, schema version and limits that are determined before a program starts."""
 
 from __future__ import annotations
 
@@ -17,26 +17,27 @@ SCHEMA_POLICIES: tuple[str, ...] = get_args(SchemaPolicy)
 
 
 class CoordinatorMisconfigured(HandoffError, ValueError):
-    """A coordinator that cannot run tasks as it was configured."""
+    """Raised when a coordinator's configuration is invalid."""
 
 
 class SchemaRefused(HandoffError):
-    """A runtime whose schema Airflow does not know, under the policy ``strict``."""
+    """Raised under the ``strict`` policy when Airflow does not support a runtime's schema."""
 
 
 @dataclass(frozen=True)
 class Launch:
-    """What is started for one task.
+    """
+    The details needed to start the program for one task.
 
-    :param command: the program and its arguments; ``--comm`` and ``--logs`` are appended.
-    :param schema_version: the supervisor schema that the runtime speaks, where it says so.
-    :param newest_schema_version: a later one that it speaks, too.
-    :param environment: set for this launch, beyond what the coordinator sets.
-    :param directory: where the program starts; the worker's directory by default.
-    :param execution_timeout: seconds; goes before the coordinator's own.
-    :param what: the artifact, in words for the log.
-    :param notes: further lines for the task log, artifacts that were passed over and why, say.
-    :param sdk: its language and version, where the artifact says it.
+    :param command: The program and its arguments. ``--comm`` and ``--logs`` are appended.
+    :param schema_version: The supervisor schema that the runtime supports, if declared.
+    :param newest_schema_version: A later schema that it also supports.
+    :param environment: Additional environment variables for this launch.
+    :param directory: The working directory. Defaults to the worker's.
+    :param execution_timeout: A timeout in seconds that overrides the coordinator's.
+    :param what: A description of the bundle for the task log.
+    :param notes: Additional task log messages, for example about skipped bundles.
+    :param sdk: The SDK language and version, if declared.
     """
 
     command: Sequence[str]
@@ -50,45 +51,47 @@ class Launch:
     newest_schema_version: str | None = None
 
     def spoken(self, newest: str) -> str | None:
-        """Return the schema in which an Airflow that itself speaks ``newest`` should serve the runtime."""
+        """Return the schema to use for this runtime, given the ``newest`` one that Airflow supports."""
         later = self.newest_schema_version
         return later if later and later <= newest else self.schema_version
 
 
 def apply_policy(policy: str, spoken: str | None, known: Sequence[str]) -> tuple[str | None, str]:
-    """Choose the schema that messages are translated to.
-
-    :param policy: one of :data:`SCHEMA_POLICIES`.
-    :param spoken: what the runtime says it speaks.
-    :param known: what this Airflow can translate, newest first.
-    :returns: the schema, or None for no translation; and what was decided, in words for the log.
-    :raises SchemaRefused: under ``strict``, for a schema that is not known.
     """
-    says = f"speaks schema {spoken}" if spoken else "names no schema"
+    Choose the schema that messages are translated to.
+
+    :param policy: One of :data:`SCHEMA_POLICIES`.
+    :param spoken: The schema that the runtime declares.
+    :param known: The schemas that Airflow can translate, newest first.
+    :returns: The schema (None disables translation) and a log message that explains the choice.
+    :raises SchemaRefused: If the policy is ``strict`` and the schema is unknown.
+    """
+    says = f"uses schema {spoken}" if spoken else "declares no schema"
     if policy == "unmigrated":
         return None, f"it {says}, messages are not translated (schema_policy unmigrated)"
     if spoken in known:
         return spoken, f"it {says} (schema_policy {policy})"
     if policy == "strict":
         raise SchemaRefused(
-            f"the bundle {says} and this Airflow knows {', '.join(known)}: "
-            'rebuild it with another SDK version, or set schema_policy to "newest-known"'
+            f"The bundle {says}, but this Airflow version supports {', '.join(known)}. Rebuild it with "
+            'another SDK version, or set schema_policy to "newest-known".'
         )
-    # Newer than Airflow: what Airflow itself speaks. Older than all: the oldest there is.
+    # Use the newest known schema that is not newer than the runtime's, or else the oldest one.
     older = [version for version in known if spoken is None or version <= spoken]
     chosen = older[0] if older else known[-1]
     return chosen, f"it {says}, served as {chosen} (schema_policy {policy})"
 
 
 class RunSettings(msgspec.Struct, frozen=True):
-    """What a coordinator decides for all of its runs.
+    """
+    The settings that a coordinator applies to all of its runs.
 
-    :param startup_timeout: seconds until both channels must be connected.
-    :param execution_timeout: seconds from the start of the task to its end; None for no limit.
-    :param kill_grace: seconds between TERM and KILL.
-    :param limits: of frames and lines, in bytes.
-    :param name: of the coordinator, for metrics and traces.
-    :param slow_fix: what to do where ``startup_timeout`` is too short, for the error.
+    :param startup_timeout: Seconds to wait for both channels to connect.
+    :param execution_timeout: The maximum run time in seconds, or None for no limit.
+    :param kill_grace: Seconds between SIGTERM and SIGKILL.
+    :param limits: The frame and line size limits.
+    :param name: The coordinator name for metrics and traces.
+    :param slow_fix: The advice to include in a startup timeout error.
     """
 
     startup_timeout: float = 10.0
@@ -100,14 +103,15 @@ class RunSettings(msgspec.Struct, frozen=True):
 
 
 class Prepared(msgspec.Struct, frozen=True):
-    """A launch with everything that was decided about it.
+    """
+    The result of preparing a launch.
 
-    :param launch: None where there is nothing to launch, and ``failure`` says why.
-    :param schema_version: what messages are translated to.
-    :param environment: all that the runtime sees.
-    :param notes: level and text of lines for the task log.
-    :param failure: one line.
-    :param release: lets go of what the program needs while it runs, a Dag bundle say.
+    :param launch: The launch details, or None if preparation failed.
+    :param schema_version: The schema that messages are translated to.
+    :param environment: The complete environment of the runtime.
+    :param notes: Task log messages, as level and text.
+    :param failure: The error message if preparation failed.
+    :param release: Releases resources that the program needs while it runs, such as a Dag bundle.
     """
 
     launch: Launch | None = None
@@ -119,7 +123,7 @@ class Prepared(msgspec.Struct, frozen=True):
 
 
 def prepare_safely(prepare: Callable[[], Prepared]) -> Prepared:
-    """Prepare a launch; whatever goes wrong becomes the failure of the task, with its line."""
+    """Prepare a launch, converting any exception into a task failure."""
     try:
         return prepare()
     except HandoffError as error:

@@ -1,4 +1,4 @@
-"""Whole Dags in another language: Airflow's Dag processor asks the program that defines them."""
+"""Parse native Dags by running the program that defines them in Airflow's Dag processor."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from airflow_handoff.coordinators.base import SubprocessCoordinator
 
 Address = tuple[str, int]
-#: Tells an SDK the queue of tasks that name none.
+#: The environment variable that gives an SDK the default queue for tasks.
 QUEUE = "AIRFLOW_HANDOFF_QUEUE"
 
 
@@ -31,16 +31,17 @@ def parse_dag(
     logs_address: Address,
     report_schema_version: Callable[[str | None], None],
 ) -> NoReturn:
-    """Become the program that says which Dags are in a file.
+    """
+    Replace the current process with the program, which reports the Dags that it defines.
 
-    Airflow calls this in a process of its own, whose standard streams it reads. An exception is shown as an
-    import error of the file.
+    Airflow calls this in a separate process and reads its standard streams. An exception is shown as an
+    import error for the file.
     """
     bundle = self.read_bundle(path)
     if bundle is None:
-        raise BundleError(str(path), f"is no bundle of a {type(self).__name__}")
+        raise BundleError(str(path), f"not a valid bundle for {type(self).__name__}")
     if not bundle.metadata.defines_dags:
-        # It has functions for the tasks of Python Dags, and may be older than whole Dags are.
+        # The program only implements stub tasks, and its SDK may not support parse requests.
         report_schema_version(None)
         _answer_with_none(path, comm_address, logs_address)
     launch = self.launch_of(bundle)
@@ -60,7 +61,7 @@ def parse_dag(
         if number > 2:  # the program gets the standard streams and nothing else
             with contextlib.suppress(OSError):
                 os.set_inheritable(number, False)
-    os.execvpe(command[0], command, environment.values)  # noqa: S606  # what the configuration says, no shell
+    os.execvpe(command[0], command, environment.values)  # noqa: S606  # The configured command, no shell.
 
 
 def _text(address: Address) -> str:
@@ -74,6 +75,6 @@ def _answer_with_none(path: Path, comm_address: Address, logs_address: Address) 
     with socket.create_connection(comm_address) as comm, socket.create_connection(logs_address):
         comm.sendall(encode_frame([1, result]))
         comm.shutdown(socket.SHUT_WR)
-        while comm.recv(65536):  # until Airflow has taken note
+        while comm.recv(65536):  # Wait for Airflow to close the connection.
             pass
     os._exit(0)

@@ -1,7 +1,8 @@
-"""The run of a program in another language: it is started, served and ended here, whoever supervises it.
+"""
+The run loop that starts, serves and terminates the program of a non-Python task.
 
-That is Airflow, for a coordinator (``attempt.py``) and for a Python task (``operators/runtime.py``), or the
-conformance kit, without any Airflow.
+It is shared by coordinators (``attempt.py``), Python tasks (``operators/runtime.py``) and the conformance
+suite, which runs without Airflow.
 """
 
 from __future__ import annotations
@@ -15,8 +16,8 @@ import msgspec
 from airflow_handoff.coordinators.launch import Prepared, RunSettings
 from airflow_handoff.process import Host, Phase
 
-if TYPE_CHECKING:  # a program is started first; what speaks with it is loaded while it boots
-    from airflow_handoff.process.boot import GuardBoot
+if TYPE_CHECKING:  # The protocol modules are imported while the program is starting.
+    from airflow_handoff.process.boot import WatchdogBoot
     from airflow_handoff.wire.logs import LogRecord
     from airflow_handoff.wire.requests import Terminal
     from airflow_handoff.wire.session import RequestReceived, RequestRefused, SupervisorSession
@@ -27,51 +28,53 @@ Stream = Literal["logs", "stdout", "stderr"]
 Channel = Literal["comm"] | Stream
 Error = Mapping[str, Any]
 
-#: Seconds for which a program may go on after it has reported or closed its channel.
+#: Seconds that a program may keep running after it reports its outcome or closes its channel.
 OVERTIME = 20.0
-#: The longest time between TERM and KILL where a Python task is told to end: Airflow kills it after 5 s.
-HURRIED_GRACE = 3.0
-_PARKS = frozenset({"DeferTask", "AwaitInputTask", "RescheduleTask"})
+#: The maximum time between SIGTERM and SIGKILL in a Python task, which Airflow kills after 5 seconds.
+PYTHON_TASK_GRACE = 3.0
+_SUSPENDING = frozenset({"DeferTask", "AwaitInputTask", "RescheduleTask"})
 _WARNING = 30
 
 
 class Supervisor(Protocol):
-    """Who answers a program and keeps what it says; called on the thread of the run."""
+    """Handles a program's requests and logs. All methods are called on the thread of the run."""
 
     def connected(self) -> None:
-        """Both of its channels stand."""
+        """Handle both channels becoming connected."""
 
     def received(self, channel: Channel, data: bytes) -> None:
-        """Take note of what came, before it is understood; empty bytes are the end of a channel."""
+        """Observe raw data before it is parsed. Empty data signals EOF."""
 
     def parse(self, body: Any) -> Request:
-        """Type a request.
+        """
+        Parse a request.
 
-        :raises InvalidMessage: for one that is not taken; the program is told.
+        :raises InvalidMessage: If the request is invalid. The error is sent to the program.
         """
 
     def answer(self, request: RequestReceived) -> tuple[Mapping[str, Any] | None, Error | None]:
-        """Do what a request asks for and return the reply, or the error; whatever happens, there is one."""
+        """Handle a request and return a reply body or an error. This must not raise."""
 
-    def object_to(self, event: RequestRefused | Violation) -> None:
-        """Take note of what no program may send; the run has done about it what there is to do."""
+    def on_invalid(self, event: RequestRefused | Violation) -> None:
+        """Observe an invalid request or a protocol violation, which the run loop handles."""
 
     def send(self, host: Host, frame: bytes | bytearray) -> None:
         """Send a frame to the program."""
 
     def log(self, stream: Stream, records: Sequence[LogRecord]) -> None:
-        """Keep what the program has logged or printed."""
+        """Store the program's log records or output."""
 
     def emit(self, level: int, event: str, fields: Mapping[str, Any]) -> None:
-        """Keep a line of the run's own."""
+        """Log a message from the run loop."""
 
 
 class Ended(msgspec.Struct, frozen=True):
-    """What became of a program.
+    """
+    The result of running a program.
 
-    :param report: the message that ended its task, where one counts.
-    :param body: the same as a map, with fields of later schemas.
-    :param failure: why there is none, in one line.
+    :param report: The accepted terminal message, if any.
+    :param body: The message as a dictionary, including fields from later schemas.
+    :param failure: The error message if there is no terminal message.
     """
 
     report: Terminal | None
@@ -80,25 +83,26 @@ class Ended(msgspec.Struct, frozen=True):
 
 
 class Run:
-    """One program from its start to its end, on the thread that makes this; used once, in a ``with``.
+    """
+    A single-use context manager that runs one program on the current thread.
 
-    Its guard process boots from here on, while it is found out what to launch. Whatever leaves the ``with``
-    leaves no process behind.
+    The watchdog process starts immediately, while the caller determines what to launch. Leaving the context
+    terminates all remaining processes.
 
-    Two things can be read of it: ``started``, on the monotonic clock, once both channels stand; and
-    ``reported``, the map of the message that ended the task.
+    ``started`` is the monotonic time at which both channels connected, and ``reported`` is the body of the
+    terminal message.
 
-    :param boot: a guard that boots already.
-    :param final: whether a message that ends the task counts once it is answered, as it does with Airflow's
-        API. In a Python task it counts once the program has ended without having broken the wire.
-    :raises LaunchError: where this system has no process or descriptor left for a guard.
+    :param boot: A watchdog that is already starting.
+    :param final: Whether a terminal message takes effect as soon as it is acknowledged, as in Airflow's API.
+        In a Python task, it takes effect only if the program exits without a protocol violation.
+    :raises LaunchError: If the watchdog cannot start for lack of processes or file descriptors.
     """
 
-    def __init__(self, boot: GuardBoot | None = None, *, final: bool = True) -> None:
+    def __init__(self, boot: WatchdogBoot | None = None, *, final: bool = True) -> None:
         self._settings = RunSettings()
         self._final = final
-        self._hurry = float("inf") if final else HURRIED_GRACE
-        self._overtime = self._parked_overtime = OVERTIME
+        self._max_grace = float("inf") if final else PYTHON_TASK_GRACE
+        self._overtime = self._suspended_overtime = OVERTIME
         self._limit: float | None = None
         self._timers: dict[Callable[[], None], float] = {}
         self.reported: dict[str, Any] | None = None
@@ -116,14 +120,15 @@ class Run:
         self.host.close()
         self._prepared.release()
 
-    # -- the way of a program
+    # -- lifecycle
 
     def launch(
         self, settings: RunSettings, prepared: Prepared, more: Callable[[], Mapping[str, str]] = dict
     ) -> None:
-        """Start the program, where there is one; it boots while all else is made ready.
+        """
+        Start the prepared program, if any, without waiting for it to connect.
 
-        :param more: called as it is started; returns what else it finds in its environment.
+        :param more: Called at launch to get additional environment variables.
         """
         self._prepared, launch = prepared, prepared.launch
         if launch is None:
@@ -133,7 +138,7 @@ class Run:
         self._settings = settings
         self._limit = launch.execution_timeout or settings.execution_timeout
         directory = None if launch.directory is None else str(launch.directory)
-        command = [str(part) for part in launch.command]  # a language may well name a path
+        command = [str(part) for part in launch.command]  # The command may contain Path objects.
         self.host.launch(
             command,
             {**prepared.environment, **more()},
@@ -147,19 +152,20 @@ class Run:
         supervisor: Supervisor,
         begin: Callable[[], Mapping[str, Any]],
         overtime: float = OVERTIME,
-        parked_overtime: float = OVERTIME,
+        suspended_overtime: float = OVERTIME,
     ) -> Ended:
-        """Serve the program until it has ended with its whole tree.
-
-        :param begin: returns the startup details; it may :meth:`end` the program, which then gets none.
-        :param overtime: seconds for which it may go on after it has reported.
-        :param parked_overtime: the same where its task is to come back.
         """
-        global RequestReceived  # an import in comm() would cost every request
+        Serve requests until the program and all of its descendants have exited.
+
+        :param begin: Returns the startup details. They are not sent if it calls :meth:`end`.
+        :param overtime: Seconds that the program may keep running after it reports its outcome.
+        :param suspended_overtime: The equivalent limit if the task is suspended or rescheduled.
+        """
+        global RequestReceived  # Importing this in comm() would slow down every request.
         from airflow_handoff.wire.session import RequestReceived, SupervisorSession
 
         self._supervisor = supervisor
-        self._overtime, self._parked_overtime = overtime, parked_overtime
+        self._overtime, self._suspended_overtime = overtime, suspended_overtime
         terminal: Literal["final", "provisional"] = "final" if self._final else "provisional"
         self._session: SupervisorSession = SupervisorSession(
             limits=self._settings.limits, parse=supervisor.parse, terminal=terminal
@@ -171,17 +177,17 @@ class Run:
             if self.host.phase is not Phase.ENDED:
                 self._session.start(details)
                 self._pump()  # the host sends it as soon as the program is connected
-            self._turn()
-        except BaseException:  # an execution_timeout of Airflow's raises wherever the task is
+            self._loop()
+        except BaseException:  # Airflow's execution_timeout can raise at any point.
             self.end()
             raise
         return self._ended()
 
-    def _turn(self) -> None:
+    def _loop(self) -> None:
         host = self.host
         while host.phase is not Phase.ENDED:
             if self._killed is not None and not self._stopping:
-                self.stop(self._killed, self._hurry)
+                self.stop(self._killed, self._max_grace)
             act = min(self._timers, key=self._timers.__getitem__, default=None)
             wait = float("inf") if act is None else self._timers[act] - time.monotonic()
             if act is not None and wait <= 0:
@@ -197,7 +203,7 @@ class Run:
         if outcome.report is None:
             started = str(self.host.failure) if self.host.failure else None
             return Ended(None, None, self._failure or started or outcome.failure)
-        late = self._failure  # came after its report, which counts all the same
+        late = self._failure  # A failure after the report does not change the outcome.
         if code and not self._stopping:
             from airflow_handoff.wire.ending import describe_exit
 
@@ -207,42 +213,46 @@ class Run:
             self._supervisor.emit(_WARNING, late, {})
         return Ended(outcome.report, self.reported, None)
 
-    # -- its time
+    # -- timers and termination
 
-    def at(self, moment: float, act: Callable[[], None]) -> None:
-        """Do something at a time of the monotonic clock, once, where the program still runs then."""
-        self._timers[act] = moment
+    def at(self, when: float, act: Callable[[], None]) -> None:
+        """Schedule a single call at a monotonic time, provided that the program is still running."""
+        self._timers[act] = when
 
     def limit_to(self, seconds: float, deadline: float) -> None:
-        """Stop the program at a time, where nothing stops it before and it has not reported yet.
+        """
+        Set an execution deadline, unless an earlier one exists or the task has already reported.
 
-        :param seconds: what the task log names as the limit.
+        :param seconds: The timeout to show in the task log.
         """
         if deadline < self._timers.get(self._expire, float("inf")) and not (self.reported or self._stopping):
             self._limit = seconds
             self.at(deadline, self._expire)
 
     def _expire(self) -> None:
-        what = "task" if self._final else "program"  # a Python task has a limit of its own
-        reason = f"The {what} ran past its execution_timeout of {self._limit:g} s and was stopped."
+        what = "task" if self._final else "program"  # A Python task has a separate timeout.
+        reason = f"The {what} exceeded its execution_timeout of {self._limit:g} s and was stopped."
         self._session.break_off(reason)
         self.stop(reason)
 
-    def _overstay(self) -> None:
+    def _stop_lingering(self) -> None:
         done = "had reported" if self.reported is not None else "had closed its channel"
-        self._supervisor.emit(_WARNING, f"The program still ran after it {done}, and was stopped.", {})
+        self._supervisor.emit(
+            _WARNING, f"The program was still running after it {done}, and was stopped.", {}
+        )
         self.stop(None)
 
     def kill(self, reason: str) -> None:
-        """:meth:`stop` the program soon; safe in a signal handler and from other threads."""
+        """Request a :meth:`stop`. This is safe to call from signal handlers and other threads."""
         self._killed = reason
         self.host.wake()
 
     def stop(self, reason: str | None, grace: float = float("inf")) -> None:
-        """Begin to end the program with its whole tree.
+        """
+        Start terminating the program and its descendants.
 
-        :param reason: why its task has failed, where it has not reported.
-        :param grace: the most seconds between TERM and KILL, where the settings have more.
+        :param reason: The failure message to use if the task has not reported an outcome.
+        :param grace: An upper bound on the configured seconds between SIGTERM and SIGKILL.
         """
         self._stopping = True
         self._failure = self._failure or reason
@@ -250,33 +260,33 @@ class Run:
         self.host.stop(min(self._settings.kill_grace, grace))
 
     def end(self) -> None:
-        """End the program with its whole tree, and return once both are gone."""
-        self.stop(None, self._hurry)
+        """Terminate the program and its descendants, and wait for them to exit."""
+        self.stop(None, self._max_grace)
         while self.host.phase is not Phase.ENDED:
             self.host.step(1)
 
-    # -- what it says; the host calls these
+    # -- callbacks from the host
 
     def connected(self) -> None:
-        """Start the program's clock."""
+        """Start the execution timer."""
         self.started = time.monotonic()
         self._supervisor.connected()
         if self._limit is not None:
             self.limit_to(self._limit, self.started + self._limit)
 
     def comm(self, data: bytes) -> None:
-        """Answer what the program asks."""
+        """Handle the program's requests."""
         self._supervisor.received("comm", data)
         for event in self._session.receive_comm(data):
             if isinstance(event, RequestReceived):
                 self._answer(event)
                 continue
-            self._supervisor.object_to(event)
+            self._supervisor.on_invalid(event)
             if event is self._session.violation:
-                self.stop(f"The program broke the wire: {event.reason}; it was stopped.")
+                self.stop(f"The program violated the wire protocol and was stopped: {event.reason}.")
         self._pump()
-        if not data and not self._stopping and self._overstay not in self._timers:
-            self.at(time.monotonic() + self._overtime, self._overstay)
+        if not data and not self._stopping and self._stop_lingering not in self._timers:
+            self.at(time.monotonic() + self._overtime, self._stop_lingering)
 
     def _answer(self, request: RequestReceived) -> None:
         if request.note:
@@ -286,25 +296,25 @@ class Run:
         if request.terminal and self._session.report is not None:
             self.reported = request.body
             self._timers.pop(self._expire, None)
-            parked = type(request.message).__name__ in _PARKS
-            overtime = self._parked_overtime if parked else self._overtime
-            self.at(time.monotonic() + overtime, self._overstay)
+            suspended = type(request.message).__name__ in _SUSPENDING
+            overtime = self._suspended_overtime if suspended else self._overtime
+            self.at(time.monotonic() + overtime, self._stop_lingering)
 
     def _pump(self) -> None:
         for frame in self._session.data_to_send():
             self._supervisor.send(self.host, frame)
 
     def logs(self, data: bytes) -> None:
-        """Hand on the program's records."""
+        """Forward the program's log records."""
         self._supervisor.received("logs", data)
         self._supervisor.log("logs", self._session.receive_logs(data))
 
     def stdout(self, data: bytes) -> None:
-        """Hand on what the program printed."""
+        """Forward the program's standard output."""
         self._output("stdout", data)
 
     def stderr(self, data: bytes) -> None:
-        """Hand on what the program printed."""
+        """Forward the program's standard error."""
         self._output("stderr", data)
 
     def _output(self, stream: Literal["stdout", "stderr"], data: bytes) -> None:

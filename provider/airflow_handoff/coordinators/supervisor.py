@@ -1,4 +1,4 @@
-"""Airflow as the supervisor of a program: it answers the requests, and its task log gets every line."""
+"""Forward a program's requests to Airflow and its output to the task log."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _TERMINAL_TYPES = frozenset(cls.__name__ for cls in TERMINAL)
 
 
 class Airflow(Protocol):
-    """What answers for Airflow: the supervisor of a stub task, or that of a Python task."""
+    """The interface to the Airflow supervisor of a stub task or a Python task."""
 
     emit: Emit
 
@@ -29,67 +29,65 @@ class Airflow(Protocol):
         """Return Airflow's model of a request, or raise ``BadRequest``."""
 
     def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
-        """Do what a request asks for; whatever happens, there is a reply."""
+        """Handle a request. Errors are returned as replies."""
 
 
 class ForAirflow(Request, frozen=True, kw_only=True):
-    """A request as Airflow's own model; the wire need not know its type.
-
-    :param model: what Airflow's supervisor handles.
-    """
+    """Wraps Airflow's model of a request, whose type the wire package does not have to know."""
 
     model: Any
 
 
 class AirflowSupervisor:
-    """The :class:`~airflow_handoff.coordinators.run.Supervisor` of every task of Airflow's.
+    """
+    The :class:`~airflow_handoff.coordinators.run.Supervisor` for tasks that run in Airflow.
 
-    :param airflow: who answers.
-    :param seen: counts what goes to and fro.
+    :param airflow: Handles the requests.
+    :param telemetry: Collects telemetry.
     """
 
-    def __init__(self, airflow: Airflow, seen: ProgramRun) -> None:
-        self._airflow, self._seen = airflow, seen
+    def __init__(self, airflow: Airflow, telemetry: ProgramRun) -> None:
+        self._airflow, self._telemetry = airflow, telemetry
         self.emit = airflow.emit
-        self.connected = seen.connected
+        self.connected = telemetry.connected
 
     def received(self, channel: Channel, data: bytes) -> None:
-        """Count what crosses the wire."""
+        """Count the bytes received on the comm channel."""
         if channel == "comm":
-            self._seen.received(data)
+            self._telemetry.received(data)
 
     def parse(self, body: Any) -> Request:
-        """Have Airflow take a request, or refuse it."""
-        self._seen.asked()
+        """Validate a request with Airflow's models."""
+        self._telemetry.asked()
         name = type_of(body)
         try:
             model = self._airflow.parse(body)
         except BadRequest as bad:
             raise InvalidMessage(name[:100], bad.reason, bad.status_code) from bad
-        # What ends a task is settled by the session; everything else is Airflow's business alone.
+        # The session only needs to inspect terminal messages.
         if name not in _TERMINAL_TYPES:
             return ForAirflow(model=model)
-        # Airflow took the fields, also those of a later schema than the session's.
+        # Airflow has validated all fields, including any that are newer than the session's schema.
         known = REQUESTS[name].__struct_fields__
         return parse_request({field: value for field, value in body.items() if field in ("type", *known)})
 
     def answer(self, request: RequestReceived) -> Reply:
-        """Have Airflow do what a request asks for."""
+        """Pass a request to Airflow and return the reply."""
         message = request.message
         try:
-            # What ends a task was settled into something that this Airflow may not take.
+            # The session may have changed a terminal message, so validate it again.
             model = message.model if isinstance(message, ForAirflow) else self._airflow.parse(request.body)
         except BadRequest as bad:
             detail = {"message": bad.reason}
             return Reply(error={"type": "ErrorResponse", "error": "GENERIC_ERROR", "detail": detail})
         return self._airflow.answer(model, request.id, request.carrier)
 
-    def object_to(self, event: object) -> None:
-        """Leave it at that: the program was told, or is being stopped with its line in the task log."""
+    def on_invalid(self, event: object) -> None:
+        """Do nothing, because the error is already reported to the program or in the task log."""
 
     def send(self, host: Host, frame: bytes | bytearray) -> None:
-        """Send a frame at once."""
-        self._seen.sent(frame)
+        """Send a frame immediately."""
+        self._telemetry.sent(frame)
         host.send(frame)
 
     def log(self, stream: Stream, records: Sequence[LogRecord]) -> None:

@@ -1,6 +1,7 @@
-"""What production sees of a program in another language: one span for its run, and the metrics of its end.
+"""
+Emit a trace span and metrics for each run of a non-Python task.
 
-Metadata only: ids, times and numbers; no log line, no value, no argument.
+Only IDs, timings and counts are recorded, never log lines, values or arguments.
 """
 
 from __future__ import annotations
@@ -14,17 +15,18 @@ from airflow_handoff.compat import traces
 
 #: The name of the span: one for each run of a program.
 SPAN = "handoff.program"
-#: Counts runs by coordinator and the state that they ended in.
+#: Counts runs by coordinator and final state.
 ENDED = "handoff.foreign_tasks"
-#: From the order to start a program until both of its channels are connected.
+#: The time from launching a program until both channels are connected.
 LAUNCH = "handoff.foreign_launch"
 
 
 class ProgramRun:
-    """One run of a program as it is seen from outside; nothing here raises.
+    """
+    Telemetry for one run of a program. These methods never raise.
 
-    :param coordinator: the name of its class.
-    :param ti: the task instance: a mapping, or Airflow's model.
+    :param coordinator: The class name of the coordinator.
+    :param ti: The task instance, as a mapping or Airflow's model.
     """
 
     def __init__(self, coordinator: str, ti: Any) -> None:
@@ -44,7 +46,7 @@ class ProgramRun:
         self._span = traces.begin(SPAN, carrier=carrier, attributes=attributes)
 
     def launching(self) -> dict[str, str]:
-        """Note that the program is started now, and return what tells it its parent span."""
+        """Record the launch and return the environment variables that propagate the trace context."""
         self._launched = time.monotonic()
         traces.event(self._span, "launched")
         return traces.environment(self._span)
@@ -59,22 +61,23 @@ class ProgramRun:
             metrics.timing(LAUNCH, took, {"coordinator": self._coordinator})
 
     def received(self, data: bytes | bytearray) -> None:
-        """Count what came from the program."""
+        """Count the bytes received from the program."""
         self._received += len(data)
 
     def sent(self, data: bytes | bytearray) -> None:
-        """Count what was sent to the program."""
+        """Count the bytes sent to the program."""
         self._sent += len(data)
 
     def asked(self) -> None:
-        """Count a request of the program."""
+        """Count a request from the program."""
         self._requests += 1
 
     def ended(self, code: int | None, state: str) -> None:
-        """Send the span, once.
+        """
+        Record the result and end the span.
 
-        :param code: exit code; negative for a signal, ``None`` where nothing was started.
-        :param state: what the task has come to.
+        :param code: The exit code, negative for a signal or ``None`` if no program was started.
+        :param state: The final task state.
         """
         from airflow_handoff.compat import metrics
 

@@ -1,1 +1,1 @@
-"""Reserved for checks of a deployment's configuration; empty today."""
+"""Deployment checks for ``handoff doctor``."""

@@ -1,4 +1,4 @@
-"""``handoff doctor``: what is wrong here, and what to do."""
+"""The ``handoff doctor`` command."""
 
 from __future__ import annotations
 
@@ -12,13 +12,14 @@ from airflow_handoff.output import json_option, own_output
 
 @click.command("doctor")
 @json_option
-@click.option("--no-probe", is_flag=True, help="Start no program; look at what is configured and packed.")
-@click.option("--all", "everything", is_flag=True, help="Show what is well, too.")
+@click.option("--no-probe", is_flag=True, help="Check the configuration and bundles without starting them.")
+@click.option("--all", "everything", is_flag=True, help="Also show the checks that passed.")
 def doctor(as_json: bool, no_probe: bool, everything: bool) -> None:
-    """Check runtimes, bundles, queues, keys and versions of this Airflow; run it on a worker.
+    """Check this deployment's runtimes, bundles, queues, keys and versions. Run it on a worker.
 
-    Each bundle is started until both of its sockets are connected and stopped there: no task body runs.
-    Exit code 0 where nothing is wrong, 1 where something does not work, 2 where it could not look.
+    Each bundle is started and then stopped as soon as it connects, so no task runs.
+
+    Exit codes: 0 if there are no errors, 1 if a check failed, 2 if the checks could not be run.
 
     \b
     Examples:

@@ -1,4 +1,4 @@
-"""The whole examination: what is configured, what lies on the disk, what starts."""
+"""Run all deployment checks."""
 
 from __future__ import annotations
 
@@ -15,95 +15,99 @@ from airflow_handoff.doctor.probe import probe
 from airflow_handoff.exceptions import HandoffError
 
 _SHORTEST_KEY = 16
-#: How many bundles of one runtime are started.
-_MOST_PROBES = 200
-#: How many requests are named that nobody is left to answer.
-_MOST_REQUESTS = 20
+#: The maximum number of bundles to start per runtime.
+_MAX_PROBES = 200
+#: The maximum number of requests to list per check.
+_MAX_REQUESTS = 20
 
 
 def configuration() -> tuple[list[Finding], dict[str, Any]]:
-    """Check what is configured, without starting anything; return the runtimes that can be made, too."""
+    """Check the configuration without starting any program, and return the findings and valid runtimes."""
     coordinators, findings = runtimes.load("sdk", "coordinators")
-    led, more = runtimes.load("sdk", "queue_to_coordinator")
+    routes, more = runtimes.load("sdk", "queue_to_coordinator")
     own, again = runtimes.load("handoff", "runtimes")
     findings += [*more, *again]
-    findings += runtimes.queues(led, coordinators)
+    findings += runtimes.queues(routes, coordinators)
     made, problems = runtimes.make("sdk", "coordinators", coordinators)
     ours, more = runtimes.make("handoff", "runtimes", own)
     return [*findings, *problems, *more, *server(), *requests()], {**made, **ours}
 
 
 def server() -> Iterator[Finding]:
-    """Check what the human half needs: versions, plugin, address, keys, numbers."""
+    """Check the versions, plugin, base URL, keys and options that HITL requires."""
     found = ", ".join(f"{name} {version}" for name, version in deployment.versions().items())
     yield Finding("versions", "ok", "Airflow", found)
     yield from _limits(deployment.versions())
     if not deployment.plugin_registered():
-        advice = "install Handoff from its repository in the environment of the api-server"
+        advice = "install Handoff from its repository on the API server"
         yield Finding(
-            "no-plugin", "error", "plugin", "Airflow's entry points have no plugin 'handoff'", advice
+            "no-plugin", "error", "plugin", "the 'handoff' plugin is not registered with Airflow", advice
         )
     url = urlsplit(deployment.text("api", "base_url"))
     if not url.scheme or not url.hostname:
-        said = "it is no address with a scheme and a host, so links to requests lead nowhere"
-        yield Finding("base-url", "warning", "[api] base_url", said, "set it to the address that people open")
+        message = "not an absolute URL, so links to requests will not work"
+        yield Finding("base-url", "warning", "[api] base_url", message, "set it to the URL of the Airflow UI")
     for key in deployment.link_key_texts():
         if len(key) < _SHORTEST_KEY:
-            said = f"a key has {len(key)} characters, {_SHORTEST_KEY} are the least: links cannot be signed"
-            advice = "make one with `python -c 'import secrets; print(secrets.token_urlsafe(32))'`"
-            yield Finding("short-key", "error", "[handoff] secret_key", said, advice)
-    for slip in deployment.slips():
-        subject = slip.partition(" is ")[0]
-        yield Finding("setting", "error", subject, slip, "correct it; the default is used meanwhile")
+            message = (
+                f"links cannot be signed: expected a key of at least {_SHORTEST_KEY} characters, got "
+                f"{len(key)}"
+            )
+            advice = "generate one with `python -c 'import secrets; print(secrets.token_urlsafe(32))'`"
+            yield Finding("short-key", "error", "[handoff] secret_key", message, advice)
+    for problem in deployment.invalid_settings():
+        subject = problem.partition(" is ")[0]
+        yield Finding("setting", "error", subject, problem, "fix the value; the default is used until then")
 
 
 def requests() -> Iterator[Finding]:
-    """Find requests that nobody can answer, knows of or finds, where the database can be reached."""
+    """Find unanswerable requests, undelivered notifications and roles that cannot see the inbox."""
     try:
         waiting = list(inbox.waiting_by_dag())
-        alone = inbox.page(inbox.abandoned(waiting), "oldest", _MOST_REQUESTS, 0)
-        untold = inbox.with_state(inbox.Filters(dag_ids=waiting), _MOST_REQUESTS, '"nobody": true')
+        alone = inbox.page(inbox.abandoned(waiting), "oldest", _MAX_REQUESTS, 0)
+        undelivered = inbox.with_state(inbox.Filters(dag_ids=waiting), _MAX_REQUESTS, '"nobody": true')
         hidden = accounts.roles_without_inbox()
     except Exception:
-        return  # A worker has no database; the api-server tells it at /v1/health.
+        return  # Workers have no database access. The API server reports these at /v1/health.
     for role in hidden:
-        said = "its people may answer requests, and Airflow does not show them the inbox"
+        message = "users with this role can answer requests but cannot see the inbox"
         advice = f"airflow roles add-perms '{role}' --action can_read --resource Plugins"
-        yield Finding("inbox-hidden", "warning", f"role {role}", said, advice)
-    for check, found, said, advice in (
+        yield Finding("inbox-hidden", "warning", f"role {role}", message, advice)
+    for check, found, message, advice in (
         (
-            *("nobody-left", alone, "of those who are asked nobody may log in any more"),
-            "hand it over: handoff hand-over REQUEST --from WHO --to WHOM",
+            *("nobody-left", alone, "none of the assignees can log in any longer"),
+            "reassign it: handoff hand-over REQUEST --from USER --to USER",
         ),
         (
-            *("nobody-told", untold, "nobody could be told that it waits"),
-            "see its page for the reason, such as a connection that is missing",
+            *("nobody-output", undelivered, "no notification could be delivered"),
+            "see the request page for the cause, such as a missing connection",
         ),
     ):
         for one in found:
             mapped = f"/{one.map_index}" if one.map_index >= 0 else ""
             name = f"{one.dag_id}/{one.run_id}/{one.task_id}{mapped}"
-            yield Finding(check, "warning", name, said, advice)
+            yield Finding(check, "warning", name, message, advice)
 
 
 def _limits(versions: dict[str, str]) -> Iterator[Finding]:
     airflow, fastapi = versions.get("apache-airflow-core", ""), versions.get("fastapi", "")
     parts = fastapi.split(".")
     if airflow.startswith("3.2.") and len(parts) > 1 and parts[1].isdigit() and int(parts[1]) >= 137:
-        said = f"Airflow {airflow} does not start with fastapi {fastapi}"
-        yield Finding("version-limit", "error", "fastapi", said, "pip install 'fastapi<0.137'")
+        message = f"Airflow {airflow} does not start with fastapi {fastapi}"
+        yield Finding("version-limit", "error", "fastapi", message, "pip install 'fastapi<0.137'")
 
 
 def examine(*, probing: bool = True, tell: Callable[[str], None] = lambda line: None) -> list[Finding]:
-    """Check everything that can be seen from here.
+    """
+    Run every check that is possible on this host.
 
-    :param probing: whether bundles are started until they connect.
-    :param tell: called with a line before what takes long.
+    :param probing: Whether to start each bundle and wait for it to connect.
+    :param tell: Called with a progress message before each slow step.
     """
     findings, made = configuration()
-    led, _ = runtimes.load("sdk", "queue_to_coordinator")
-    tell("reading the queues of the Dags")
-    findings += runtimes.used_queues(led, made)
+    routes, _ = runtimes.load("sdk", "queue_to_coordinator")
+    tell("reading task queues")
+    findings += runtimes.used_queues(routes, made)
     findings += runtimes.left_behind()
     for name, coordinator in made.items():
         findings += runtimes.interpreters(name, coordinator)
@@ -125,7 +129,7 @@ def _probes(name: str, coordinator: Any, tell: Callable[[str], None]) -> Iterato
         catalogue = coordinator.index().scan()
         if coordinator.kind == "jar" and catalogue.entries:
             targets.append((name, SimpleNamespace(dag_id="", task_id="")))
-        for bundle in list(catalogue.bundles())[:_MOST_PROBES]:
+        for bundle in list(catalogue.bundles())[:_MAX_PROBES]:
             for dag_id in list(bundle.metadata.dags)[:1]:
                 targets.append((str(bundle.path), SimpleNamespace(dag_id=dag_id, task_id="")))
     for subject, what in targets:
@@ -133,7 +137,7 @@ def _probes(name: str, coordinator: Any, tell: Callable[[str], None]) -> Iterato
         try:
             prepared = coordinator.prepare(what)
         except HandoffError as error:
-            # Two bundles of one Dag, a schema that is refused: said already, with the file.
+            # Duplicate bundles and unsupported schemas have already been reported.
             if coordinator.kind == "jar" or coordinator.finds_itself:
                 yield Finding("not-launched", "error", subject, str(error), "see the message")
             continue

@@ -1,4 +1,4 @@
-"""What the doctor says: one sentence about one thing, and what to do."""
+"""The result type for deployment checks."""
 
 from __future__ import annotations
 
@@ -10,13 +10,14 @@ Level = Literal["ok", "warning", "error"]
 
 @dataclass(frozen=True)
 class Finding:
-    """One result of one check.
+    """
+    The result of one check.
 
-    :param check: its name, the same for the same mistake.
-    :param level: ``error`` where something does not work.
-    :param subject: what was looked at, as the configuration calls it.
-    :param said: what was expected and what was found.
-    :param advice: what to do; empty where nothing is to be done.
+    :param check: A stable code for this kind of result.
+    :param level: The severity. ``error`` means that something does not work.
+    :param subject: The object that was checked, as named in the configuration.
+    :param said: A description of the result.
+    :param advice: The suggested fix, if any.
     """
 
     check: str

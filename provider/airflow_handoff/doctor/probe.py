@@ -1,4 +1,4 @@
-"""Start a bundle until both of its sockets are connected, and stop it there: its task's body never runs."""
+"""Check that a bundle starts and connects, without running a task."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from airflow_handoff.wire.messages import parse_request
 _GRACE = 1.0
 
 
-class _Mute:
-    """A supervisor that sends nothing: its program never hears of a task."""
+class _SilentSupervisor:
+    """A supervisor that never sends the startup details."""
 
     parse = staticmethod(parse_request)
 
@@ -24,36 +24,45 @@ class _Mute:
         self._run = run
 
     def connected(self) -> None:
-        """Both channels stand: that is all."""
+        """Stop the program as soon as it connects."""
         self._run.stop(None, _GRACE)
 
     def answer(self, request: object) -> tuple[None, None]:
-        """Return what is not sent."""
+        """Return an empty reply, which is never sent."""
         return None, None
 
     def received(self, *_: object, **__: object) -> None:
-        """Pass over what it says."""
+        """Ignore the event."""
 
-    object_to = send = log = emit = received
+    on_invalid = send = log = emit = received
 
 
 def probe(subject: str, coordinator: Any, launch: Launch, environment: dict[str, str]) -> Finding:
-    """Start what a coordinator would start.
+    """
+    Start a program as its coordinator would, and report whether it connects.
 
-    :param environment: all that the program sees.
+    :param environment: The complete environment of the program.
     """
     began = time.monotonic()
     try:
         with Run() as run:
             run.launch(coordinator.settings, Prepared(launch, environment=environment))
-            failure = run.serve(_Mute(run), dict).failure
+            failure = run.serve(_SilentSupervisor(run), dict).failure
     except LaunchError as error:
         failure = str(error)
     else:
         if run.started is not None:
-            said = f"connected after {run.started - began:.1f} s, and was stopped there"
-            return Finding("connects", "ok", subject, said)
-    said = masked(str(failure))
-    if "did not connect within" in said:
-        return Finding("slow-start", "error", subject, said, "raise task_startup_timeout if it needs longer")
-    return Finding("dies-at-start", "error", subject, said, "run it by hand: it must speak the wire")
+            message = f"connected after {run.started - began:.1f} s"
+            return Finding("connects", "ok", subject, message)
+    message = masked(str(failure))
+    if "did not connect within" in message:
+        return Finding(
+            "slow-start", "error", subject, message, "raise task_startup_timeout if it needs longer"
+        )
+    return Finding(
+        "dies-at-start",
+        "error",
+        subject,
+        message,
+        "debug it with `handoff run`; it must implement the wire protocol",
+    )

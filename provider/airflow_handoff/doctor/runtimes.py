@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import difflib
 import os
 import re
 import shutil
 import subprocess
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -18,34 +17,35 @@ from airflow_handoff.compat.foreign import known_schema_versions
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.coordinators.launch import SchemaRefused, apply_policy
 from airflow_handoff.doctor.finding import Finding
-from airflow_handoff.process.guard import ORPHAN_GRACE
 from airflow_handoff.process.leftovers import abandoned
+from airflow_handoff.process.watchdog import ORPHAN_GRACE
+from airflow_handoff.suggestions import did_you_mean
 
-#: How a problem that a coordinator tells of itself is called, by a word of it.
+#: Maps a phrase in a coordinator's configuration error to a check code and advice.
 _PROBLEMS = (
-    ("it does not take", "misspelt-keyword", "correct the keyword in kwargs"),
-    ("dag_bundle_name were given", "root-and-dag-bundle", "keep one of the two"),
+    ("unknown keyword", "misspelt-keyword", "correct the keyword in kwargs"),
+    ("mutually exclusive", "root-and-dag-bundle", "remove one of the two"),
     ("", "wrong-value", "correct the value in kwargs"),
 )
-#: A root with more entries is not the folder of programs that somebody meant.
+#: A bundle directory with more entries than this is probably misconfigured.
 MOST_ENTRIES = 100_000
 _INTERPRETERS = ("java_executable", "node_executable", "python_executable")
 
 
 def load(section: str, option: str) -> tuple[Mapping[str, Any], list[Finding]]:
-    """Read a setting that maps names to something."""
+    """Read an option that contains a JSON object."""
     try:
         found = deployment.configured(section, option)
     except ValueError as error:
-        return {}, [Finding("not-json", "error", f"[{section}] {option}", str(error), "write JSON")]
+        return {}, [Finding("not-json", "error", f"[{section}] {option}", str(error), "use valid JSON")]
     if isinstance(found, Mapping):
         return found, []
-    said = f"a mapping was expected and a {type(found).__name__} came"
-    return {}, [Finding("not-json", "error", f"[{section}] {option}", said, "write a JSON mapping")]
+    message = f"expected a JSON object, got {type(found).__name__}"
+    return {}, [Finding("not-json", "error", f"[{section}] {option}", message, "use a JSON object")]
 
 
 def make(section: str, option: str, specs: Mapping[str, Any]) -> tuple[dict[str, Any], list[Finding]]:
-    """Make every coordinator of a setting; those that can be made, and what is wrong with the others."""
+    """Instantiate the coordinators in an option, and return the valid ones and the findings."""
     made: dict[str, Any] = {}
     findings: list[Finding] = []
     for name in specs:
@@ -60,12 +60,12 @@ def make(section: str, option: str, specs: Mapping[str, Any]) -> tuple[dict[str,
         try:
             coordinator = _instantiate(specs[name])
         except Exception as error:
-            said = f"cannot be made: {type(error).__name__}: {error}"
-            findings.append(Finding("wrong-value", "error", subject, said, "correct its kwargs"))
+            message = f"cannot be instantiated: {type(error).__name__}: {error}"
+            findings.append(Finding("wrong-value", "error", subject, message, "correct its kwargs"))
             continue
         problems = [_problem(subject, one) for one in getattr(coordinator, "problems", ())]
         findings += problems or [Finding("coordinator", "ok", subject, type(coordinator).__name__)]
-        findings += [*_generous(subject, coordinator), *_stock(subject, coordinator)]
+        findings += [*_broad_pass_env(subject, coordinator), *_stock(subject, coordinator)]
         if not problems:
             made[name] = coordinator
     return made, findings
@@ -78,81 +78,93 @@ def _instantiate(spec: Mapping[str, Any]) -> Any:
     return getattr(importlib.import_module(module), name)(**dict(spec.get("kwargs") or {}))
 
 
-def _problem(subject: str, said: str) -> Finding:
-    check, advice = next((check, advice) for word, check, advice in _PROBLEMS if word in said)
-    return Finding(check, "error", subject, said, advice)
+def _problem(subject: str, message: str) -> Finding:
+    check, advice = next((check, advice) for word, check, advice in _PROBLEMS if word in message)
+    return Finding(check, "error", subject, message, advice)
 
 
 def _stock(subject: str, coordinator: Any) -> Iterator[Finding]:
     if type(coordinator).__module__.startswith("airflow.sdk."):
-        said = (
-            "it is Airflow's own coordinator: it heeds no execution_timeout, hands its whole environment to "
-            "each program, secrets too, and leaves a program's children behind"
+        message = (
+            "Airflow's built-in coordinator ignores execution_timeout, passes its entire environment "
+            "(including secrets) to programs, and leaves their child processes running"
         )
         name = type(coordinator).__name__
         yield Finding(
             "stock-coordinator",
             "warning",
             subject,
-            said,
-            f"airflow_handoff.coordinators.{name} takes the same programs",
+            message,
+            f"use airflow_handoff.coordinators.{name}, which runs the same programs",
         )
 
 
-def _generous(subject: str, coordinator: Any) -> Iterator[Finding]:
+def _broad_pass_env(subject: str, coordinator: Any) -> Iterator[Finding]:
     for pattern in getattr(coordinator, "pass_env", ()):
         if str(pattern) in ("*", "AIRFLOW*", "AIRFLOW__*"):
-            said = f"pass_env has {pattern!r}, which hands Airflow's own secrets to every program"
-            yield Finding("environment", "warning", subject, said, "name those that the program needs")
+            message = f"pass_env contains {pattern!r}, which exposes Airflow's secrets to every program"
+            yield Finding(
+                "environment", "warning", subject, message, "list only the variables that programs need"
+            )
 
 
-def queues(led: Mapping[str, Any], coordinators: Mapping[str, Any]) -> Iterator[Finding]:
-    """Check what leads queues to coordinators."""
-    for queue, key in led.items():
+def queues(routes: Mapping[str, Any], coordinators: Mapping[str, Any]) -> Iterator[Finding]:
+    """Check that each queue is routed to a configured coordinator."""
+    for queue, key in routes.items():
         if key not in coordinators:
             subject = f"[sdk] queue_to_coordinator {queue!r}"
-            said = (
-                f"it leads to {key!r}, which [sdk] coordinators does not have{near(str(key), coordinators)}"
+            message = (
+                f"coordinator {key!r} is not in [sdk] coordinators{did_you_mean(str(key), coordinators)}"
             )
-            yield Finding("unknown-coordinator", "error", subject, said, "correct one of the two names")
+            yield Finding("unknown-coordinator", "error", subject, message, "correct one of the two names")
 
 
-def used_queues(led: Mapping[str, Any], made: Mapping[str, Any]) -> Iterator[Finding]:
-    """Compare stub tasks with the queues that lead to a coordinator, and with its programs."""
+def used_queues(routes: Mapping[str, Any], made: Mapping[str, Any]) -> Iterator[Finding]:
+    """Check that each stub task has a coordinator and a program."""
     try:
         used = deployment.used_queues()
     except Exception as error:
-        said = f"the Dags' queues could not be read from the database: {type(error).__name__}"
-        yield Finding("queues-unread", "warning", "Dags", said, "run it where the database can be reached")
+        message = f"cannot read task queues from the database: {type(error).__name__}"
+        yield Finding(
+            "queues-unread", "warning", "Dags", message, "run the doctor on a host with database access"
+        )
         return
     for queue, tasks in sorted(used.items()):
         subject = f"queue {queue!r}"
-        if queue in led:
+        if queue in routes:
             yield Finding(
                 "queue",
                 "ok",
                 subject,
-                f"{len(tasks)} stub task{'s' * (len(tasks) != 1)}, led to {led[queue]!r}",
+                f"{len(tasks)} stub task{'s' * (len(tasks) != 1)}, routed to {routes[queue]!r}",
             )
-            yield from _without_program(made.get(str(led[queue])), tasks)
-            yield from _unheeded(tasks)
+            yield from _without_program(made.get(str(routes[queue])), tasks)
+            yield from _ignored_options(tasks)
             continue
         shown = ", ".join(f"{task.dag_id}.{task.task_id}" for task in tasks[:5])
-        said = f"no coordinator takes it, its stub tasks will fail ({shown}){near(queue, led)}"
-        yield Finding("misspelt-queue", "error", subject, said, "correct it, or lead it to a coordinator")
+        message = (
+            f"not routed to a coordinator, so its stub tasks will fail ({shown}){did_you_mean(queue, routes)}"
+        )
+        yield Finding(
+            "misspelt-queue",
+            "error",
+            subject,
+            message,
+            "correct the name, or add it to [sdk] queue_to_coordinator",
+        )
 
 
-def _unheeded(tasks: Sequence[deployment.Stub]) -> Iterator[Finding]:
-    """Name what a Dag gives its stubs in vain."""
+def _ignored_options(tasks: Sequence[deployment.Stub]) -> Iterator[Finding]:
+    """Report task options that have no effect on stubs."""
     for task in tasks:
-        if task.unheeded:
-            said = f"the Dag gives it what Airflow heeds in a Python task only: {', '.join(task.unheeded)}"
-            advice = "run the program with @task.runtime, or let it do the same itself"
-            yield Finding("unheeded", "warning", f"{task.dag_id}.{task.task_id}", said, advice)
+        if task.ignored_options:
+            message = f"Airflow applies these options to Python tasks only: {', '.join(task.ignored_options)}"
+            advice = "use @task.runtime, or implement the behavior in the program"
+            yield Finding("unheeded", "warning", f"{task.dag_id}.{task.task_id}", message, advice)
 
 
 def _without_program(coordinator: Any, tasks: Sequence[deployment.Stub]) -> Iterator[Finding]:
-    """Find stub tasks whose program is not there, or does not have them; jars do not say what they have."""
+    """Find stub tasks that no bundle implements. JARs are skipped because they do not declare tasks."""
     if not isinstance(coordinator, Language) or coordinator.finds_itself or not coordinator.roots:
         return
     held = {
@@ -163,109 +175,107 @@ def _without_program(coordinator: Any, tasks: Sequence[deployment.Stub]) -> Iter
     for dag_id, task_id, _ in tasks if held else ():
         there = held.get(dag_id)
         if there is None:
-            said = f"no program has its Dag{near(dag_id, held)}"
+            message = f"no bundle contains this Dag{did_you_mean(dag_id, held)}"
         elif there and task_id not in there:
-            said = f"the program of its Dag does not have it{near(task_id, there)}"
+            message = f"the Dag's bundle does not contain this task{did_you_mean(task_id, there)}"
         else:
             continue
-        advice = "correct the name in the Dag or in the program, or put the program there"
-        yield Finding("no-program", "error", f"{dag_id}.{task_id}", said, advice)
-
-
-def near(wrong: str, valid: Iterable[str]) -> str:
-    """Return the nearest valid name as the end of a sentence."""
-    found = difflib.get_close_matches(wrong, [str(one) for one in valid], n=1)
-    return f"; did you mean {found[0]!r}?" if found else ""
+        advice = "correct the name in the Dag or the program, or deploy the bundle"
+        yield Finding("no-program", "error", f"{dag_id}.{task_id}", message, advice)
 
 
 def interpreters(name: str, coordinator: Any) -> Iterator[Finding]:
-    """Find the interpreter of a runtime and ask it for its version."""
+    """Check that a runtime's interpreter exists and reports its version."""
     for attribute in _INTERPRETERS:
         command = getattr(coordinator, attribute, None)
         if not isinstance(command, str):
             continue
         path = shutil.which(command)
         if path is None:
-            said = f"{attribute} is {command!r}, which is neither on PATH nor an executable file"
+            message = f"{attribute} is {command!r}, which is neither on PATH nor an executable file"
             yield Finding(
-                "no-interpreter", "error", name, said, f"install it, or set {attribute} to its path"
+                "no-interpreter", "error", name, message, f"install it, or set {attribute} to its path"
             )
             continue
         try:
-            done = subprocess.run(  # noqa: S603  # what the configuration names
+            done = subprocess.run(  # noqa: S603  # The configured interpreter.
                 [path, "-version" if attribute == "java_executable" else "--version"],
                 capture_output=True, text=True, timeout=30, check=False,
             )  # fmt: skip
         except (OSError, subprocess.TimeoutExpired) as error:
             yield Finding(
-                "no-interpreter", "error", name, f"{path} does not answer: {error}", "run it by hand"
+                "no-interpreter", "error", name, f"cannot run {path}: {error}", "try running it manually"
             )
             continue
-        told = (done.stdout + done.stderr).strip().partition("\n")[0]
+        output = (done.stdout + done.stderr).strip().partition("\n")[0]
         if done.returncode:
-            yield Finding("no-interpreter", "error", name, f"{path} failed: {told[:200]}", "run it by hand")
+            yield Finding(
+                "no-interpreter", "error", name, f"{path} failed: {output[:200]}", "try running it manually"
+            )
         else:
-            yield Finding("interpreter", "ok", name, f"{path}: {told}")
+            yield Finding("interpreter", "ok", name, f"{path}: {output}")
 
 
 def modules(name: str, coordinator: Any) -> Iterator[Finding]:
-    """Look for the file of a runtime that runs one: its program connects before it reads the file."""
+    """Check that a runtime's module file exists. The probe cannot, because the SDK connects first."""
     module = getattr(coordinator, "module", None)
     if isinstance(module, (str, Path)) and str(module).endswith(".py") and not Path(module).is_file():
-        said = f"module is {str(module)!r}, and there is no such file"
-        yield Finding("no-module", "error", name, said, "put it there, or correct the path")
+        message = f"the module file {str(module)!r} does not exist"
+        yield Finding("no-module", "error", name, message, "deploy the file, or correct the path")
 
 
 def bundles(name: str, coordinator: Any) -> Iterator[Finding]:
-    """List the bundles of a runtime with a verdict on each."""
+    """Check each bundle of a runtime."""
     if not isinstance(coordinator, Language) or coordinator.finds_itself:
         return
     if not coordinator.roots:
         where = getattr(coordinator, "dag_bundle_name", None) or "the Dag bundle of each task"
-        yield Finding("bundles", "ok", name, f"looks for programs in {where}")
+        yield Finding("bundles", "ok", name, f"searches for programs in {where}")
         return
     missing = [root for root in coordinator.roots if not root.exists()]
     for root in missing:
-        said = f"{coordinator.root_name} names {root}, which is not there"
-        yield Finding("no-root", "error", name, said, "make the folder, or correct the path")
+        message = f"the {coordinator.root_name} directory {root} does not exist"
+        yield Finding("no-root", "error", name, message, "create the directory, or correct the path")
     for root in coordinator.roots:
         if holds_more_than(MOST_ENTRIES, root):
-            said = f"{root} has more than {MOST_ENTRIES:,} entries: each task start walks through all of them"
-            yield Finding("root-too-large", "error", name, said, "name the folder that has the programs only")
+            message = f"{root} has more than {MOST_ENTRIES:,} entries, which are scanned for every task"
+            yield Finding(
+                "root-too-large", "error", name, message, "use a directory that contains only bundles"
+            )
             return
     catalogue = coordinator.index().scan()
     for one in catalogue.rejected:
         edited = "changed after packing" in one.reason
         check = "bundle-edited" if edited else "bundle-rejected"
-        yield Finding(check, "error", str(one.path), one.reason, "pack it again, or take it away")
-    # What is not there was said, once.
+        yield Finding(check, "error", str(one.path), one.reason, "pack it again, or remove it")
+    # Missing directories were reported above.
     for one in (one for one in catalogue.unreadable if one.path not in missing):
-        yield Finding("no-root", "error", str(one.path), one.reason, "let the worker's user read it")
+        yield Finding("no-root", "error", str(one.path), one.reason, "give the worker's user read access")
     yield from _duplicates(name, catalogue)
     yield from _schemas(coordinator, catalogue)
     there = [root for root in coordinator.roots if root not in missing]
     if there and not catalogue.entries and not catalogue.rejected:
         places = ", ".join(map(str, there))
-        yield Finding("no-bundles", "warning", name, f"no bundle lies in {places}", "put the programs there")
+        yield Finding("no-bundles", "warning", name, f"no bundles found in {places}", "deploy the bundles")
 
 
 def left_behind() -> Iterator[Finding]:
-    """Name the processes of programs whose task and guard were both killed: nobody else ends them."""
+    """Report orphaned processes whose task and watchdog were both killed."""
     found = abandoned()
     if found:
-        # Where only the task was killed, its guard is about to clear them.
+        # If only the task was killed, its watchdog is about to terminate them.
         time.sleep(2 * ORPHAN_GRACE)
         found = {pid: command for pid, command in abandoned().items() if pid in found}
     if found:
         shown = ", ".join(f"{pid} ({command})" for pid, command in sorted(found.items()))
-        said = f"their task is gone, and so is what would have ended them: {shown}"
+        message = f"still running after their task and watchdog exited: {shown}"
         yield Finding(
-            "left-behind", "warning", "processes", said, f"kill {' '.join(map(str, sorted(found)))}"
+            "left-behind", "warning", "processes", message, f"kill {' '.join(map(str, sorted(found)))}"
         )
 
 
 def holds_more_than(limit: int, root: Path) -> bool:
-    """Say whether there are more than *limit* entries below a folder; looks at no more of them."""
+    """Return whether a directory tree has more than *limit* entries, stopping at the limit."""
     seen, folders = 0, [str(root)]
     while folders:
         try:
@@ -288,8 +298,8 @@ def _duplicates(name: str, catalogue: Catalogue) -> Iterator[Finding]:
             held.setdefault(dag_id, []).append(str(bundle.path))
     for dag_id, paths in held.items():
         if len(paths) > 1:
-            said = f"the Dag {dag_id!r} is in more than one bundle: {' and '.join(paths)}"
-            yield Finding("bundle-duplicate", "error", name, said, "remove all but one")
+            message = f"the Dag {dag_id!r} is in more than one bundle: {' and '.join(paths)}"
+            yield Finding("bundle-duplicate", "error", name, message, "remove all but one")
 
 
 def _schemas(coordinator: Any, catalogue: Catalogue) -> Iterator[Finding]:
@@ -306,12 +316,12 @@ def _schemas(coordinator: Any, catalogue: Catalogue) -> Iterator[Finding]:
             yield Finding("schema-skew", "error", str(bundle.path), str(refused), "set schema_policy")
             continue
         if chosen != spoken:
-            advice = "rebuild it with an SDK for this Airflow if it misbehaves"
+            advice = "if tasks fail, rebuild it with an SDK for this Airflow version"
             yield Finding("schema-skew", "warning", str(bundle.path), decided, advice)
         else:
             yield Finding("bundle", "ok", str(bundle.path), f"{held}: {decided}")
 
 
 def masked(text: str) -> str:
-    """Leave out what looks like a secret in what a program printed."""
+    """Mask values that look like secrets in a program's output."""
     return re.sub(r"(?i)((?:password|secret|token|key)\S*\s*[=:]\s*)\S+", r"\1***", text)

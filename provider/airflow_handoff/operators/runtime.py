@@ -1,7 +1,8 @@
-"""Run a program in another language from a Python task, on every Airflow version.
+"""
+Run a non-Python program from a Python task, on any supported Airflow version.
 
-The program is the one that a coordinator would run: it speaks the same wire, and asks, logs and ends in the
-same way. Its requests go through the supervisor of the Python task that hosts it.
+The program is the same one that a coordinator would run, and uses the same wire protocol. Its requests are
+forwarded to the supervisor of the Python task.
 """
 
 from __future__ import annotations
@@ -10,7 +11,6 @@ from airflow_handoff.compat.versions import require_airflow
 
 require_airflow("airflow_handoff.operators.runtime")
 
-import difflib  # noqa: E402
 import dis  # noqa: E402
 import importlib  # noqa: E402
 import inspect  # noqa: E402
@@ -33,12 +33,13 @@ from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_fa
 from airflow_handoff.coordinators.arguments import (  # noqa: E402
     InvalidArguments,
     bind_arguments,
+    check_accepts_arguments,
     check_names,
-    check_taken,
 )
 from airflow_handoff.coordinators.launch import CoordinatorMisconfigured, prepare_safely  # noqa: E402
 from airflow_handoff.exceptions import LaunchError  # noqa: E402
 from airflow_handoff.process import boot  # noqa: E402
+from airflow_handoff.suggestions import did_you_mean  # noqa: E402
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -47,35 +48,36 @@ if TYPE_CHECKING:
     from airflow_handoff.coordinators.base import SubprocessCoordinator
     from airflow_handoff.coordinators.run import Ended, Run
 
-#: Where names of runtimes are looked up, in this order.
+#: The configuration options in which runtime names are looked up, in order.
 PLACES = (("handoff", "runtimes"), ("sdk", "coordinators"))
-_OURS = tuple(
+_BUILT_IN = tuple(
     f"airflow_handoff.coordinators.{name}"
     for name in ("ExecutableCoordinator", "JavaCoordinator", "NodeCoordinator", "PythonCoordinator")
 )
-#: Marks of values that Airflow would decode where it serializes a task's result.
+#: Keys that Airflow's serializer reserves in a task's result.
 _MARKED = ("__classname__", "__id__")
 _NOTHING: Any = object()
 
 
 class ProgramFailed(AirflowException):
-    """The program ended without a result, or asked for another attempt."""
+    """Raised when the program exits without a result or requests a retry."""
 
 
 class ProgramReportedFailure(AirflowFailException):
-    """The program reported that it failed for good; retries that are left do not matter."""
+    """Raised when the program reports a failure that must not be retried."""
 
 
 class ExternalRuntimeOperator(BaseOperator):
-    """Runs a program in another language and returns what it returns.
+    """
+    Run a non-Python program and return its result.
 
-    The program finds the task by the ids of this Dag and this task, as it would under a coordinator.
+    As with a coordinator, the program selects the task by Dag ID and task ID.
 
-    :param runtime: a key of ``[handoff] runtimes`` (or of ``[sdk] coordinators``); or the class of a
-        coordinator, as a path; or a coordinator.
-    :param runtime_kwargs: keyword arguments of the class, over those that are configured.
-    :param arguments: name to value, templated; values of other tasks may be among them. The program gets them
-        in this order, as JSON.
+    :param runtime: A key in ``[handoff] runtimes`` or ``[sdk] coordinators``, the class path of a
+        coordinator, or a coordinator instance.
+    :param runtime_kwargs: Keyword arguments for the coordinator, which override the configured ones.
+    :param arguments: The arguments for the program, which can include the results of upstream tasks. They are
+        sent in order as JSON. (templated)
     """
 
     template_fields: Sequence[str] = ("arguments", "runtime_kwargs")
@@ -96,46 +98,47 @@ class ExternalRuntimeOperator(BaseOperator):
         self.arguments = arguments if arguments is None else dict(arguments)
         if isinstance(arguments, Mapping):
             check_names(list(arguments))
-            self._check_taken(arguments)
+            self._check_accepts_arguments(arguments)
 
     def render_template_fields(self, context: Context, jinja_env: Any = None) -> None:
-        """Render, while the program's guard boots: next Airflow tells its server what was rendered."""
+        """Render the templates, and start the watchdog so that it boots while Airflow stores them."""
         boot.boot_ahead(context.get("ti"))
         super().render_template_fields(context, jinja_env)
 
     def execute(self, context: Context) -> Any:
-        """Run the program from its start."""
+        """Run the program."""
         return self._run(context, None)
 
     def resume_execution(self, next_method: str, next_kwargs: dict[str, Any] | None, context: Context) -> Any:
-        """Run the program once more, told where it had parked.
+        """
+        Run the program again to resume a suspended task.
 
-        :param next_method: any text, the program's own.
+        :param next_method: The name that the program specified when it suspended the task.
         """
         if next_method == FAIL_METHOD:
             return super().resume_execution(next_method, next_kwargs, context)
         return self._run(context, (next_method, next_kwargs or {}))
 
     def on_kill(self) -> None:
-        """End the program with its whole tree; what runs it then raises."""
+        """Terminate the program and its descendants, which makes ``execute`` raise."""
         run: Run | None = self.__dict__.get("_running")
         if run is not None:
-            run.kill("The task was told to stop while the program ran.")
+            run.kill("The task was terminated while the program was running.")
 
-    def _check_taken(self, names: Collection[str]) -> None:
-        """Refuse, as the Dag is parsed, arguments that the program would never see."""
+    def _check_accepts_arguments(self, names: Collection[str]) -> None:
+        """Check at parse time that the program can receive arguments."""
         if not names:
             return
         try:
             runtime = resolve_runtime(self.runtime, self.runtime_kwargs)
         except Exception:
-            return  # Runtimes may be configured and installed on workers only: there the task says it.
-        check_taken(runtime, names)
+            return  # The runtime may exist only on workers, where the check is repeated.
+        check_accepts_arguments(runtime, names)
         try:
             launch = runtime.find(self.dag_id, self.task_id)
         except Exception:
-            return  # So may be their programs.
-        check_taken(runtime, names, launch)
+            return  # The program may also exist only on workers.
+        check_accepts_arguments(runtime, names, launch)
 
     def _arguments(self, context: Context) -> Mapping[str, Any]:
         return self.arguments or {}
@@ -145,7 +148,7 @@ class ExternalRuntimeOperator(BaseOperator):
         from airflow_handoff.coordinators.run import Run
 
         ti: Any = context["ti"]
-        airflow = _HoldsResult(TaskBridge(), ti)
+        airflow = _ResultCapture(TaskBridge(), ti)
         try:
             with Run(boot.take_waiting(ti), final=False) as run:
                 self.__dict__["_running"] = run
@@ -159,7 +162,11 @@ class ExternalRuntimeOperator(BaseOperator):
         return self._conclude(ended, airflow)
 
     def _serve(
-        self, run: Run, airflow: _HoldsResult, context: Context, resumed: tuple[str, Mapping[str, Any]] | None
+        self,
+        run: Run,
+        airflow: _ResultCapture,
+        context: Context,
+        resumed: tuple[str, Mapping[str, Any]] | None,
     ) -> Ended:
         from airflow_handoff.coordinators.telemetry import ProgramRun
 
@@ -168,27 +175,27 @@ class ExternalRuntimeOperator(BaseOperator):
         arguments = self._arguments(context)
         bindings = bind_arguments(arguments)
         bundle = getattr(ti, "bundle_instance", None)
-        seen = ProgramRun(runtime.settings.name, ti)
+        telemetry = ProgramRun(runtime.settings.name, ti)
         state = "failed"
         try:
             prepared = prepare_safely(
                 lambda: runtime.prepare(ti, bundle_info=bundle, arguments=tuple(arguments))
             )
-            run.launch(runtime.settings, prepared, seen.launching)
+            run.launch(runtime.settings, prepared, telemetry.launching)
             from airflow_handoff.compat.bridge import startup_details  # while the program boots
             from airflow_handoff.coordinators.supervisor import AirflowSupervisor
 
             ended = run.serve(
-                AirflowSupervisor(airflow, seen),
+                AirflowSupervisor(airflow, telemetry),
                 lambda: startup_details(ti, resumed=resumed, bindings=bindings),
             )
             state = state if ended.report is None else ended.report.state
         finally:
-            seen.ended(run.host.exit_code, state)
+            telemetry.ended(run.host.exit_code, state)
         return ended
 
-    def _conclude(self, ended: Ended, airflow: _HoldsResult) -> Any:
-        """Return or raise what makes Airflow do what the program said."""
+    def _conclude(self, ended: Ended, airflow: _ResultCapture) -> Any:
+        """Convert the program's outcome into the equivalent return value or Airflow exception."""
         from airflow_handoff.compat.bridge import ending
 
         report, body = ended.report, ended.body or {}
@@ -200,18 +207,18 @@ class ExternalRuntimeOperator(BaseOperator):
             return None if airflow.result is _NOTHING else airflow.result
         if kind == "RetryTask":
             raise ProgramFailed(
-                f"To be tried again: {body.get('retry_reason') or 'the program gave no reason'}"
+                f"The task will be retried: {body.get('retry_reason') or 'the program gave no reason'}"
             )
         if kind == "RescheduleTask":
             soonest = datetime.now(timezone.utc) + settle_time(rescheduled=True)
-            raise AirflowRescheduleException(max(_moment(body["reschedule_date"]), soonest))  # type: ignore[no-untyped-call]
+            raise AirflowRescheduleException(max(_as_datetime(body["reschedule_date"]), soonest))  # type: ignore[no-untyped-call]
         if kind in ("DeferTask", "AwaitInputTask"):
-            self._park(kind, report, body, airflow.bridge)
+            self._suspend(kind, report, body, airflow.bridge)
         if body.get("state") == "failed":
             raise ProgramReportedFailure("The program reported that it failed.")
         raise AirflowSkipException(f"The program reported {body.get('state')}.")
 
-    def _park(self, kind: str, report: Any, body: Mapping[str, Any], bridge: Any) -> None:
+    def _suspend(self, kind: str, report: Any, body: Mapping[str, Any], bridge: Any) -> None:
         from airflow_handoff.compat.bridge import revived
 
         method = str(report.next_method)
@@ -237,12 +244,12 @@ class ExternalRuntimeOperator(BaseOperator):
         park(self, trigger=trigger, method_name=method, kwargs={}, timeout=timeout)
 
 
-def _moment(value: Any) -> datetime:
+def _as_datetime(value: Any) -> datetime:
     return value if isinstance(value, datetime) else datetime.fromisoformat(str(value).replace("Z", "+00:00"))
 
 
-class _HoldsResult:
-    """Answers a program through the supervisor of its Python task, but holds what the task itself returns."""
+class _ResultCapture:
+    """Forwards requests to the supervisor, but captures the return value for the operator to return."""
 
     def __init__(self, bridge: TaskBridge, ti: Any) -> None:
         self.bridge = bridge
@@ -253,7 +260,7 @@ class _HoldsResult:
         self._where["map_index"] = -1 if index is None else index
 
     def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
-        """Do what a request asks for; there is always a reply."""
+        """Handle a request. Errors are returned as replies."""
         kind = type(model).__name__
         if kind in ("SetXCom", "GetXCom", "DeleteXCom") and self._is_result(model):
             if kind == "SetXCom" and _returnable(model.value):
@@ -268,7 +275,7 @@ class _HoldsResult:
         return model.key == "return_value" and where == self._where
 
     def push_result(self, request_id: int = 0) -> None:
-        """Push a value that was held, where the task will not return it."""
+        """Push the captured value as an XCom instead of returning it from the operator."""
         if self.result is not _NOTHING:
             body = {"type": "SetXCom", "key": "return_value", "value": self.result, **self._where}
             self.result = _NOTHING
@@ -276,7 +283,7 @@ class _HoldsResult:
 
 
 def _returnable(value: Any) -> bool:
-    """Whether a value comes out of a Python task as it went in."""
+    """Return whether a Python task can return the value unchanged."""
     stack = [value]
     while stack:
         item = stack.pop()
@@ -290,7 +297,7 @@ def _returnable(value: Any) -> bool:
 
 
 class RuntimeFunctionOperator(DecoratedOperator, ExternalRuntimeOperator):
-    """What ``@task.runtime`` makes of a function: its parameters are the arguments, its body is never run."""
+    """The operator for ``@task.runtime``. The function only declares arguments and is never called."""
 
     template_fields: Sequence[str] = ("op_args", "op_kwargs", "runtime_kwargs")
     template_fields_renderers: ClassVar[dict[str, str]] = {"op_args": "py", "op_kwargs": "py"}
@@ -299,14 +306,14 @@ class RuntimeFunctionOperator(DecoratedOperator, ExternalRuntimeOperator):
     def __init__(self, *, python_callable: Callable[..., Any], **kwargs: Any) -> None:
         check_function(python_callable)
         super().__init__(python_callable=python_callable, **kwargs)
-        self._check_taken(inspect.signature(python_callable).parameters)
+        self._check_accepts_arguments(inspect.signature(python_callable).parameters)
 
     def execute(self, context: Context) -> Any:
-        """Run the program; not the function."""
+        """Run the program instead of the function."""
         return ExternalRuntimeOperator.execute(self, context)
 
     def _arguments(self, context: Context) -> Mapping[str, Any]:
-        """Return what ``@task`` would call the function with; at parse Airflow has seen it complete."""
+        """Return the arguments that ``@task`` would pass. Airflow has validated them at parse time."""
         signature = inspect.signature(self.python_callable)
         bound = signature.bind_partial(*self.op_args, **self.op_kwargs)
         values: Mapping[str, Any] = context
@@ -318,23 +325,24 @@ class RuntimeFunctionOperator(DecoratedOperator, ExternalRuntimeOperator):
 
 
 def check_function(function: Callable[..., Any]) -> None:
-    """Refuse a function that cannot stand for a program.
+    """
+    Check that a function is a valid declaration for ``@task.runtime``.
 
-    :raises InvalidArguments: for a body, for parameters that take any number, for names that fold together.
+    :raises InvalidArguments: If it has a body, variadic parameters or colliding parameter names.
     """
     parameters = inspect.signature(function).parameters
     for parameter in parameters.values():
         if parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD):
             raise InvalidArguments(
-                f"{function.__name__} takes {str(parameter).partition(':')[0]}: a program has a fixed list "
-                "of parameters, name each"
+                f"{function.__name__} takes {str(parameter).partition(':')[0]}, but programs have a "
+                "fixed list of parameters. Declare each one by name."
             )
     check_names(list(parameters))
     code = getattr(function, "__code__", None)
     if code is not None and any(_does_something(one) for one in dis.get_instructions(code)):
         raise InvalidArguments(
-            f"{function.__name__} has a body, which would never run: the program is the body; "
-            "write ... in its place"
+            f"{function.__name__} has a body, which would never run because the program implements the "
+            "task. Replace the body with `...`."
         )
 
 
@@ -345,19 +353,20 @@ def _does_something(instruction: dis.Instruction) -> bool:
 
 
 def function_decorator(operator: type[Any], **kwargs: Any) -> Any:
-    """Return Airflow's decorator that makes tasks of an operator out of functions."""
+    """Return a TaskFlow decorator for an operator class."""
     return task_decorator_factory(decorated_operator_class=operator, **kwargs)
 
 
-# -- from a name in a Dag to the coordinator that runs the program
+# -- resolving runtime names
 
 
 def resolve_runtime(runtime: Any, kwargs: Mapping[str, Any]) -> Any:
-    """Return the coordinator that a task names.
+    """
+    Return the coordinator for a task's ``runtime`` argument.
 
-    :param runtime: a key of the configuration, the path of a class, or a coordinator.
-    :param kwargs: over those of the configuration.
-    :raises CoordinatorMisconfigured: with the entry, the key and the nearest right name.
+    :param runtime: A configuration key, a class path or a coordinator instance.
+    :param kwargs: Overrides for the configured keyword arguments.
+    :raises CoordinatorMisconfigured: If the runtime is unknown or its configuration is invalid.
     """
     if not isinstance(runtime, str):
         return runtime
@@ -367,10 +376,10 @@ def resolve_runtime(runtime: Any, kwargs: Mapping[str, Any]) -> Any:
     try:
         made = cls(**given)
     except TypeError as error:
-        raise CoordinatorMisconfigured(f"{where} and its kwargs do not fit: {error}") from error
+        raise CoordinatorMisconfigured(f"{where}, but its kwargs are invalid: {error}") from error
     if not hasattr(made, "prepare"):
         raise CoordinatorMisconfigured(
-            f"{where}, which cannot run inside of a Python task: it is no "
+            f"{where}, which cannot run in a Python task because it is not a subclass of "
             "airflow_handoff.coordinators.base.SubprocessCoordinator"
         )
     return made
@@ -391,10 +400,10 @@ def _spec(name: str) -> tuple[Mapping[str, Any], str]:
         names += found
     if "." in name:
         return {"classpath": name}, f"the runtime is {name!r}"
-    near = difflib.get_close_matches(name, names, n=1)
-    have = f"they have {', '.join(sorted(set(names)))}" if names else "they are empty"
-    hint = f"did you mean {near[0]!r}?" if near else have
-    raise CoordinatorMisconfigured(f"neither [handoff] runtimes nor [sdk] coordinators has {name!r}; {hint}")
+    hint = did_you_mean(name, names, or_list=True) or "; both are empty"
+    raise CoordinatorMisconfigured(
+        f"Runtime {name!r} is not in [handoff] runtimes or [sdk] coordinators{hint}"
+    )
 
 
 def _load(classpath: str, where: str) -> Any:
@@ -403,13 +412,10 @@ def _load(classpath: str, where: str) -> Any:
         cls = getattr(importlib.import_module(module), name)
     except (ImportError, ValueError) as error:
         raise CoordinatorMisconfigured(
-            f"{where}, which cannot be imported ({error}){_near(classpath)}"
+            f"{where}, which cannot be imported ({error}){did_you_mean(classpath, _BUILT_IN)}"
         ) from error
     except AttributeError as error:
-        raise CoordinatorMisconfigured(f"{where}, and there is no {name!r}{_near(classpath)}") from error
+        raise CoordinatorMisconfigured(
+            f"{where}, but the module has no {name!r}{did_you_mean(classpath, _BUILT_IN)}"
+        ) from error
     return cls
-
-
-def _near(classpath: str) -> str:
-    found = difflib.get_close_matches(classpath, _OURS, n=1)
-    return f"; did you mean {found[0]!r}?" if found else ""

@@ -1,8 +1,9 @@
-"""The only code that spawns a process or opens its sockets; it knows no Airflow and no wire.
+"""
+Process and socket management for runtimes, independent of Airflow and the wire protocol.
 
-A :class:`~airflow_handoff.process.host.Host` runs one runtime under a guard process and hands its bytes to a
-receiver; what the bytes mean is decided elsewhere. The names are loaded when they are asked for, so that a
-guard can boot (:mod:`airflow_handoff.process.boot`) while everything else is loaded.
+A :class:`~airflow_handoff.process.host.Host` runs one runtime under a watchdog process and passes its output
+to a receiver. Names are imported lazily, so that a watchdog can start (:mod:`airflow_handoff.process.boot`)
+while other modules load.
 """
 
 from __future__ import annotations
@@ -30,5 +31,5 @@ __all__ = ["Environment", "Host", "Phase", "Receiver", "allowed_environment"]
 
 def __getattr__(name: str) -> Any:
     if name not in _HOME:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}; it has {', '.join(_HOME)}")
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}; available: {', '.join(_HOME)}")
     return getattr(importlib.import_module(f"{__name__}.{_HOME[name]}"), name)

@@ -1,4 +1,4 @@
-"""The start of a guard process, before it is known what it will guard, or while its task is made ready."""
+"""Start the watchdog process early, in parallel with preparing the task."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from pathlib import Path
 from typing import Any
 
 from airflow_handoff.exceptions import LaunchError
-from airflow_handoff.process import guard
+from airflow_handoff.process import watchdog
 
-#: Environment variables that the guard's own interpreter may need to start.
-_GUARD_NEEDS = ("LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "PATH", "SYSTEMROOT")
+#: Environment variables that the watchdog's own interpreter may need to start.
+_WATCHDOG_ENV = ("LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "PATH", "SYSTEMROOT")
 
 
-#: Reads the guard's compiled code from its standard input and runs it.
-_BOOT = """# the guard of a language runtime, see airflow_handoff/process/guard.py
+#: Reads the watchdog's compiled code from its standard input and runs it.
+_BOOT = """# the watchdog of a language runtime, see airflow_handoff/process/watchdog.py
 import marshal, os
 size, data = int.from_bytes(os.read(0, 4), "big"), b""
 while len(data) < size:
@@ -30,22 +30,23 @@ exec(marshal.loads(data), {"__name__": "__main__"})
 
 
 @functools.cache
-def guard_code() -> bytes:
-    """Return the guard's code behind its length, as the interpreter has it already where that can be."""
-    loader: Any = getattr(guard.__spec__, "loader", None)
-    code = loader.get_code(guard.__name__) if hasattr(loader, "get_code") else None
+def watchdog_code() -> bytes:
+    """Return the watchdog's length-prefixed bytecode, from the bytecode cache if possible."""
+    loader: Any = getattr(watchdog.__spec__, "loader", None)
+    code = loader.get_code(watchdog.__name__) if hasattr(loader, "get_code") else None
     if code is None:
-        code = compile(Path(guard.__file__).read_bytes(), guard.__file__, "exec")
+        code = compile(Path(watchdog.__file__).read_bytes(), watchdog.__file__, "exec")
     data = marshal.dumps(code)
     return len(data).to_bytes(4, "big") + data
 
 
-class GuardBoot:
-    """A guard process that boots while its maker still looks for what to launch.
+class WatchdogBoot:
+    """
+    A watchdog process that starts while its parent determines what to launch.
 
-    It ends by itself when its maker is gone, or has thrown this away.
+    It exits when the parent exits or discards this object.
 
-    :raises LaunchError: where this system has no process, memory or descriptor left for it.
+    :raises LaunchError: If the system is out of processes, memory or file descriptors.
     """
 
     def __init__(self) -> None:
@@ -53,8 +54,8 @@ class GuardBoot:
             try:
                 self._start(opened)
             except OSError as error:
-                fix = "the worker is short of processes, memory or descriptors"
-                reason = f"no guard process could be started: {error.strerror or error}"
+                fix = "check the worker's limits on processes, memory and file descriptors"
+                reason = f"cannot start the watchdog process: {error.strerror or error}"
                 raise LaunchError(reason, fix=fix) from error
             self._opened = opened.pop_all()
 
@@ -75,47 +76,48 @@ class GuardBoot:
                 stdin=control.fileno(),
                 stdout=out_write,
                 stderr=err_write,
-                env={name: os.environ[name] for name in _GUARD_NEEDS if name in os.environ},
+                env={name: os.environ[name] for name in _WATCHDOG_ENV if name in os.environ},
                 start_new_session=True,
             )
         opened.callback(self._end)
-        self.control.sendall(guard_code())
+        self.control.sendall(watchdog_code())
 
     def _end(self) -> None:
-        """End and bury the guard; nothing was launched."""
+        """Kill and reap a watchdog that has not launched anything."""
         self.process.kill()
         self.process.wait()
 
     def keep(self) -> None:
-        """Leave the process and the descriptors to whoever has taken them."""
+        """Transfer ownership of the process and file descriptors to the caller."""
         self._opened.pop_all()
 
     def discard(self) -> None:
-        """End the guard, which was not needed."""
+        """Terminate the unused watchdog."""
         self._opened.close()
 
 
-# -- for the task that comes next
+# -- starting a watchdog for the next task
 
-#: The one guard that waits, and for whom: this process and the id of a task instance.
-_ready: tuple[int, str, GuardBoot] | None = None
+#: The waiting watchdog, with the PID of its parent and the ID of its task instance.
+_ready: tuple[int, str, WatchdogBoot] | None = None
 
 
 def boot_ahead(ti: Any) -> None:
-    """Let a guard boot for a task that runs next.
+    """
+    Start a watchdog for the task that is about to run.
 
-    Where the task does not come to run, the guard ends with this process, or as the next one begins.
+    If the task does not run, the watchdog exits with this process or when the next one starts.
     """
     global _ready
     discard_waiting()
-    if getattr(ti, "id", None) is None:  # nothing that runs
+    if getattr(ti, "id", None) is None:  # This is not a running task instance.
         return
-    with contextlib.suppress(LaunchError):  # the run tries once more, and says so
-        _ready = (os.getpid(), str(ti.id), GuardBoot())
+    with contextlib.suppress(LaunchError):  # The run retries and reports the error.
+        _ready = (os.getpid(), str(ti.id), WatchdogBoot())
 
 
-def take_waiting(ti: Any) -> GuardBoot | None:
-    """Return the guard that boots for a task, once."""
+def take_waiting(ti: Any) -> WatchdogBoot | None:
+    """Take ownership of the watchdog that was started for a task, if any."""
     global _ready
     if _ready is None or _ready[:2] != (os.getpid(), str(ti.id)):
         return None
@@ -124,7 +126,7 @@ def take_waiting(ti: Any) -> GuardBoot | None:
 
 
 def discard_waiting() -> None:
-    """End the guard of a task that did not come to run."""
+    """Terminate the watchdog of a task that did not run."""
     global _ready
     if _ready is not None and _ready[0] == os.getpid():
         _ready[2].discard()

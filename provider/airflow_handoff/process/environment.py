@@ -1,4 +1,4 @@
-"""What a runtime may see of its host's environment: an allow-list, and the names that stayed behind."""
+"""Filter the host's environment variables through an allow-list for a runtime."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-#: Passed on to every runtime where the host has them; ``*`` stands for any characters.
+#: Variables that are passed to every runtime if set. ``*`` is a wildcard.
 ALWAYS_PASSED = (
     "PATH",
     "HOME",
@@ -20,15 +20,16 @@ ALWAYS_PASSED = (
     *("TRACEPARENT", "TRACESTATE", "BAGGAGE", "traceparent", "tracestate", "baggage"),
     "OTEL_*",
 )
-#: These may hold keys: only ``pass_env`` passes them on.
+#: These can contain API keys, so they are passed only if listed in ``pass_env``.
 _KEYS = "OTEL_*_HEADERS"
 
 
 class Environment(msgspec.Struct, frozen=True):
-    """The environment of a runtime.
+    """
+    The environment of a runtime.
 
-    :param values: what the runtime gets.
-    :param withheld: the names of the host that it does not get, sorted.
+    :param values: The variables that the runtime receives.
+    :param withheld: The sorted names of host variables that it does not receive.
     """
 
     values: Mapping[str, str]
@@ -38,11 +39,12 @@ class Environment(msgspec.Struct, frozen=True):
 def allowed_environment(
     host: Mapping[str, str], *, pass_env: Iterable[str] = (), env: Mapping[str, str] | None = None
 ) -> Environment:
-    """Choose what a runtime may see.
+    """
+    Build the environment for a runtime.
 
-    :param host: the environment of the process that starts it.
-    :param pass_env: further names to pass on; ``*`` and ``?`` are wildcards, case matters.
-    :param env: values that are set whatever the host has.
+    :param host: The environment of the parent process.
+    :param pass_env: Additional case-sensitive names to pass. ``*`` and ``?`` are wildcards.
+    :param env: Variables to set, overriding those of the host.
     """
     named = tuple(pass_env)
     patterns = (*ALWAYS_PASSED, *named)

@@ -1,4 +1,4 @@
-"""Hosting a runtime: launch it under a guard, let it connect, pump its bytes, end it with its whole tree."""
+"""Launch a runtime under a watchdog, transfer its data, and terminate its process tree."""
 
 from __future__ import annotations
 
@@ -17,26 +17,26 @@ from collections.abc import Callable
 from typing import Any, Protocol
 
 from airflow_handoff.exceptions import LaunchError
-from airflow_handoff.process import guard, leftovers
-from airflow_handoff.process.boot import GuardBoot
+from airflow_handoff.process import leftovers, watchdog
+from airflow_handoff.process.boot import WatchdogBoot
 from airflow_handoff.process.listeners import Listeners
 
-#: Bytes that are read from a channel in one turn.
+#: The maximum number of bytes per read.
 CHUNK = 1 << 16
-#: Seconds that what outlives its runtime gets between TERM and KILL.
+#: Seconds between SIGTERM and SIGKILL for processes that outlive the runtime.
 LEFTOVER_GRACE = 0.2
-#: Seconds without a byte after which a channel is given up that stays open though the tree is gone.
-DRAIN_PATIENCE = 0.5
-#: Seconds for which what is still in the channels is read after the tree is gone.
+#: Seconds of inactivity after which an open channel is closed once all processes have exited.
+DRAIN_IDLE_TIMEOUT = 0.5
+#: The maximum number of seconds to drain the channels after all processes have exited.
 DRAIN_LIMIT = 30.0
-#: Seconds after which a wait without a limit turns once: a selector takes no infinity.
+#: The maximum duration of one wait, because selectors do not accept an infinite timeout.
 LONGEST_WAIT = 60.0
-#: Bytes of start-up output that a :class:`LaunchError` repeats.
-SAID_LIMIT = 2000
+#: The number of bytes of startup output to include in a :class:`LaunchError`.
+STARTUP_OUTPUT_LIMIT = 2000
 
 
 class Phase(enum.Enum):
-    """How far a hosted runtime is."""
+    """The lifecycle phase of a runtime."""
 
     PREPARED = "prepared"
     BOOTING = "booting"
@@ -46,36 +46,37 @@ class Phase(enum.Enum):
 
 
 class Receiver(Protocol):
-    """What a host hands its runtime's bytes to; empty bytes say that a channel has ended."""
+    """Receives the output of a runtime. Empty data signals EOF on a channel."""
 
     def connected(self) -> None:
-        """Both channels stand: the first message can be sent."""
+        """Handle both channels becoming connected."""
 
     def comm(self, data: bytes) -> None:
-        """Take bytes of the comm channel."""
+        """Handle data from the comm channel."""
 
     def logs(self, data: bytes) -> None:
-        """Take bytes of the log channel."""
+        """Handle data from the log channel."""
 
     def stdout(self, data: bytes) -> None:
-        """Take bytes of the standard output."""
+        """Handle data from standard output."""
 
     def stderr(self, data: bytes) -> None:
-        """Take bytes of the standard error."""
+        """Handle data from standard error."""
 
 
 class Host:
-    """One runtime, its guard and its four channels on one selector; not for use by two threads.
+    """
+    Manages one runtime, its watchdog and its four channels. This class is not thread-safe.
 
-    Making one starts the guard, which boots while its maker still looks for what to launch. Then
-    :meth:`launch`, :meth:`step` until :attr:`phase` is ``ENDED``, and :meth:`close` in every case.
+    The constructor starts the watchdog. Call :meth:`launch`, then :meth:`step` until :attr:`phase` is
+    ``ENDED``. Always call :meth:`close`.
 
-    :param receiver: gets the bytes.
-    :param boot: a guard that boots already; the host's from here on, also where this raises.
-    :raises LaunchError: where this system has no process or descriptor left for the guard.
+    :param receiver: Receives the runtime's output.
+    :param boot: A watchdog that is already starting. The host takes ownership, even if this raises.
+    :raises LaunchError: If the system is out of processes or file descriptors.
     """
 
-    def __init__(self, receiver: Receiver, boot: GuardBoot | None = None) -> None:
+    def __init__(self, receiver: Receiver, boot: WatchdogBoot | None = None) -> None:
         self.phase = Phase.PREPARED
         self.exit_code: int | None = None
         self.failure: LaunchError | None = None
@@ -86,11 +87,11 @@ class Host:
         self._channels: dict[str, int | socket.socket] = {}
         self._comm: socket.socket | None = None
         self._outbox: deque[memoryview] = deque()
-        self._said = b""
+        self._startup_output = b""
         self._stops = self._gone = 0
         self._closed = 0
-        self._writing = self._met = False
-        self._guard_lost = False
+        self._writing = self._ever_connected = False
+        self._watchdog_lost = False
         self._tree = leftovers.new_name()
         self._pidfd: int | None = None
         self._startup_limit = float("inf")
@@ -99,18 +100,18 @@ class Host:
         with contextlib.ExitStack() as opened:
             opened.callback(self._selector.close)
             if boot is None:
-                boot = GuardBoot()
+                boot = WatchdogBoot()
             opened.callback(boot.discard)
             try:
                 self._make_ready(opened)
             except OSError as error:
-                fix = "the worker is short of descriptors"
-                reason = f"nothing could be opened for a program to connect to: {error.strerror or error}"
+                fix = "check the worker's limit on file descriptors"
+                reason = f"cannot open sockets for the program: {error.strerror or error}"
                 raise LaunchError(reason, fix=fix) from error
             opened.pop_all()  # from here on it is closed by close()
-        self._take_up(boot)
+        self._adopt(boot)
 
-    # -- beginning
+    # -- startup
 
     def _make_ready(self, opened: contextlib.ExitStack) -> None:
         self._wake_read, self._wake_write = socket.socketpair()
@@ -121,9 +122,9 @@ class Host:
         self.listeners = Listeners(self._selector)
         opened.callback(self.listeners.close)
 
-    def _take_up(self, boot: GuardBoot) -> None:
+    def _adopt(self, boot: WatchdogBoot) -> None:
         boot.keep()
-        self._guard, self._control = boot.process, boot.control
+        self._watchdog, self._control = boot.process, boot.control
         self._inbox = bytearray()
         self._control.setblocking(False)
         self._selector.register(self._control, selectors.EVENT_READ, self._read_control)
@@ -132,8 +133,8 @@ class Host:
 
     @property
     def pid(self) -> int:
-        """The pid of the guard, the root of the runtime's tree."""
-        return int(self._guard.pid)
+        """The pid of the watchdog, the root of the runtime's tree."""
+        return int(self._watchdog.pid)
 
     def launch(
         self,
@@ -144,15 +145,16 @@ class Host:
         startup_timeout: float = 10.0,
         slow_fix: str = "raise task_startup_timeout if it needs longer",
     ) -> None:
-        """Start the runtime with ``--comm=HOST:PORT --logs=HOST:PORT`` appended to its command.
+        """
+        Start the runtime with ``--comm=HOST:PORT --logs=HOST:PORT`` appended to its command.
 
-        What goes wrong from here on is in :attr:`failure`, once the phase is ``ENDED``.
+        Errors are available in :attr:`failure` once the phase is ``ENDED``.
 
-        :param command: the program, found on the ``PATH`` of ``environment``, and its arguments.
-        :param environment: everything that the runtime sees.
-        :param directory: where it starts; the host's directory by default.
-        :param startup_timeout: seconds that it has to connect both channels.
-        :param slow_fix: what to do where that is too short, for the error.
+        :param command: The program, looked up on the ``PATH`` in ``environment``, and its arguments.
+        :param environment: The complete environment of the runtime.
+        :param directory: The working directory. Defaults to the host's.
+        :param startup_timeout: Seconds to wait for both channels to connect.
+        :param slow_fix: The advice to include in a startup timeout error.
         """
         addresses = (f"--comm={self.listeners.address('comm')}", f"--logs={self.listeners.address('logs')}")
         self._command = [*command, *addresses]
@@ -160,19 +162,19 @@ class Host:
         self._slow = f"the runtime did not connect within {startup_timeout:g} s", slow_fix
         self._startup_limit = time.monotonic() + startup_timeout
         named = {**environment, leftovers.VARIABLE: self._tree}
-        self._tell((guard.LAUNCH, self._command, named, directory))
+        self._send_control((watchdog.LAUNCH, self._command, named, directory))
 
-    # -- turning
+    # -- event loop
 
     def step(self, timeout: float) -> None:
-        """Do what can be done now, or wait at most ``timeout`` seconds (infinity too) for something to do."""
+        """Handle pending events, waiting up to ``timeout`` seconds, which may be infinite."""
         if self.phase is Phase.BOOTING:
-            timeout = min(timeout, self.listeners.patience, self._startup_limit - time.monotonic())
+            timeout = min(timeout, self.listeners.timeout, self._startup_limit - time.monotonic())
         elif self.phase is Phase.DRAINING:
-            timeout = min(timeout, DRAIN_PATIENCE)
+            timeout = min(timeout, DRAIN_IDLE_TIMEOUT)
         closed = self._closed
         for key, _ in self._selector.select(min(max(timeout, 0), LONGEST_WAIT)):
-            # An earlier handler of this turn may have closed others.
+            # An earlier handler in this iteration may have closed the channel.
             if closed == self._closed or self._is_open(key):
                 key.data()
         if self.phase is Phase.BOOTING:
@@ -190,28 +192,29 @@ class Host:
             self._wake_write.send(b"!")
 
     def send(self, data: bytes | bytearray) -> None:
-        """Send bytes on the comm channel, now or as soon as the runtime takes them.
+        """
+        Send data on the comm channel, buffering it if necessary.
 
-        Nothing is read from the channel while something waits to be sent, so that a runtime which asks and
-        never listens makes nobody's memory grow.
+        Reading pauses while data is buffered, so a runtime that never reads its replies cannot exhaust
+        memory.
         """
         if self.phase in (Phase.DRAINING, Phase.ENDED) or (self._comm is None and self._connected):
             return
         if self._comm is None or self._outbox:
             self._outbox.append(memoryview(data))
             return
-        try:  # most of what is sent is taken at once
+        try:  # Fast path: the socket usually accepts all the data.
             sent = self._comm.send(data)
         except (BlockingIOError, InterruptedError):
             sent = 0
-        except OSError:  # the reader notices the end
+        except OSError:  # The next read detects the closed connection.
             return
         if sent < len(data):
             self._outbox.append(memoryview(data)[sent:])
             self._flush()
 
     def unread(self) -> int | None:
-        """Return how many bytes of the comm channel the runtime has not read; None where nobody knows."""
+        """Return the number of bytes that the runtime has not read yet, or None if unknown."""
         if self._comm is None or self._outbox:
             return None if self._comm is None else sum(map(len, self._outbox))
         from airflow_handoff.process.inodes import Address, Connection, unread
@@ -223,19 +226,23 @@ class Host:
         return unread(Connection(Address(*theirs[:2]), Address(*ours[:2])))
 
     def hang_up(self) -> None:
-        """Close our end of the comm channel, with what waits to be sent on it, while the runtime goes on."""
+        """Close the comm channel and discard buffered data, leaving the runtime running."""
         self._close_channel("comm")
 
     def stop(self, grace: float) -> None:
-        """Ask the guard to end the whole tree: TERM, ``grace`` seconds, KILL; :meth:`step` sees it happen."""
+        """
+        Send SIGTERM to the process tree, then SIGKILL after ``grace`` seconds.
+
+        Use :meth:`step` to wait.
+        """
         if self.phase is Phase.PREPARED:
             self.phase = Phase.ENDED
         if self.phase is not Phase.ENDED:
             self._stops += 1
-            self._tell((guard.STOP, grace))
+            self._send_control((watchdog.STOP, grace))
 
     def close(self) -> None:
-        """Let go of everything; a tree that still lives is killed by the guard, which is waited for."""
+        """Release all resources and wait for the watchdog, which kills any remaining processes."""
         self.phase = Phase.ENDED
         for name in list(self._channels):
             self._close_channel(name)
@@ -247,30 +254,30 @@ class Host:
         self._wake_read.close()
         self._wake_write.close()
         with contextlib.suppress(OSError), self._control as control:
-            control.shutdown(socket.SHUT_RDWR)  # closing is not enough where another thread has forked
-        patience = guard.ORPHAN_GRACE + guard.KILL_PATIENCE + 5
-        with contextlib.suppress(AttributeError, OSError):  # the wait below naps between its looks
-            ended = os.pidfd_open(self._guard.pid)
+            control.shutdown(socket.SHUT_RDWR)  # close() is not enough if another thread has forked.
+        timeout = watchdog.ORPHAN_GRACE + watchdog.KILL_TIMEOUT + 5
+        with contextlib.suppress(AttributeError, OSError):  # A pidfd avoids the polling delay of wait().
+            ended = os.pidfd_open(self._watchdog.pid)
             poll = select.poll()
             poll.register(ended, select.POLLIN)
-            poll.poll(patience * 1000)
+            poll.poll(timeout * 1000)
             os.close(ended)
         try:
-            self._guard.wait(patience)
+            self._watchdog.wait(timeout)
         except subprocess.TimeoutExpired:
-            self._guard.kill()
-            self._guard.wait()
+            self._watchdog.kill()
+            self._watchdog.wait()
 
-    # -- the guard
+    # -- the watchdog
 
-    def _tell(self, message: tuple[Any, ...]) -> None:
+    def _send_control(self, message: tuple[Any, ...]) -> None:
         data = marshal.dumps(message)
         try:
             self._control.setblocking(True)
             self._control.sendall(len(data).to_bytes(4, "big") + data)
             self._control.setblocking(False)
         except OSError:
-            self._lose_guard()
+            self._on_watchdog_lost()
 
     def _read_control(self) -> None:
         try:
@@ -280,38 +287,38 @@ class Host:
         except OSError:
             data = b""
         if not data:
-            self._lose_guard()
+            self._on_watchdog_lost()
             return
         self._inbox += data
         while len(self._inbox) > 4:
             end = 4 + int.from_bytes(self._inbox[:4], "big")
             if len(self._inbox) < end:
                 return
-            message = marshal.loads(bytes(self._inbox[4:end]))  # noqa: S302  -- written by our own guard
+            message = marshal.loads(bytes(self._inbox[4:end]))  # noqa: S302  -- written by our own watchdog
             del self._inbox[:end]
-            self._heed(message)
+            self._handle_control(message)
 
-    def _heed(self, message: tuple[Any, ...]) -> None:
+    def _handle_control(self, message: tuple[Any, ...]) -> None:
         kind = message[0]
-        if kind == guard.STARTED:
+        if kind == watchdog.STARTED:
             self.runtime_pid = message[1]
             self.listeners.expect(root=self.pid, runtime=message[1])
             self._watch(message[1])
-        elif kind == guard.REFUSED:
+        elif kind == watchdog.REFUSED:
             reason = f"{self._command[0]!r} cannot be run: {message[2]}"
             self._fail(reason, fix="check the command and its permissions")
             self._stops = self._gone = 1
             self._drain(None)
-        elif kind == guard.EXITED:
+        elif kind == watchdog.EXITED:
             self._drain(message[1])
-        elif kind == guard.GONE:
+        elif kind == watchdog.GONE:
             self._gone += 1
-            if message[1]:  # not even KILL ended it, a process in an uninterruptible call
+            if message[1]:  # A process in an uninterruptible system call survived SIGKILL.
                 self._drain(-signal.SIGKILL)
 
     def _watch(self, pid: int) -> None:
-        # The guard leaves the runtime a zombie, so the pid cannot mean anybody else yet. The guard reports
-        # the end as well; this descriptor is for a guard that is itself killed.
+        # The watchdog does not reap the runtime, so the PID cannot have been reused. The watchdog normally
+        # reports the exit, and this descriptor covers the case in which it is killed.
         with contextlib.suppress(AttributeError, OSError):
             self._pidfd = os.pidfd_open(pid)
             self._selector.register(self._pidfd, selectors.EVENT_READ, self._runtime_ended)
@@ -322,15 +329,15 @@ class Host:
             self._selector.unregister(self._pidfd)
             os.close(self._pidfd)
             self._pidfd = None
-        if self._guard_lost:
+        if self._watchdog_lost:
             self._drain(-signal.SIGKILL)
 
-    def _lose_guard(self) -> None:
-        # Killed from outside, or done after a refusal. The runtime dies by its death signal; the rest of
-        # its session is killed here, and what left the session is found by the name that it inherited.
-        if self._guard_lost:
+    def _on_watchdog_lost(self) -> None:
+        # The watchdog was killed, or exited after a failed launch. The runtime receives its parent-death
+        # signal. Kill the rest of its session, and find other descendants by their inherited environment.
+        if self._watchdog_lost:
             return
-        self._guard_lost = True
+        self._watchdog_lost = True
         with contextlib.suppress(KeyError, ValueError):
             self._selector.unregister(self._control)
         if self.runtime_pid is not None:
@@ -340,7 +347,7 @@ class Host:
         self._gone = self._stops = max(self._stops, 1)
         if self._pidfd is None or self.runtime_pid is None:
             if self.phase is Phase.BOOTING and self.runtime_pid is None and self.failure is None:
-                self._fail("the guard process ended before it started the runtime")
+                self._fail("the watchdog process exited before it started the runtime")
             self._drain(None if self.runtime_pid is None else -signal.SIGKILL)
 
     # -- channels
@@ -361,14 +368,14 @@ class Host:
             data = os.read(source, CHUNK) if isinstance(source, int) else source.recv(CHUNK)
         except (BlockingIOError, InterruptedError):
             return
-        except OSError:  # a reset is an end like any other
+        except OSError:  # Treat a connection reset as EOF.
             data = b""
-        if not self._met and name in ("stdout", "stderr"):
-            self._said = (self._said + data)[-SAID_LIMIT:]
+        if not self._ever_connected and name in ("stdout", "stderr"):
+            self._startup_output = (self._startup_output + data)[-STARTUP_OUTPUT_LIMIT:]
         if not data:
             self._close_channel(name)
         take(data)
-        if self.phase is Phase.DRAINING:  # only now: a busy worker may need long for what it is handed
+        if self.phase is Phase.DRAINING:  # Time spent in the receiver does not count as inactivity.
             self._quiet_since = time.monotonic()
 
     def _close_channel(self, name: str) -> None:
@@ -397,7 +404,7 @@ class Host:
                     self._outbox.popleft()
         except (BlockingIOError, InterruptedError):
             pass
-        except OSError:  # the reader notices the end
+        except OSError:  # The next read detects the closed connection.
             self._outbox.clear()
         if self._writing != bool(self._outbox):
             self._writing = bool(self._outbox)
@@ -421,7 +428,7 @@ class Host:
             self._closed += 1
             self.listeners.close()
             self.phase = Phase.RUNNING
-            self._met = True
+            self._ever_connected = True
             self._open("comm", accepted["comm"], self._receiver.comm)
             self._open("logs", accepted["logs"], self._receiver.logs)
             if self._outbox:
@@ -439,8 +446,8 @@ class Host:
 
     @property
     def said(self) -> str:
-        """The last of what the runtime printed before it connected."""
-        return self._said.decode("utf-8", "replace").strip()
+        """The last output that the runtime printed before it connected."""
+        return self._startup_output.decode("utf-8", "replace").strip()
 
     def _drain(self, code: int | None) -> None:
         if self.phase in (Phase.DRAINING, Phase.ENDED):
@@ -453,7 +460,7 @@ class Host:
         self.phase = Phase.DRAINING
         self._closed += 1
         self.listeners.close()
-        if not self._guard_lost:
+        if not self._watchdog_lost:
             self.stop(LEFTOVER_GRACE)
 
     def _check_end(self) -> None:
@@ -462,12 +469,12 @@ class Host:
         now = time.monotonic()
         if self._tree_gone_at is None:
             self._tree_gone_at = now
-        # Somebody outside of the tree may hold a channel and write for ever.
-        quiet = now - self._quiet_since >= DRAIN_PATIENCE or now - self._tree_gone_at >= DRAIN_LIMIT
+        # A process outside the tree could keep a channel open and write to it indefinitely.
+        quiet = now - self._quiet_since >= DRAIN_IDLE_TIMEOUT or now - self._tree_gone_at >= DRAIN_LIMIT
         if self._channels and not quiet:
             return
         for name in list(self._channels):
             self._close_channel(name)
-        if self.failure is not None:  # by now everything that it printed is known
+        if self.failure is not None:  # Rebuild the error now that all output has been read.
             self.failure = LaunchError(self.failure.reason, said=self.said, fix=self._fix)
         self.phase = Phase.ENDED

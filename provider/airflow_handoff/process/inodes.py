@@ -1,7 +1,8 @@
-"""Which inode a connection has, asked of Linux: by a look-up where the kernel offers one, else by its table.
+"""
+Find the inode of a TCP connection on Linux, using sock_diag or else ``/proc/net/tcp``.
 
-The kernel's table of connections is slow to read whoever has few (10 ms on a machine with much memory, for it
-walks every empty bucket), and a task waits for it.
+Reading ``/proc/net/tcp`` scans every hash bucket, even if there are few connections. On a machine with a lot
+of memory, that adds about 10 ms to each task launch.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from typing import NamedTuple
 
 
 class Address(NamedTuple):
-    """A host and a port, the host in its plain IPv4 form where it has one."""
+    """A host and port. IPv4-mapped addresses are stored in plain IPv4 form."""
 
     host: str
     port: int
@@ -30,47 +31,48 @@ class Connection(NamedTuple):
 
 
 def links(wanted: Iterable[Connection]) -> Mapping[str, Connection] | None:
-    """Return the wanted connections by the link that a holder has to them.
+    """
+    Map ``/proc/<pid>/fd`` link targets to the given connections, omitting any that do not exist.
 
-    :returns: None where there is neither a look-up nor a ``/proc``; what is not in it is no connection.
+    :returns: None if neither sock_diag nor ``/proc`` is available.
     """
     wanted = [one for one in wanted if _is_ipv4(one)]
     found = _looked_up(wanted)
-    # Nobody found may also mean that the kernel has no such look-up: it says "no such entry" to both.
+    # The kernel returns ENOENT both for an unknown connection and if sock_diag is unavailable.
     return found or _in_table(wanted)
 
 
 def _is_ipv4(connection: Connection) -> bool:
     try:
         return all(socket.inet_aton(end.host) for end in connection)
-    except OSError:  # so it is not one of ours
+    except OSError:  # The listeners only use IPv4.
         return False
 
 
-# -- the look-up: sock_diag(7)
+# -- sock_diag(7)
 
 _SOCK_DIAG, _BY_FAMILY, _REQUEST = 4, 20, 1
 #: nlmsghdr: length, type, flags, sequence, port.
 _HEADER = struct.Struct("=IHHII")
 #: inet_diag_req_v2: family, protocol, extensions, padding, states; then inet_diag_sockid with no cookie.
-_QUESTION = struct.Struct("=BBBBI 4s16s16sIII")
-#: inet_diag_msg: family and state; the ports; what is not needed; the inode.
+_DIAG_REQUEST = struct.Struct("=BBBBI 4s16s16sIII")
+#: inet_diag_msg: family and state, ports, unused fields, inode.
 _REPLY = struct.Struct("=BBBB 4s60xI")
-#: The same message up to the bytes that wait to be read.
+#: The same message, up to the receive queue length.
 _UNREAD = struct.Struct("=56xI")
 _PORTS = struct.Struct("!HH")
 _ANY = 0xFFFFFFFF
-#: Seconds for a reply that the kernel gives before the question's call returns.
-_PATIENCE = 1.0
+#: A safety timeout in seconds. The kernel normally replies before send() returns.
+_TIMEOUT = 1.0
 
 
 def _looked_up(wanted: Iterable[Connection]) -> dict[str, Connection]:
     found: dict[str, Connection] = {}
     with (
-        contextlib.suppress(OSError, AttributeError, struct.error),  # not offered here
+        contextlib.suppress(OSError, AttributeError, struct.error),  # sock_diag is not available.
         socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as kernel,
     ):
-        kernel.settimeout(_PATIENCE)
+        kernel.settimeout(_TIMEOUT)
         for connection in wanted:
             inode = _ask(kernel, connection)
             if inode:
@@ -79,15 +81,16 @@ def _looked_up(wanted: Iterable[Connection]) -> dict[str, Connection]:
 
 
 def unread(connection: Connection) -> int | None:
-    """Return how many bytes a connection's holder has received and not read.
+    """
+    Return the number of unread bytes in a connection's receive queue.
 
-    :returns: None where the kernel looks nothing up, or there is no such connection.
+    :returns: None if sock_diag is unavailable or the connection does not exist.
     """
     with (
         contextlib.suppress(OSError, AttributeError, struct.error),
         socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as kernel,
     ):
-        kernel.settimeout(_PATIENCE)
+        kernel.settimeout(_TIMEOUT)
         reply = _reply(kernel, connection)
         if reply is not None:
             return int(_UNREAD.unpack_from(reply, _HEADER.size)[0])
@@ -95,7 +98,7 @@ def unread(connection: Connection) -> int | None:
 
 
 def _ask(kernel: socket.socket, connection: Connection) -> int:
-    """Return a connection's inode, 0 where there is no such connection; a dual-stack socket's as well."""
+    """Return the inode of an IPv4 or dual-stack connection, or 0 if it does not exist."""
     reply = _reply(kernel, connection)
     return 0 if reply is None else int(_REPLY.unpack_from(reply, _HEADER.size)[-1])
 
@@ -104,20 +107,20 @@ def _reply(kernel: socket.socket, connection: Connection) -> bytes | None:
     local, remote = connection
     ports = _PORTS.pack(local.port, remote.port)
     hosts = (socket.inet_aton(end.host) for end in connection)
-    question = _QUESTION.pack(socket.AF_INET, socket.IPPROTO_TCP, 0, 0, _ANY, ports, *hosts, 0, _ANY, _ANY)
-    kernel.send(_HEADER.pack(_HEADER.size + len(question), _BY_FAMILY, _REQUEST, 1, 0) + question)
+    request = _DIAG_REQUEST.pack(socket.AF_INET, socket.IPPROTO_TCP, 0, 0, _ANY, ports, *hosts, 0, _ANY, _ANY)
+    kernel.send(_HEADER.pack(_HEADER.size + len(request), _BY_FAMILY, _REQUEST, 1, 0) + request)
     reply = kernel.recv(8192)
     if _HEADER.unpack_from(reply)[1] != _BY_FAMILY:
         code = -struct.unpack_from("=i", reply, _HEADER.size)[0]
         if code != errno.ENOENT:
-            raise OSError(code, "the kernel looks nothing up")
+            raise OSError(code, "sock_diag lookup failed")
         return None
     seen = _REPLY.unpack_from(reply, _HEADER.size)[-2]
-    # Where the connection is gone, a socket that listens on its port may have been found in its place.
+    # If the connection has closed, the kernel may return a socket that listens on its port instead.
     return reply if seen == ports else None
 
 
-# -- the table
+# -- /proc/net/tcp
 
 
 def _in_table(wanted: Iterable[Connection]) -> dict[str, Connection] | None:

@@ -1,8 +1,9 @@
-"""The processes of one runtime's tree, found by a variable in their environment when nobody's child any more.
+"""
+Find a runtime's orphaned processes by an inherited environment variable.
 
-A tree is normally ended by its guard, which adopts every orphan in it. Once the guard itself has been killed,
-orphans belong to the system's first process, and only what they inherited still says whose they are. The
-host clears them then; where it has been killed as well, :func:`abandoned` still names them.
+The watchdog normally adopts and terminates orphans. If it is killed, they are reparented to init and can only
+be identified by their environment. The host then terminates them. If the host is also killed,
+:func:`abandoned` lists them.
 """
 
 from __future__ import annotations
@@ -13,29 +14,29 @@ import signal
 import time
 import uuid
 
-#: The variable; its value is the tree's name.
+#: The environment variable that identifies the process tree.
 VARIABLE = "HANDOFF_TREE"
-#: Seconds for which processes that ignore KILL (in an uninterruptible call) are waited for.
-PATIENCE = 5.0
+#: Seconds to wait for processes that survive SIGKILL in an uninterruptible system call.
+KILL_TIMEOUT = 5.0
 
 
 def new_name() -> str:
-    """Return a name for a tree of this process, by which others can tell whether this process still lives."""
-    return f"{os.getpid()}-{_born(os.getpid())}-{uuid.uuid4().hex}"
+    """Return a unique process tree name that includes the PID and start time of this process."""
+    return f"{os.getpid()}-{_start_time(os.getpid())}-{uuid.uuid4().hex}"
 
 
-def _born(pid: int) -> str:
-    """Return the clock tick of a process' start; empty where it is gone, or there is no /proc."""
+def _start_time(pid: int) -> str:
+    """Return the start time of a process in clock ticks, or an empty string if unavailable."""
     try:
         with open(f"/proc/{pid}/stat", "rb") as file:
-            # Behind the command's name, which may hold blanks and parentheses, start the third field and on.
+            # Skip the command name, which can contain spaces and parentheses. The third field follows it.
             return file.read().rpartition(b")")[2].split()[19].decode()
     except OSError:
         return ""
 
 
 def find(name: str) -> list[int]:
-    """Return the pids of living processes whose environment names the tree; none without a /proc."""
+    """Return the PIDs of the running processes in a tree. This requires /proc."""
     wanted = f"{VARIABLE}={name}".encode()
     found = []
     with contextlib.suppress(OSError):
@@ -53,19 +54,19 @@ def _environment(pid: str) -> list[bytes]:
     try:
         with open(f"/proc/{pid}/environ", "rb") as file:
             return file.read().split(b"\0")
-    except OSError:  # gone, or somebody else's
+    except OSError:  # The process has exited or belongs to another user.
         return []
 
 
 def abandoned() -> dict[int, str]:
-    """Return pid and command of each process whose host lives no more; none without a /proc."""
+    """Return the PID and command of each process whose host has exited. This requires /proc."""
     found = {}
     prefix = f"{VARIABLE}=".encode()
     with contextlib.suppress(OSError):
         for entry in filter(str.isdigit, os.listdir("/proc")):
             named = next((one for one in _environment(entry) if one.startswith(prefix)), b"")
             host, _, rest = named[len(prefix) :].decode(errors="replace").partition("-")
-            if host.isdigit() and _born(int(host)) != rest.partition("-")[0]:
+            if host.isdigit() and _start_time(int(host)) != rest.partition("-")[0]:
                 found[int(entry)] = _command(entry)
     return found
 
@@ -75,12 +76,12 @@ def _command(pid: str) -> str:
         with open(f"/proc/{pid}/comm", encoding="utf-8", errors="replace") as file:
             return file.read().strip()
     except OSError:
-        return "gone meanwhile"
+        return "already exited"
 
 
 def end(name: str) -> list[int]:
-    """Kill what is left of the tree until nothing is, and return the survivors."""
-    limit = time.monotonic() + PATIENCE
+    """Kill the remaining processes in a tree and return any survivors."""
+    limit = time.monotonic() + KILL_TIMEOUT
     living = find(name)
     while living and time.monotonic() < limit:
         for pid in living:

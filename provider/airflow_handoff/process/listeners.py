@@ -1,4 +1,4 @@
-"""The two loopback listeners that a runtime connects to; strangers are refused and delay nobody."""
+"""The two loopback listeners for a runtime. Untrusted peers are dropped without delaying startup."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ if TYPE_CHECKING:
     from airflow_handoff.process.inodes import Connection
 
 NAMES = ("comm", "logs")
-#: Seconds between two looks at whose the waiting connections are.
-LOOK_INTERVAL = 0.01
-#: Seconds after which a connection that belongs to nobody in the tree is a stranger's.
-STRANGER_AFTER = 2.0
-#: Connections that are examined at a time; beyond it the oldest is dropped.
-MOST_WAITING = 64
+#: Seconds between ownership checks of pending connections.
+POLL_INTERVAL = 0.01
+#: Seconds after which a connection from outside the process tree is dropped.
+VERIFY_TIMEOUT = 2.0
+#: The maximum number of pending connections. The oldest is dropped first.
+MAX_PENDING = 64
 
 
 class Unverified(msgspec.Struct, frozen=True):
@@ -29,23 +29,24 @@ class Unverified(msgspec.Struct, frozen=True):
     listener: str
     conn: socket.socket
     seen_as: Connection
-    came: float
+    accepted_at: float
 
 
 class Listeners:
-    """Two listening sockets on 127.0.0.1 and the connections they accepted.
+    """
+    Two listening sockets on 127.0.0.1 and their accepted connections.
 
-    :param selector: where the listeners are watched.
+    :param selector: The selector to register the sockets with.
     """
 
     def __init__(self, selector: selectors.BaseSelector) -> None:
-        self.strangers = 0
+        self.dropped = 0
         self._selector = selector
         self._accepted: dict[str, socket.socket] = {}
         self._waiting: list[Unverified] = []
         self._root: int | None = None
         self._runtime: int | None = None
-        self._next_look = 0.0
+        self._next_poll = 0.0
         self._listeners = {name: self._listen(name) for name in NAMES}
         self._addresses = {name: listener.getsockname() for name, listener in self._listeners.items()}
 
@@ -63,23 +64,24 @@ class Listeners:
         return f"{host}:{port}"
 
     def expect(self, *, root: int, runtime: int) -> None:
-        """Say whose connections are accepted.
+        """
+        Set the process tree whose connections are accepted.
 
-        :param root: the process above the whole tree.
-        :param runtime: the process in it that most probably connects.
+        :param root: The PID of the root of the tree.
+        :param runtime: The PID of the process that is most likely to connect.
         """
         import airflow_handoff.process.peers  # noqa: F401 -- is needed as soon as the runtime has booted
 
         self._root, self._runtime = root, runtime
 
     @property
-    def patience(self) -> float:
-        """Seconds until it is worth looking again."""
-        return LOOK_INTERVAL if self._waiting else float("inf")
+    def timeout(self) -> float:
+        """Seconds until the next ownership check."""
+        return POLL_INTERVAL if self._waiting else float("inf")
 
     @property
     def half(self) -> str:
-        """The channel that is missing while the other is connected, for an error; else empty."""
+        """An error suffix that names the missing channel if only one is connected."""
         missing = [name for name in NAMES if name not in self._accepted]
         return f": --{missing[0]} is missing" if len(missing) == 1 else ""
 
@@ -87,38 +89,38 @@ class Listeners:
         from airflow_handoff.process.inodes import Connection
         from airflow_handoff.process.peers import address
 
-        for _ in range(MOST_WAITING):
+        for _ in range(MAX_PENDING):
             try:
                 conn, peer = listener.accept()
-            except OSError as error:  # nobody more, or gone before it was accepted
+            except OSError as error:  # There are no more connections, or the peer has disconnected.
                 if error.errno in (errno.EMFILE, errno.ENFILE):  # the listener stays readable: do not spin
-                    time.sleep(LOOK_INTERVAL)
+                    time.sleep(POLL_INTERVAL)
                 return
             seen_as = Connection(address(peer) or address(("", 0)), address(conn.getsockname()))  # type: ignore[arg-type]
             self._waiting.append(Unverified(name, conn, seen_as, time.monotonic()))
-            self._next_look = 0.0
-            if len(self._waiting) > MOST_WAITING:
-                self._refuse(self._waiting[0])
+            self._next_poll = 0.0
+            if len(self._waiting) > MAX_PENDING:
+                self._drop(self._waiting[0])
 
-    def _refuse(self, candidate: Unverified) -> None:
+    def _drop(self, candidate: Unverified) -> None:
         self._waiting.remove(candidate)
         candidate.conn.close()
-        self.strangers += 1
+        self.dropped += 1
 
     def admit(self) -> dict[str, socket.socket] | None:
-        """Look at who is waiting; return the two connections of the tree once both are there."""
+        """Verify pending connections, and return both channels once they are connected."""
         now = time.monotonic()
-        if self._root is not None and self._waiting and now >= self._next_look:
-            self._look(self._root)
-            self._next_look = time.monotonic() + LOOK_INTERVAL
-            for candidate in [one for one in self._waiting if now - one.came > STRANGER_AFTER]:
-                self._refuse(candidate)
+        if self._root is not None and self._waiting and now >= self._next_poll:
+            self._verify_pending(self._root)
+            self._next_poll = time.monotonic() + POLL_INTERVAL
+            for candidate in [one for one in self._waiting if now - one.accepted_at > VERIFY_TIMEOUT]:
+                self._drop(candidate)
         if len(self._accepted) < len(NAMES):
             return None
         accepted, self._accepted = self._accepted, {}
         return accepted
 
-    def _look(self, root: int) -> None:
+    def _verify_pending(self, root: int) -> None:
         from airflow_handoff.process.peers import owned_by_process, owned_by_tree
 
         wanted = {candidate.seen_as for candidate in self._waiting}
@@ -133,7 +135,7 @@ class Listeners:
             self._accepted[candidate.listener] = candidate.conn
 
     def close(self) -> None:
-        """Close the listeners and every connection that still waits."""
+        """Close the listeners and all pending connections."""
         for listener in self._listeners.values():
             with contextlib.suppress(KeyError, ValueError):
                 self._selector.unregister(listener)

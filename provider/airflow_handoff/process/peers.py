@@ -1,4 +1,4 @@
-"""Who is at the other end of a loopback connection: a process of the tree, or a stranger."""
+"""Check whether the peer of a loopback connection belongs to a process tree."""
 
 from __future__ import annotations
 
@@ -13,12 +13,13 @@ from airflow_handoff.process.inodes import Address, Connection, links
 
 
 def address(value: Any) -> Address | None:
-    """Bring a socket address into one form.
+    """
+    Normalize a socket address.
 
-    A runtime with IPv6 sockets shows 127.0.0.1 as ``::ffff:127.0.0.1`` or ``::127.0.0.1``.
+    A runtime with IPv6 sockets reports 127.0.0.1 as ``::ffff:127.0.0.1`` or ``::127.0.0.1``.
 
-    :param value: what ``getpeername``, ``getsockname`` or psutil returned.
-    :returns: None for anything that is not an IP address with a port.
+    :param value: An address from ``getpeername``, ``getsockname`` or psutil.
+    :returns: None if the value is not an IP address with a port.
     """
     if not isinstance(value, tuple) or len(value) < 2:
         return None
@@ -36,15 +37,16 @@ def address(value: Any) -> Address | None:
 
 
 def owned_by_process(pid: int, wanted: Set[Connection]) -> set[Connection]:
-    """Return which of the wanted connections a process holds; a process that is gone holds none."""
+    """Return the given connections that a process owns, or an empty set if it has exited."""
     inodes = links(wanted)
     return _held_by_psutil(pid, wanted) if inodes is None else _held(pid, inodes)
 
 
 def owned_by_tree(root: int, wanted: Iterable[Connection]) -> set[Connection]:
-    """Return which of the wanted connections belong to processes below ``root``.
+    """
+    Return the given connections that descendants of ``root`` own.
 
-    :param root: the pid of a process that adopts the orphans of its tree, so that nobody gets out of it.
+    :param root: The PID of a subreaper, so that orphaned processes remain its descendants.
     """
     missing = set(wanted)
     found: set[Connection] = set()
@@ -81,7 +83,7 @@ def _held(pid: int, inodes: Mapping[str, Connection]) -> set[Connection]:
     return found
 
 
-# -- elsewhere
+# -- systems without /proc
 
 
 def _held_by_psutil(pid: int, wanted: Set[Connection]) -> set[Connection]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import hashlib
 import io
 import json
@@ -73,3 +74,8 @@ def layout_bundle(manifest: dict[str, Any], sources: dict[str, bytes], code: byt
     head, _ = render(0)
     head, body = render(len(head))
     return head + body
+
+
+def write_node(manifest: bytes, code: bytes) -> bytes:
+    """Return a Node.js bundle in the format of the published SDK."""
+    return b"//# airflowMetadata=" + base64.b64encode(manifest) + b"\n" + code

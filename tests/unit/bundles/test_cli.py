@@ -67,7 +67,7 @@ def test_a_packed_script_ends_before_its_manifest(program):
     done = subprocess.run([program / "out" / "sales"], capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout, done.stderr) == (0, "done\n", "")
     (program / "program").write_text("#!/usr/bin/lua\nprint('done')\n")
-    assert "may read on into the manifest" in pack(program, out="lua")
+    assert "appended manifest" in pack(program, out="lua")
 
 
 def test_packing_is_deterministic_and_sets_the_bit(program):
@@ -97,19 +97,19 @@ def test_airflows_own_reader_takes_it(program):
     [
         (MANIFEST.replace('"2026-06-16"', "2026-06-16"), 'put it in quotes: "2026-06-16"'),
         (MANIFEST.replace('"1.0"', "1.0"), 'put it in quotes: "1.0"'),
-        (MANIFEST.replace("[load,", "[yes,"), "YAML makes true of yes, no, on and off; put it in quotes"),
-        (MANIFEST.replace("[load, report]", "load"), "tasks: a list was expected and 'load' came"),
+        (MANIFEST.replace("[load,", "[yes,"), "(got true); put it in quotes"),
+        (MANIFEST.replace("[load, report]", "load"), "tasks: expected a list, got 'load'"),
         ("sdk: {supervisor_schema_version: a}\ndags: {d: {task: [load]}}", "did you mean 'tasks'?"),
         ("sdk: {supervisor_schema_version: '2026-06-16'}\ndags:\n", "dags: declares no Dags; list them"),
-        ("sdk: {supervisor_schema_version: '2026-06-16'}\ndag: {a: [b]}\n", "dags: is missing; is 'dag' it?"),
-        ("sdk: {supervisor_schema_version: new}\ndags: {a: [b]}\n", "does not have the form"),
-        ("sdk: {supervisor_schema_version: '2026-06-16'}\ndags: {a: 3}\n", "a list of task ids was expected"),
-        ("", "a mapping with sdk and dags was expected and nothing came"),
+        ("sdk: {supervisor_schema_version: '2026-06-16'}\ndag: {a: [b]}\n", "dags: is missing; is 'dag'"),
+        ("sdk: {supervisor_schema_version: new}\ndags: {a: [b]}\n", "does not match"),
+        ("sdk: {supervisor_schema_version: '2026-06-16'}\ndags: {a: 3}\n", "list of task ids"),
+        ("", "got nothing"),
         ("a: [", "is not YAML"),
         (MANIFEST.replace("{load: {e", "{lod: {e"), "has no task 'lod'; did you mean 'load'?"),
         (
             MANIFEST.replace(": 90", ': "5m"'),
-            "timeout: seconds above zero were expected, such as 300, and '5m'",
+            "got '5m'",
         ),
     ],
 )
@@ -178,14 +178,14 @@ def test_case_surrogate_pairs_in_json(program):
 @pytest.mark.parametrize(
     ("manifest", "said"),
     [
-        (MANIFEST + "sorce: main.c\n", "'sorce' is not known and not packed; did you mean 'source'?"),
+        (MANIFEST + "sorce: main.c\n", "'sorce' is ignored; did you mean 'source'?"),
         (
             MANIFEST.replace("task_o", "tasks_o"),
-            "'tasks_options' of sales is not known and not packed; did you",
+            "'tasks_options' of sales is ignored; did you",
         ),
         (
             MANIFEST.replace("execution_t", "t"),
-            "'timeout' of sales.load is not known and not packed; did you mean",
+            "'timeout' of sales.load is ignored; did you mean",
         ),
     ],
 )
@@ -199,20 +199,20 @@ def test_an_output_that_is_there(program):
     """It is left alone, unless it is to be replaced."""
     pack(program)
     before = (program / "out" / "sales").stat().st_ino
-    assert "is there already; --force replaces it" in pack(program, code=2)
+    assert "--force" in pack(program, code=2)
     assert (program / "out" / "sales").stat().st_ino == before
     pack(program, "--force")
-    assert "name another output" in pack(program, "--force", out="m.yaml", code=2)
+    assert "would be overwritten" in pack(program, "--force", out="m.yaml", code=2)
 
 
 def test_what_is_no_program(program):
     """A text without #!, a file that is not there, a folder for an output."""
     (program / "program").write_text("hello")
-    assert "is no program" in pack(program, code=2)
+    assert "not a program" in pack(program, code=2)
     (program / "program").unlink()
     assert "cannot be read: No such file" in pack(program, code=2)
     (program / "program").write_text("#!/bin/sh\n")
-    assert "is a folder" in pack(program, out=".", code=2)
+    assert "directory" in pack(program, out=".", code=2)
 
 
 def test_a_full_disk_leaves_nothing(program, monkeypatch):
@@ -363,15 +363,15 @@ def test_the_execute_bit_is_a_rule(tmp_path):
     assert "BROKEN" not in run("verify", path)
     path.chmod(0o644)
     out = run("verify", path, code=1)
-    assert "execute-bit       BROKEN: chmod +x" in out
+    assert "execute-bit       FAILED: chmod +x" in out
     assert out.count("BROKEN") == 1
 
 
 def test_what_is_no_bundle_at_all(tmp_path):
     """A file of another kind is said to be none."""
     (tmp_path / "x.txt").write_text("x" * 100)
-    assert "it is no bundle" in run("verify", tmp_path / "x.txt", code=2)
-    assert "it is no bundle" in run("inspect", tmp_path / "x.txt", code=2)
+    assert "not a bundle" in run("verify", tmp_path / "x.txt", code=2)
+    assert "not a bundle" in run("inspect", tmp_path / "x.txt", code=2)
     assert "cannot be read: No such file" in run("verify", tmp_path / "none", code=2)
 
 
@@ -382,15 +382,15 @@ def test_list_says_what_would_run(tmp_path):
     assert f"sales (one, two)  executable  {tmp_path}/root/a" in out
     executable(tmp_path / "root" / "b", "sales", "mail")
     out = run("list", tmp_path / "root", code=1)
-    assert "REFUSED, in more than one" in out
+    assert "CONFLICT" in out
     assert "mail (one, two)" in out
     (tmp_path / "root" / "b").chmod(0o644)
     rows = json.loads(run("list", tmp_path / "root", "--json", code=1))
     assert [row["dag_id"] for row in rows["dags"]] == ["sales"]
     assert "chmod +x" in rows["rejected"][0]
-    assert "is not there" in run("list", tmp_path / "none", code=2)
+    assert "does not exist" in run("list", tmp_path / "none", code=2)
     (tmp_path / "empty").mkdir()
-    assert "No bundles are here" in run("list", tmp_path / "empty")
+    assert "No bundles" in run("list", tmp_path / "empty")
 
 
 def test_an_index_in_an_image(tmp_path, monkeypatch):

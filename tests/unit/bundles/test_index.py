@@ -110,7 +110,7 @@ def test_case_bundle_rejected_is_named_when_the_dag_is_not_found(
         with pytest.raises(BundleNotFound) as caught:
             index()[0].find("dag_a")
         text = str(caught.value)
-        assert f"{root / 'a'}: it may not be executed" in text
+        assert f"{root / 'a'}: the file is not executable" in text
         assert f"{root / 'deep' / 'b'}: the binary was changed after packing" in text
     assert len(index()[0].scan().rejected) == 2
 
@@ -123,7 +123,7 @@ def test_the_reason_for_an_empty_or_missing_root_is_said(tmp_path: Path) -> None
     (tmp_path / "yes").mkdir()
     (tmp_path / "yes" / "f").write_text("x")
     other = BundleIndex([tmp_path / "yes"], read_executable, "executable", cache_dir=tmp_path / "cache")
-    with pytest.raises(BundleNotFound, match=r"0 executable bundles were read .* 1 other files lie here"):
+    with pytest.raises(BundleNotFound, match=r"0 executable bundles.* 1 other files"):
         other.find("d")
 
 

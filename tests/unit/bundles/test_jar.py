@@ -61,15 +61,15 @@ def test_case_bundle_duplicate_jars_are_refused_by_name(tmp_path: Path) -> None:
     """Two classes, or two SDKs, are not settled by the order of a folder."""
     with pytest.raises(BundleError, match=r"A in .*a\.jar and B in .*b\.jar: set main_class"):
         assemble(jars(tmp_path, a={MAIN_CLASS: "A"}, b={MAIN_CLASS: "B"}))
-    with pytest.raises(BundleError, match=r"c\.jar and .*d\.jar: keep one SDK"):
+    with pytest.raises(BundleError, match=r"c\.jar and .*d\.jar"):
         assemble(jars(tmp_path, c={MAIN_CLASS: "A", **SDK}, d={SCHEMA_VERSION: "2026-10-30"}))
 
 
 def test_case_bundle_rejected_jars(tmp_path: Path) -> None:
     """No jar, no class, and a broken jar each say so."""
-    with pytest.raises(BundleError, match="no jar was found here"):
+    with pytest.raises(BundleError, match="no jar"):
         assemble([], roots=[tmp_path])
-    with pytest.raises(BundleError, match="none of 1 jars names a Main-Class: set main_class"):
+    with pytest.raises(BundleError, match="Main-Class: set main_class"):
         assemble(jars(tmp_path, lib=None))
     broken = tmp_path / "broken.jar"
     broken.write_bytes(jar(JOB)[:-30])

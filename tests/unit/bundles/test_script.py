@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.unit.bundles.artifacts import layout_bundle, metadata
+from tests.unit.bundles.artifacts import layout_bundle, metadata, write_node
 
 from airflow_handoff.bundles.metadata import Bundle, VerifiedBundle, write_manifest
 from airflow_handoff.bundles.readers import read_jar_file, read_node_bundle, read_python_bundle
-from airflow_handoff.bundles.script import NODE_MANIFEST, PYTHON_MANIFEST, write_node
+from airflow_handoff.bundles.script import NODE_MANIFEST, PYTHON_MANIFEST
 from airflow_handoff.exceptions import BundleError
 
 MANIFEST = write_manifest(metadata("d", task_options={"one": {"execution_timeout": 2.5}}))
@@ -88,7 +88,7 @@ def relaid(**changes: Any) -> bytes:
         (b"//# airflowBundle=[]\n", "must be a mapping with metadata, sources and code"),
         (relaid(code=None), "code needs start and end"),
         (relaid(metadata={"start": "zz", "end": "0", "sha256": ""}), "manifest needs start and end"),
-        (relaid(sources=[]), "another place"),
+        (relaid(sources=[]), "offset"),
         (good() + b"//", "does not reach to the end"),
         (good().replace(b"//# airflowMetadata=", b"//# airflowMetadatx="), "must be the manifest"),
         (good().replace(b"\n#*/\n/*#", b"\n#*/;/*#"), "no digest covers"),

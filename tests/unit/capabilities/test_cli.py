@@ -15,7 +15,7 @@ from tests.unit.capabilities.samples import DATA, changed, evidence, line_of, so
 from airflow_handoff.capabilities import hook
 from airflow_handoff.capabilities.cli import capabilities
 from airflow_handoff.capabilities.evidence import write_evidence_beside
-from airflow_handoff.capabilities.manifest import schema_text
+from airflow_handoff.capabilities.manifest import SCHEMA_FILE
 from airflow_handoff.cli import handoff
 
 MARKERS = "# Zig\n<!-- handoff:begin {} -->\n<!-- handoff:end -->\n"
@@ -58,7 +58,7 @@ def test_check_tells_every_fault_of_every_file() -> None:
     assert f"{DATA / 'go.yaml'}:3: [schema-unknown-to-airflow] " in result.output
     assert f"{DATA / 'java.yaml'}:34: [must-not-met] " in result.output
     assert "    Write `supervisor_schema_version: '2026-06-16'`" in result.output
-    assert result.output.endswith("2 manifests checked: 4 faults.\n")
+    assert result.output.endswith("2 manifests checked: 4 errors.\n")
 
 
 def test_check_as_json() -> None:
@@ -72,7 +72,7 @@ def test_check_as_json() -> None:
 
 def test_check_follows_the_configuration(repository: Path) -> None:
     """Without files: its SDKs, with their build files and their admitted gaps."""
-    assert shape().output == "1 manifest checked: 0 faults.\n"
+    assert shape().output == "1 manifest checked: 0 errors.\n"
     build = repository / "Cargo.toml"
     build.write_text(build.read_text().replace("2026-06-16", "2026-10-30"))
     assert "[schema-differs-from-build]" in shape().output
@@ -196,9 +196,9 @@ def test_matrix_on_the_terminal() -> None:
 @pytest.mark.parametrize(
     ("marker", "told"),
     [
-        ("sdk ada", "a marker asks for the SDK `ada`, and the SDKs here are: zig"),
-        ("matrx", "a marker asks for `matrx`; write `matrix`, `sdk NAME`"),
-        ("features", "where the configuration names a features file"),
+        ("sdk ada", "`ada`; available SDKs: zig"),
+        ("matrx", "`matrx`; use `matrix`, `sdk NAME`"),
+        ("features", "features file"),
     ],
 )
 def test_matrix_tells_what_a_marker_may_ask_for(repository: Path, marker: str, told: str) -> None:
@@ -237,9 +237,9 @@ def test_diff() -> None:
 
 def test_schema(tmp_path: Path) -> None:
     """For an editor, on the terminal or into a file."""
-    assert run("schema").output == schema_text()
+    assert run("schema").output == SCHEMA_FILE.read_text(encoding="utf-8")
     assert run("schema", "--output", tmp_path / "a" / "s.json").exit_code == 0
-    assert (tmp_path / "a" / "s.json").read_text() == schema_text()
+    assert (tmp_path / "a" / "s.json").read_text() == SCHEMA_FILE.read_text(encoding="utf-8")
 
 
 def test_every_command_has_help_with_an_example_and_json() -> None:
@@ -282,7 +282,7 @@ def test_the_capabilities_hook_checks_what_the_changed_files_concern(
     (repository / "features.evidence.json").write_text("{}")
     for changed_file in ("capabilities.yaml", "capabilities.evidence.json", "Cargo.toml", "handoff.toml"):
         assert hooked(hook.capabilities_hook, monkeypatch, changed_file) == 0
-        assert capsys.readouterr().out == "1 manifest checked: 0 faults.\n"
+        assert capsys.readouterr().out == "1 manifest checked: 0 errors.\n"
     write(repository / "capabilities.yaml", changed(failed=...))
     for changed_file in ("capabilities.yaml", "capabilities.evidence.json", "Cargo.toml"):
         assert hooked(hook.capabilities_hook, monkeypatch, changed_file) == 1

@@ -73,11 +73,11 @@ def test_a_pattern_names_many_sdks(tmp_path: Path) -> None:
         ("sdk = []\n", "`sdk` is not a key of the configuration; the keys are sdks, targets, features"),
         ("sdks = 'x'\n", "expected a list for `sdks`"),
         ("sdks = [3]\n", "expected an item of `sdks` to be a table or a path"),
-        ("sdks = [{manifest = 3}]\n", "expected a text for `manifest`"),
+        ("sdks = [{manifest = 3}]\n", "expected a string for `manifest`"),
         ("sdks = [{manifest = 'a', buildfile = 'b'}]\n", "`buildfile` is not a key of an item of `sdks`"),
         ("sdks = [{manifest = 'a', unmet = 'b'}]\n", "expected a list for `unmet`"),
-        ("targets = ['README']\n", "the name does not say the format"),
-        ("targets = [{path = 'README.md', format = 'pdf'}]\n", "name one of md, rst, html, json"),
+        ("targets = ['README']\n", "md, rst, html, json"),
+        ("targets = [{path = 'README.md', format = 'pdf'}]\n", "md, rst, html, json"),
     ],
 )
 def test_a_slip_is_told(tmp_path: Path, text: str, reason: str) -> None:

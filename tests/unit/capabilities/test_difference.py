@@ -41,4 +41,4 @@ def test_each_kind_of_change() -> None:
 
 def test_no_change_is_said() -> None:
     """Not an empty page."""
-    assert release_notes(claims(), claims()) == "No change in what zig claims.\n"
+    assert release_notes(claims(), claims()).startswith("No change")

@@ -62,8 +62,8 @@ def test_a_dimension_that_is_added_breaks_no_manifest() -> None:
 @pytest.mark.parametrize(
     ("change", "told"),
     [
-        ({"tier": "COULD"}, "the tier is one of MUST, SHOULD, MAY, not COULD"),
-        ({"tier": "MAY", "since": "9"}, "since is one of 3.3, main, not 9"),
+        ({"tier": "COULD"}, "MUST, SHOULD, MAY, got COULD"),
+        ({"tier": "MAY", "since": "9"}, "main, got 9"),
         ({"tier": "MAY", "gate": True}, "exactly one dimension"),
     ],
 )

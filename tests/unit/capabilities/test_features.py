@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from tests.system.recorder import runs_text
 
 from airflow_handoff.capabilities.document import parse_document
 from airflow_handoff.capabilities.features import (
@@ -13,7 +14,6 @@ from airflow_handoff.capabilities.features import (
     join_features,
     parse_runs,
     read_features,
-    runs_text,
 )
 from airflow_handoff.capabilities.render import render
 from airflow_handoff.capabilities.render.tables import feature_blocks
@@ -66,9 +66,9 @@ def test_the_evidence_is_read_as_it_was_written(tmp_path: Path) -> None:
 
 def test_slips_are_told() -> None:
     """A feature that is not listed, a list of another shape, evidence of another format."""
-    with pytest.raises(CapabilitiesError, match="the tests cite unknown features: magic"):
+    with pytest.raises(CapabilitiesError, match="unknown features: magic"):
         join_features(parse_document(LIST, "f.yaml"), {("magic", "3.3"): FeatureRun("3.3.2", ("a",))})
-    with pytest.raises(CapabilitiesError, match=r"wrong: '3\.3'"):
+    with pytest.raises(CapabilitiesError, match=r"'3\.3'"):
         join_features(parse_document(LIST.replace('"3.3": by queue', ""), "f.yaml"), {})
     with pytest.raises(CapabilitiesError, match="format 2"):
         parse_runs('{"format": 2, "features": {}}', "f.evidence.json")

@@ -80,7 +80,7 @@ def test_a_folder_of_go_sources_is_searched(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("name", "text", "reason"),
     [
-        ("gradle.properties", "a=b\n", "no key that is called supervisor_schema_version"),
+        ("gradle.properties", "a=b\n", "no key matching supervisor_schema_version"),
         ("Cargo.toml", "[package\n", "the file cannot be read"),
         ("package.json", "{", "the file cannot be read"),
         ("build.xml", "<x/>", "expected .properties, .toml, .json or a source file"),

@@ -50,7 +50,7 @@ def test_markers_in_an_example_are_text() -> None:
     assert rewrite(example + real, README, section).startswith(
         example + "<!-- handoff:begin matrix -->\n\n<matrix>"
     )
-    with pytest.raises(CapabilitiesError, match="there are no markers"):
+    with pytest.raises(CapabilitiesError, match="no markers"):
         rewrite(example, README, section)
 
 
@@ -83,9 +83,7 @@ def test_a_lonely_marker_is_told_with_its_line(text: str, line: int) -> None:
 
 def test_a_file_without_markers_is_told_which_to_write() -> None:
     """In the comment of its own format."""
-    with pytest.raises(
-        CapabilitiesError, match=r"write the lines `\.\. handoff:begin matrix` and `\.\. handoff:end`"
-    ):
+    with pytest.raises(CapabilitiesError, match=r"`\.\. handoff:begin matrix` and `\.\. handoff:end`"):
         rewrite("text\n", Target(Path("a.rst"), "rst"), section)
 
 
@@ -100,7 +98,7 @@ def test_a_new_file_and_a_page_of_our_own_are_generated_whole(tmp_path: Path) ->
     page.path.write_text(f"<!doctype html>\n{GENERATED}\nold")
     assert generate(page, section, lambda: "whole")[1] == "whole"
     page.path.write_text("<!doctype html>\nmine")
-    with pytest.raises(CapabilitiesError, match="somebody else wrote this file"):
+    with pytest.raises(CapabilitiesError, match="not generated"):
         generate(page, section, lambda: "whole")
     page.path.write_text("mine\n<!-- handoff:begin matrix -->\n<!-- handoff:end -->\n")
     assert generate(page, section, lambda: "whole")[1].startswith("mine\n")

@@ -1,4 +1,4 @@
-"""What a worker is told of a stub, out of the Dag as Airflow stores it."""
+"""What a worker is options of a stub, out of the Dag as Airflow stores it."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 from airflow.sdk import DAG, Asset, task
 from airflow.serialization import serialized_objects
 
-from airflow_handoff.compat.limits import unheeded
+from airflow_handoff.compat.limits import ignored_options
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 
 
@@ -46,8 +46,8 @@ def test_case_stub_execution_timeout_and_its_siblings() -> None:
 
     serializer: Any = getattr(serialized_objects, "DagSerialization", serialized_objects)
     stored = serializer.from_dict(serializer.to_dict(dag))
-    told = {one.task_id: unheeded(one) for one in stored.tasks if "use" not in one.task_id}
-    assert set(told.pop("everything")) == set(given)
-    (lost,) = told.pop("template")
+    options = {one.task_id: ignored_options(one) for one in stored.tasks if "use" not in one.task_id}
+    assert set(options.pop("everything")) == set(given)
+    (lost,) = options.pop("template")
     assert "arguments" in lost
-    assert told == {"parts": ["multiple_outputs"], "whole": []}
+    assert options == {"parts": ["multiple_outputs"], "whole": []}

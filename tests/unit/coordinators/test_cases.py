@@ -123,7 +123,7 @@ def test_case_broken_frame(stage: Any, bad: str, retry: bool) -> None:
     result = stage.script(LINGER + f'ask("GetVariable", key="v")\ncomm.sendall({bad})\ntime.sleep(600)')
     assert psutil.Process().memory_info().rss - before < 100_000_000
     assert result.state == ("up_for_retry" if retry else "failed")
-    (line,) = [line for line in result.lines("error") if "broke the wire" in line]
+    (line,) = [line for line in result.lines("error") if "violated" in line]
     assert "at byte " in line
     assert len(result.api.states) == 1
 
@@ -132,7 +132,7 @@ def test_case_broken_frame_after_the_report(stage: Any) -> None:
     """broken-frame: what was reported counts, and the task log says why the program was stopped."""
     result = stage.script("succeed()\ncomm.sendall(struct.pack('>I', 0))\ntime.sleep(600)")
     assert result.state == "success"
-    (line,) = [line for line in result.lines("warning") if "broke the wire" in line]
+    (line,) = [line for line in result.lines("warning") if "violated" in line]
     assert "at byte " in line
 
 
@@ -140,7 +140,7 @@ def test_the_cap_of_a_frame_is_the_coordinators(stage: Any) -> None:
     """A message above ``max_frame`` ends the task; a reply above it is an error that the program gets."""
     result = stage.script('ask("SetXCom", key="k", value="x" * 5000)', max_frame=4000)
     assert result.state == "failed"
-    assert "broke the wire" in result.text
+    assert "violated" in result.text
     stage.api.variables["large"] = "x" * 5000
     result = stage.script("say('got', reply=ask('GetVariable', key='large')); succeed()", max_frame=4000)
     assert result.state == "success"
@@ -398,7 +398,7 @@ def test_parking(stage: Any, message: str, state: str) -> None:
     result = stage.script(f"print(ask({message})); time.sleep(600)")
     assert result.api.states == [state]
     assert time.monotonic() - started < 60  # the program would sleep for ten minutes
-    assert "(None, None)" in result.text or "still ran after it had reported" in result.text
+    assert "(None, None)" in result.text or "after it had reported" in result.text
 
 
 def test_a_question_is_asked_before_the_park(stage: Any) -> None:
@@ -461,7 +461,7 @@ def test_case_deadline(stage: Any, retry: bool) -> None:
     result = stage.script(LINGER + "time.sleep(600)", execution_timeout=0.7, kill_grace=0.5)
     assert time.monotonic() - started < 60  # the program would sleep for ten minutes
     assert result.state == ("up_for_retry" if retry else "failed")
-    assert any("ran past its execution_timeout of 0.7 s" in line for line in result.lines("error"))
+    assert any("execution_timeout of 0.7 s" in line for line in result.lines("error"))
 
 
 def test_case_deadline_of_the_bundle(stage: Any) -> None:
@@ -478,14 +478,14 @@ def test_case_stub_execution_timeout(stage: Any, retry: bool) -> None:
     # The bundle's longer limit does not hold.
     result = stage.script(LINGER + "time.sleep(600)", kill_grace=0.5, launch={"execution_timeout": 300})
     assert result.state == ("up_for_retry" if retry else "failed")
-    assert any("ran past its execution_timeout of 1.5 s" in line for line in result.lines("error"))
+    assert any("execution_timeout of 1.5 s" in line for line in result.lines("error"))
 
 
 @pytest.mark.parametrize(
     ("limit", "told"),
     [
-        ([None, "outlets", "email"], ["in a Python task only: outlets, email."]),
-        (None, ["does not hold: Handoff is not installed where the api-server runs"]),
+        ([None, "outlets", "email"], ["only: outlets, email."]),
+        (None, ["not installed"]),
     ],
     ids=["none", "unknown"],
 )
@@ -601,13 +601,13 @@ def test_case_environment(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     ("policy", "schema", "state", "words"),
     [
         ("newest-known", "2099-01-01", "success", f"served as {NEWEST} (schema_policy newest-known)"),
-        ("newest-known", "2026-06-16", "success", "it speaks schema 2026-06-16"),
-        ("newest-known", None, "success", f"it names no schema, served as {NEWEST}"),
+        ("newest-known", "2026-06-16", "success", "uses schema 2026-06-16"),
+        ("newest-known", None, "success", f"no schema, served as {NEWEST}"),
         ("newest-known", "2025-01-01", "success", "served as 2026-06-16"),
         ("unmigrated", "2099-01-01", "success", "not translated (schema_policy unmigrated)"),
         ("strict", "2026-06-16", "success", "(schema_policy strict)"),
-        ("strict", "2099-01-01", "failed", f"this Airflow knows {NEWEST}: rebuild it"),
-        ("strict", None, "failed", "names no schema"),
+        ("strict", "2099-01-01", "failed", f"supports {NEWEST}"),
+        ("strict", None, "failed", "no schema"),
     ],
 )
 def test_case_schema_skew(stage: Any, policy: str, schema: str | None, state: str, words: str) -> None:
@@ -623,7 +623,7 @@ def test_a_program_of_two_schemas_is_served_the_newer_that_airflow_knows(stage: 
     later = {"newest_schema_version": "2026-10-30"}
     result = stage.script("succeed()", schema="2026-06-16", schema_policy=policy, launch=later)
     assert result.state == "success"
-    assert f"it speaks schema {min(NEWEST, '2026-10-30')} (schema_policy {policy})" in result.text
+    assert f"uses schema {min(NEWEST, '2026-10-30')} (schema_policy {policy})" in result.text
 
 
 def test_what_a_task_fetches_is_masked(stage: Any) -> None:
@@ -669,7 +669,7 @@ def test_a_limit_that_a_program_names(stage: Any, monkeypatch: pytest.MonkeyPatc
     body = LINGER + 'ask("SetExecutionTimeout", timeout_seconds=0.2); time.sleep(600)'
     result = stage.script(body, schema="2026-10-30", kill_grace=0.5)
     assert result.state == "failed"
-    assert "ran past its execution_timeout of 0.2 s" in result.text
+    assert "execution_timeout of 0.2 s" in result.text
 
 
 @pytest.mark.skipif(NEWEST < "2026-10-30", reason="that schema is older")
@@ -689,7 +689,7 @@ def test_arguments_that_a_program_cannot_be_given(stage: Any, schema: str, given
     ]
     result = stage.script("succeed()", schema=schema)
     assert result.state == "success"
-    told = [line for line in result.lines("warning") if "not given the arguments" in line]
+    told = [line for line in result.lines("warning") if "does not receive" in line]
     assert [("rows, limit" in line) for line in told] == ([] if given else [True])
 
 
@@ -719,7 +719,7 @@ def test_a_worker_without_a_process_left(stage: Any, monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(host.subprocess, "Popen", refuse)
     result = stage.script("succeed()")
     assert result.state == "failed"
-    assert "no guard process could be started: Resource temporarily unavailable" in result.text
+    assert "watchdog process: Resource temporarily unavailable" in result.text
     gc.collect()
     assert len(os.listdir("/proc/self/fd")) <= before
 
@@ -753,10 +753,10 @@ def test_case_misspelt_queue_keyword(stage: Any) -> None:
     )
     assert result.state == "failed"
     (line,) = [line for line in result.lines("error") if "cannot run tasks" in line]
-    assert "'execution_timout', did you mean 'execution_timeout'?" in line
+    assert "'execution_timout'; did you mean 'execution_timeout'?" in line
     assert "'zzz', it takes" in line
     assert "did you mean 'newest-known'?" in line
-    assert "kill_grace is 'long', a number of seconds was expected" in line
+    assert "seconds, got 'long'" in line
 
 
 def test_a_coordinator_with_a_fault_fails_the_task(stage: Any) -> None:

@@ -127,7 +127,7 @@ def spoil(path: Path, how: str) -> None:
         ("no execute bit", "chmod +x"),
         ("version 2", "2"),
         ("reserved", "reserved"),
-        ("regions", "source and manifest claim"),
+        ("regions", "manifest lengths"),
         ("edited", "SHA-256"),
     ],
 )
@@ -225,7 +225,7 @@ def test_java_runs_a_root_of_jars(stage: Any, interpreter: Path) -> None:
     )
     classpath = os.pathsep.join(str(root / name) for name in ("lib.jar", "sdk.jar", "tasks.jar"))
     assert arguments(result) == ["-classpath", classpath, "-Xmx64m", "org.example.Main"]
-    assert "it speaks schema 2026-06-16" in result.text
+    assert "uses schema 2026-06-16" in result.text
     assert str(root / "broken.jar") in result.text
 
 
@@ -326,15 +326,13 @@ def test_python_finds_bundles(stage: Any, interpreter: Path) -> None:
 @pytest.mark.parametrize("language", [Executables, Jars, NodeBundles, PythonPrograms])
 def test_a_root_is_needed(language: Any) -> None:
     """Without a root the message names the keyword."""
-    with pytest.raises(
-        HandoffError, match=f"{language.__name__} has no {language.root_name}: name the folder"
-    ):
+    with pytest.raises(HandoffError, match=f"{language.__name__} has no {language.root_name}"):
         language().find("d", "t")
 
 
 def test_a_module_or_bundles() -> None:
     """A module and bundles together are refused."""
-    with pytest.raises(HandoffError, match="keep one of them"):
+    with pytest.raises(HandoffError, match="mutually exclusive"):
         PythonPrograms(module="a", bundles_root="/b").find("d", "t")
 
 
@@ -344,7 +342,7 @@ def test_an_undeclared_task_is_noted(tmp_path: Path) -> None:
     program.write_text("#!/bin/sh\nexit 0\n")
     pack_executable(program, tmp_path / "root" / "b", metadata())
     launch = Executables(executables_root=tmp_path / "root").find("d", "unheard")
-    assert any("declares t for this Dag and not unheard" in note for note in launch.notes)
+    assert any("but not unheard" in note for note in launch.notes)
 
 
 @needs_33
@@ -388,13 +386,13 @@ def test_no_keyword_makes_a_constructor_fail(stage: Any, value: Any) -> None:
                 assert name in problems, (cls, name)
     for name in ("a", "PYTHONPATH"):
         (problem,) = coordinators.PythonCoordinator(env={name: 12345}).problems
-        assert problem == f"env has a value of type int for {name}, a text was expected"
+        assert problem == f"env value {name} must be a string, got int"
     assert "s3cret" not in str(coordinators.PythonCoordinator(env=["TOKEN=s3cret"]).problems)
     for seconds in (float("nan"), float("inf")):
         assert coordinators.PythonCoordinator(execution_timeout=seconds).problems
     result = stage.run(coordinators.PythonCoordinator(python_args=[7], module="x"))
     assert result.state == "failed"
-    assert "PythonCoordinator cannot run tasks: python_args has 7, a text was expected" in result.text
+    assert "python_args expects strings, got 7" in result.text
 
 
 @needs_33
@@ -422,13 +420,11 @@ def test_case_artifacts_in_a_dag_bundle(tmp_path: Path) -> None:
     assert prepared.launch.command == [str(tmp_path / "dags" / "bin" / "b")]
     assert "in the Dag bundle 'mine' at 0123456789ab" in prepared.notes[0][1]
     info.version = None
-    assert (
-        "'mine', which is as it is now" in ExecutableCoordinator().prepare(what, bundle_info=info).notes[0][1]
-    )
+    assert "'mine' (unversioned)" in ExecutableCoordinator().prepare(what, bundle_info=info).notes[0][1]
     with pytest.raises(HandoffError, match="'other' is not configured on this worker"):
         ExecutableCoordinator(dag_bundle_name="other").prepare(what, bundle_info=info)
-    with pytest.raises(HandoffError, match="came without a Dag bundle"):
+    with pytest.raises(HandoffError, match="no Dag bundle"):
         ExecutableCoordinator().prepare(what)
     both = ExecutableCoordinator(executables_root=tmp_path, dag_bundle_name="x")
     failure = both.prepare(what, bundle_info=info).failure or ""
-    assert "executables_root and dag_bundle_name were given: keep one" in failure
+    assert "executables_root and dag_bundle_name" in failure

@@ -69,9 +69,7 @@ def test_an_older_airflow_is_told_what_is_needed(name: str) -> None:
     import importlib
 
     coordinator = getattr(importlib.import_module("airflow_handoff.coordinators"), name)()
-    with pytest.raises(
-        EnvironmentUnfit, match=r"need Apache Airflow 3\.3 or later and 3\.[12] .*ExternalRuntimeOperator"
-    ):
+    with pytest.raises(EnvironmentUnfit, match=r"3\.3 .* 3\.[12] .*ExternalRuntimeOperator"):
         coordinator.execute_task(what=None, dag_rel_path="", bundle_info=None, client=None)
 
 
@@ -143,7 +141,7 @@ def test_a_program_that_only_closed_its_channel_has_not_reported(
     monkeypatch.setattr(supervisor, "TASK_OVERTIME_THRESHOLD", 0.3)
     result = stage.script("comm.close(); time.sleep(600)", kill_grace=0.2)
     assert result.state == "failed"
-    assert "still ran after it had closed its channel" in result.text
+    assert "after it had closed its channel" in result.text
     assert "had reported" not in result.text
 
 

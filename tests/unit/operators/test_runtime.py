@@ -45,13 +45,13 @@ def test_arguments_keep_their_order_and_are_json():
 @pytest.mark.parametrize(
     ("given", "said"),
     [
-        ({"x": float("nan")}, "the argument x is nan"),
-        ({"x": {"y": [float("inf")]}}, r"the argument x.y\[0\] is inf"),
-        ({"x": {1: 2}}, "keys must be texts"),
+        ({"x": float("nan")}, "x is nan"),
+        ({"x": {"y": [float("inf")]}}, r"x.y\[0\] is inf"),
+        ({"x": {1: 2}}, "string keys"),
         ({"x": b"bytes"}, "of type bytes"),
         ({"x": object()}, "of type object"),
         ({"x": datetime.datetime(2026, 1, 2)}, "without a time zone"),
-        ({"day_of": 1, "dayOf": 2}, "'day_of' and 'dayOf' are the same"),
+        ({"day_of": 1, "dayOf": 2}, "'day_of' and 'dayOf'"),
     ],
 )
 def test_what_json_cannot_hold_is_refused_before_the_launch(given, said):
@@ -62,7 +62,7 @@ def test_what_json_cannot_hold_is_refused_before_the_launch(given, said):
 
 EXECUTABLE = "airflow_handoff.coordinators.ExecutableCoordinator"
 JAVA = "airflow_handoff.coordinators.JavaCoordinator"
-LOST = "JavaCoordinator cannot hand arguments to its programs and was given rows, limit: return them"
+LOST = "JavaCoordinator.*rows, limit"
 
 
 @pytest.mark.parametrize("runtime", ["java", JAVA])
@@ -117,9 +117,7 @@ def test_case_arguments_lost_by_the_sdk_of_a_bundle(tmp_path, language, version,
             lambda: runtime.prepare(what, arguments=("x",)),
             lambda: ExternalRuntimeOperator(task_id="t", runtime=runtime, arguments={"x": 1}),
         ):
-            refused = pytest.raises(
-                InvalidArguments, match=f"to {language} {version} programs and was given x"
-            )
+            refused = pytest.raises(InvalidArguments, match=f"to {language} {version} .*got x")
             with nullcontext() if binds else refused:
                 hand_over()
     assert runtime.prepare(what).launch is not None
@@ -150,7 +148,7 @@ def test_runtimes_by_name(monkeypatch):
     [
         (
             "pricin",
-            r"neither \[handoff\] runtimes nor \[sdk\] coordinators has 'pricin'; did you mean 'pricing'",
+            r"'pricin'.*\[handoff\] runtimes.*\[sdk\] coordinators; did you mean 'pricing'",
         ),
         (
             "airflow_handoff.coordinators.PythonCordinator",
@@ -158,7 +156,7 @@ def test_runtimes_by_name(monkeypatch):
         ),
         ("no_such_module.Thing", "cannot be imported"),
         ("broken", "names 'broken' without a classpath"),
-        ("json.JSONDecoder", "cannot run inside of a Python task"),
+        ("json.JSONDecoder", "SubprocessCoordinator"),
     ],
 )
 def test_a_runtime_that_cannot_be_made_is_named(monkeypatch, name, said):

@@ -1,4 +1,4 @@
-"""A guard that boots ahead of its run: used once, and gone where no run comes."""
+"""A watchdog that boots ahead of its run: used once, and gone where no run comes."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ import pytest
 
 from airflow_handoff.process import Host, Phase
 from airflow_handoff.process import boot as ahead
-from airflow_handoff.process.boot import GuardBoot
+from airflow_handoff.process.boot import WatchdogBoot
 
 
 class Deaf:
@@ -55,7 +55,7 @@ def descriptors() -> int:
 def test_a_discarded_guard_leaves_nothing() -> None:
     """Neither a process nor a zombie nor a descriptor."""
     before = descriptors()
-    boot = GuardBoot()
+    boot = WatchdogBoot()
     assert psutil.pid_exists(boot.process.pid)
     boot.discard()
     assert boot.process.returncode is not None
@@ -63,9 +63,9 @@ def test_a_discarded_guard_leaves_nothing() -> None:
 
 
 def test_a_host_takes_up_a_guard_that_boots() -> None:
-    """The guard it was given launches the program, and both end with it."""
+    """The watchdog it was given launches the program, and both end with it."""
     before = descriptors()
-    boot = GuardBoot()
+    boot = WatchdogBoot()
     host = Host(Deaf(), boot=boot)  # type: ignore[arg-type]
     assert host.pid == boot.process.pid
     host.launch(["sh", "-c", "exit 3"], {"PATH": os.environ["PATH"]})
@@ -78,7 +78,7 @@ def test_a_host_takes_up_a_guard_that_boots() -> None:
 
 
 def test_a_guard_goes_to_its_task_only_and_once() -> None:
-    """A task that did not come to run does not hand its guard on; the next one ends it."""
+    """A task that did not come to run does not hand its watchdog on; the next one ends it."""
     ahead.boot_ahead(Instance("a"))
     assert ahead.take_waiting(Instance("b")) is None
     ahead.boot_ahead(Instance("c"))
@@ -89,7 +89,7 @@ def test_a_guard_goes_to_its_task_only_and_once() -> None:
 
 
 def test_the_next_task_ends_the_guard_of_one_that_never_ran() -> None:
-    """At most one guard waits."""
+    """At most one watchdog waits."""
     ahead.boot_ahead(Instance("a"))
     assert ahead._ready is not None
     first = ahead._ready[2]
@@ -103,8 +103,8 @@ def test_a_guard_ends_with_the_task_process_that_is_killed(tmp_path: Path) -> No
     said = tmp_path / "pid"
     script = (
         "import pathlib, sys, time\n"
-        "from airflow_handoff.process.boot import GuardBoot\n"
-        "boot = GuardBoot()\n"
+        "from airflow_handoff.process.boot import WatchdogBoot\n"
+        "boot = WatchdogBoot()\n"
         "path = pathlib.Path(sys.argv[1])\n"
         "path.with_suffix('.new').write_text(str(boot.process.pid))\n"
         "path.with_suffix('.new').rename(path)\n"
@@ -112,11 +112,11 @@ def test_a_guard_ends_with_the_task_process_that_is_killed(tmp_path: Path) -> No
     )
     task = subprocess.Popen([sys.executable, "-c", script, str(said)])
     until(said.exists)
-    guard = psutil.Process(int(said.read_text()))
+    watchdog = psutil.Process(int(said.read_text()))
     task.send_signal(signal.SIGKILL)
     task.wait()
     # Whoever inherits it may let it stay a zombie.
-    until(lambda: not guard.is_running() or guard.status() == psutil.STATUS_ZOMBIE)
+    until(lambda: not watchdog.is_running() or watchdog.status() == psutil.STATUS_ZOMBIE)
 
 
 @pytest.mark.parametrize("name", ["PythonCoordinator", "NodeCoordinator", "ExecutableCoordinator"])

@@ -252,7 +252,7 @@ def test_a_killed_host_takes_its_tree_along(tmp_path: Path) -> None:
 
 
 def test_a_killed_guard_ends_the_runtime(stage: Stage) -> None:
-    """A guard that is itself killed takes the runtime's session with it, and the host notices."""
+    """A watchdog that is itself killed takes the runtime's session with it, and the host notices."""
     stage.python('comm, logs = meet(); subprocess.Popen(["sleep", "600"]); time.sleep(600)')
     stage.until(lambda: stage.listener.is_connected)
     runtime = stage.host.runtime_pid
@@ -264,7 +264,7 @@ def test_a_killed_guard_ends_the_runtime(stage: Stage) -> None:
 
 
 def test_case_guard_killed(stage: Stage, tmp_path: Path) -> None:
-    """A child in a session of its own, whose parent is gone, does not outlive a guard that is killed."""
+    """A child in a session of its own, whose parent is gone, does not outlive a watchdog that is killed."""
     pids = tmp_path / "pids"
     stage.python(
         "comm, logs = meet()\n"
@@ -293,11 +293,11 @@ def test_a_guard_that_cannot_be_told_its_code_is_buried(monkeypatch: pytest.Monk
         raise OSError(errno.EPIPE, "Broken pipe")
 
     monkeypatch.setattr(subprocess, "Popen", remember)
-    monkeypatch.setattr(boot_module, "guard_code", broken)
-    with pytest.raises(LaunchError, match="no guard process"):
+    monkeypatch.setattr(boot_module, "watchdog_code", broken)
+    with pytest.raises(LaunchError, match="watchdog"):
         Stage()
-    (guard,) = guards
-    assert guard.returncode is not None
+    (watchdog,) = guards
+    assert watchdog.returncode is not None
 
 
 def test_case_exit_tail() -> None:
@@ -322,8 +322,8 @@ def test_what_takes_long_to_be_handed_on_is_read_to_its_end(monkeypatch: pytest.
 
     class Slow(Listener):
         def logs(self, data: bytes) -> None:
-            time.sleep(0.05)  # meanwhile the runtime ends, and its guard says so
-            clock[0] += 2 * host_module.DRAIN_PATIENCE
+            time.sleep(0.05)  # meanwhile the runtime ends, and its watchdog says so
+            clock[0] += 2 * host_module.DRAIN_IDLE_TIMEOUT
             super().logs(data)
 
     stage = Stage(Slow())
@@ -385,7 +385,7 @@ def test_a_listener_with_no_descriptor_left_does_not_spin(stage: Stage) -> None:
 
     begun = time.monotonic()
     stage.host.listeners._accept("comm", Full())  # type: ignore[arg-type]
-    assert time.monotonic() - begun >= listeners_module.LOOK_INTERVAL
+    assert time.monotonic() - begun >= listeners_module.POLL_INTERVAL
 
 
 def test_case_stray_peer(stage: Stage) -> None:
@@ -482,4 +482,4 @@ def test_nothing_is_left_open() -> None:
         stage.to_the_end()
         stage.host.close()
     assert me.num_fds() == before
-    assert [child for child in me.children() if "guard.py" in " ".join(child.cmdline())] == []
+    assert [child for child in me.children() if "watchdog.py" in " ".join(child.cmdline())] == []

@@ -1,4 +1,4 @@
-"""The checks of a claim file: one small function for each rule, all of them run, all faults told at once."""
+"""Validation rules for capability manifests. All rules run, so all errors are reported together."""
 
 from __future__ import annotations
 
@@ -14,10 +14,11 @@ RULES = (*SHAPE_RULES, *TIER_RULES, *SCHEMA_RULES)
 
 
 def check(subject: Subject, *, require_evidence: bool = False) -> tuple[Finding, ...]:
-    """Run every rule and return what they found, in the order of the file.
+    """
+    Run every rule and return the findings in file order.
 
-    :param subject: the claim file and what is known around it.
-    :param require_evidence: also ask that each tick is proven, with this SDK version and schema.
+    :param subject: The manifest and its context.
+    :param require_evidence: Also require passing evidence for each claim, for this SDK version and schema.
     """
     rules = (*RULES, *PROOF_RULES) if require_evidence else RULES
     found: Iterable[Finding] = (finding for rule in rules for finding in rule(subject))

@@ -1,4 +1,4 @@
-"""What a rule is given, and what it gives back."""
+"""The input and output types of validation rules."""
 
 from __future__ import annotations
 
@@ -10,19 +10,21 @@ from airflow_handoff.capabilities.dimensions import DimensionList
 from airflow_handoff.capabilities.document import Document
 from airflow_handoff.capabilities.evidence import Evidence
 from airflow_handoff.capabilities.locate import BuildFile
+from airflow_handoff.suggestions import closest
 
 SECTIONS = ("states", "capabilities")
 
 
 @dataclass(frozen=True, order=True)
 class Finding:
-    """One fault of a claim file.
+    """
+    An error in a capability manifest.
 
-    :param path: the file.
-    :param line: where, counted from 1.
-    :param rule: the rule's name.
-    :param message: what was expected and what came.
-    :param write: what to write instead.
+    :param path: The file.
+    :param line: The line number, starting at 1.
+    :param rule: The name of the rule.
+    :param message: A description of the problem.
+    :param write: The suggested fix.
     """
 
     path: str
@@ -37,14 +39,15 @@ class Finding:
 
 @dataclass(frozen=True)
 class Subject:
-    """A claim file and what is known around it.
+    """
+    A capability manifest and the context needed to validate it.
 
-    :param document: the file.
-    :param dimensions: what can be claimed.
-    :param schemas: the supervisor schema versions that each Airflow release accepts.
-    :param evidence: what a run of the cases showed; ``None`` where none was recorded.
-    :param build_file: the SDK's own build file; ``None`` where none was named.
-    :param unmet: the MUST dimensions that the SDK is known, and admitted, not to meet.
+    :param document: The parsed manifest.
+    :param dimensions: The known dimensions.
+    :param schemas: The supervisor schema versions that each Airflow release accepts.
+    :param evidence: The recorded conformance results, if any.
+    :param build_file: The SDK's build file, if configured.
+    :param unmet: The MUST dimensions that are acknowledged as unsupported.
     """
 
     document: Document
@@ -56,15 +59,12 @@ class Subject:
 
     @property
     def top(self) -> Mapping[Any, Any]:
-        """The file's top mapping; empty where it is not one."""
+        """The top-level mapping, which is empty if the document is not a mapping."""
         data = self.document.data
         return data if isinstance(data, dict) else {}
 
     def section(self, name: str) -> Mapping[Any, Any]:
-        """Return ``states`` or ``capabilities``; empty where it is not a mapping.
-
-        :param name: which.
-        """
+        """Return the ``states`` or ``capabilities`` section, or an empty mapping if it is invalid."""
         found = self.top.get(name)
         return found if isinstance(found, dict) else {}
 
@@ -76,30 +76,18 @@ class Subject:
                     yield section, str(name), fields
 
     def supported(self, name: str) -> bool | None:
-        """Return what is claimed of a dimension, or ``None`` where nothing is.
-
-        :param name: a known dimension.
-        """
+        """Return whether a known dimension is declared as supported, or ``None`` if it is undeclared."""
         fields = self.section(self.dimensions.by_name[name].section).get(name)
         claimed = fields.get("supported") if isinstance(fields, dict) else None
         return claimed if isinstance(claimed, bool) else None
 
     def text(self, key: str) -> str | None:
-        """Return a top-level text, or ``None`` where it is missing or not one.
-
-        :param key: such as ``min_airflow_version``.
-        """
+        """Return a top-level value, or ``None`` if it is missing or not a string."""
         found = self.top.get(key)
         return found if isinstance(found, str) else None
 
     def finding(self, rule: str, keys: tuple[str, ...], message: str, write: str) -> Finding:
-        """Return a finding on the line of a key.
-
-        :param rule: the rule's name.
-        :param keys: the key's path from the top.
-        :param message: what was expected and what came.
-        :param write: what to write instead.
-        """
+        """Create a finding on the line of the key with the path ``keys``."""
         return Finding(self.document.path, self.document.line(*keys), rule, message, write)
 
 
@@ -107,14 +95,7 @@ Rule = Callable[[Subject], Iterator[Finding]]
 
 
 def nearest(name: str, known: tuple[str, ...]) -> str | None:
-    """Return the known name that a misspelt one most likely means, or ``None``.
-
-    :param name: as written.
-    :param known: what it may mean.
-    """
-    # difflib costs a hook's start more than the checks of a sound manifest.
-    from difflib import get_close_matches
-
+    """Return the most similar known name, ignoring case and treating ``_`` as ``-``."""
     folded = {known_name.replace("_", "-").lower(): known_name for known_name in known}
-    close = get_close_matches(name.replace("_", "-").lower(), list(folded), n=1, cutoff=0.6)
-    return folded[close[0]] if close else None
+    close = closest(name.replace("_", "-").lower(), folded)
+    return folded[close] if close else None

@@ -1,4 +1,4 @@
-"""Whether the claims are proven; not asked with ``--without-evidence``."""
+"""Rules that compare claims with conformance evidence. ``--without-evidence`` skips them."""
 
 from __future__ import annotations
 
@@ -13,45 +13,45 @@ _RUN = "Run `handoff conformance run --write-evidence` against this SDK and comm
 
 
 def claim_without_evidence(subject: Subject) -> Iterator[Finding]:
-    """Each tick has a case that passed."""
+    """Report claimed dimensions that no case has tested."""
     for section, name in _claimed(subject):
         if not _proof(subject, name).passed and not _proof(subject, name).failed:
             yield subject.finding(
                 "claim-without-evidence",
                 (section, name),
-                f"`{name}` is claimed, and no case proves it",
+                f"`{name}` is claimed, but no case proves it",
                 _RUN,
             )
 
 
 def claim_failing(subject: Subject) -> Iterator[Finding]:
-    """No case of a tick failed."""
+    """Report claimed dimensions with failing cases."""
     for section, name in _claimed(subject):
         failed = _proof(subject, name).failed
         if failed:
             yield subject.finding(
                 "claim-failing",
                 (section, name),
-                f"`{name}` is claimed, and these cases failed: {', '.join(failed)}",
-                "Mend the SDK, or write `supported: false`.",
+                f"`{name}` is claimed, but these cases failed: {', '.join(failed)}",
+                "Fix the SDK, or write `supported: false`.",
             )
 
 
 def stale_claim(subject: Subject) -> Iterator[Finding]:
-    """What every case shows is claimed."""
+    """Report dimensions that pass all their cases but are not claimed."""
     for name, proof in subject.evidence.dimensions.items() if subject.evidence else ():
         dimension = subject.dimensions.by_name.get(name)
         if dimension and proof.passed and not proof.failed and not subject.supported(name):
             yield subject.finding(
                 "stale-claim",
                 (dimension.section, name),
-                f"`{name}` is not claimed, and all its cases pass ({', '.join(proof.passed)})",
+                f"`{name}` is not claimed, but all its cases pass ({', '.join(proof.passed)})",
                 f"Write `{name}: {{supported: true}}`, with its `since`.",
             )
 
 
 def evidence_outdated(subject: Subject) -> Iterator[Finding]:
-    """The evidence is of this SDK, at this release and this schema."""
+    """Report evidence that was recorded for a different SDK, release or schema."""
     evidence = subject.evidence
     if evidence is None:
         return
@@ -59,14 +59,14 @@ def evidence_outdated(subject: Subject) -> Iterator[Finding]:
     schema = subject.text("supervisor_schema_version")
     differences = []
     if evidence.sdk != subject.text("sdk"):
-        differences.append(f"it is of the SDK {evidence.sdk}")
+        differences.append(f"it was recorded for the SDK {evidence.sdk}")
     if version and is_older(evidence.sdk_version, version):
-        differences.append(f"it is of {evidence.sdk_version}, and the SDK is at {version}")
+        differences.append(f"it was recorded for version {evidence.sdk_version}, but the SDK is at {version}")
     if evidence.supervisor_schema_version != schema:
         differences.append(f"it was recorded with schema {evidence.supervisor_schema_version}")
     for difference in differences:
         yield subject.finding(
-            "evidence-outdated", ("sdk",), f"the evidence does not fit the manifest: {difference}", _RUN
+            "evidence-outdated", ("sdk",), f"the evidence does not match the manifest: {difference}", _RUN
         )
 
 

@@ -1,4 +1,4 @@
-"""Whether the schema version can be true: of the Airflow that is claimed, and of the SDK's own build."""
+"""Rules that compare the schema version with the minimum Airflow version and the SDK's build file."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ _KEY, _OLDEST = "supervisor_schema_version", "oldest_schema_version"
 
 
 def schema_unknown_to_airflow(subject: Subject) -> Iterator[Finding]:
-    """The oldest Airflow that is claimed accepts the schema.
+    """
+    Report a schema that the minimum Airflow version does not accept.
 
-    An Airflow newer than the package knows is not judged.
+    Airflow versions that are newer than Handoff knows are not checked.
     """
     airflow = subject.text("min_airflow_version")
     key = _OLDEST if subject.text(_OLDEST) else _KEY
@@ -34,12 +35,12 @@ def schema_unknown_to_airflow(subject: Subject) -> Iterator[Finding]:
         yield subject.finding(
             "airflow-without-supervisor",
             ("min_airflow_version",),
-            f"Airflow {airflow} cannot run a task in another language",
+            f"Airflow {airflow} cannot run non-Python tasks",
             f"Write `min_airflow_version: '{oldest}'` or a later one.",
         )
     elif schema not in accepted:
         later = [known for known in sorted(subject.schemas) if schema in subject.schemas[known]]
-        message = f"Airflow {airflow} does not know schema {schema}; it accepts {', '.join(accepted)}"
+        message = f"Airflow {airflow} does not support schema {schema}; it accepts {', '.join(accepted)}"
         write = f"Write `{key}: '{accepted[-1]}'`" + (
             f", or `min_airflow_version: '{'.'.join(map(str, later[0]))}'`." if later else "."
         )
@@ -47,7 +48,7 @@ def schema_unknown_to_airflow(subject: Subject) -> Iterator[Finding]:
 
 
 def schema_not_located(subject: Subject) -> Iterator[Finding]:
-    """The build file that was named has a schema version; a search that finds none is at fault itself."""
+    """Report a configured build file in which the schema version cannot be found."""
     located = _located(subject)
     if isinstance(located, LocatorError):
         yield Finding(
@@ -55,18 +56,18 @@ def schema_not_located(subject: Subject) -> Iterator[Finding]:
             located.line or 1,
             "schema-not-located",
             f"the schema version could not be read from the build file: {located.reason}",
-            "This says nothing about the manifest: mend the search first.",
+            "Fix the `build_file` or `key` setting. The manifest itself may be correct.",
         )
 
 
 def schema_differs_from_build(subject: Subject) -> Iterator[Finding]:
-    """The manifest claims the schema that the SDK is built with."""
+    """Report a schema version that differs from the one in the build file."""
     located, claimed = _located(subject), subject.text(_KEY)
     if isinstance(located, Located) and claimed and located.value != claimed:
         yield subject.finding(
             "schema-differs-from-build",
             (_KEY,),
-            f"the manifest says {claimed}, and {located.path} says {located.key} = {located.value}",
+            f"the manifest declares {claimed}, but {located.path} has {located.key} = {located.value}",
             f"Write `{_KEY}: '{located.value}'`, or change the build file.",
         )
 

@@ -1,4 +1,4 @@
-"""Whether the file has the shape of a manifest at all."""
+"""Rules that validate the structure of a manifest."""
 
 from __future__ import annotations
 
@@ -17,37 +17,37 @@ _PATTERNS = {
     "since": (AIRFLOW_VERSION, "an Airflow version", "3.3"),
 }
 REQUIRED = ("sdk", "min_airflow_version", "supervisor_schema_version", *SECTIONS)
-#: What must be a text and look like one.
+#: Keys whose values must be version strings.
 VERSIONS = ("min_airflow_version", "supervisor_schema_version", "oldest_schema_version")
 TOP_KEYS = (*REQUIRED, "oldest_schema_version", "$schema")
 ENTRY_KEYS = ("supported", "since", "sdk_version", "note")
 
 
 def not_a_manifest(subject: Subject) -> Iterator[Finding]:
-    """The file holds one mapping."""
+    """Report a document that is not a mapping."""
     if not isinstance(subject.document.data, dict):
         yield subject.finding(
             "not-a-manifest",
             (),
-            f"expected a mapping, and the file holds {_kind(subject.document.data)}",
+            f"expected a mapping, got {_kind(subject.document.data)}",
             "Write the keys " + ", ".join(f"`{key}:`" for key in REQUIRED) + ".",
         )
 
 
 def repeated_key(subject: Subject) -> Iterator[Finding]:
-    """A key stands once in a mapping: parsers keep only the last."""
+    """Report duplicate keys, of which parsers use only the last."""
     for keys, line in subject.document.repeated:
         yield Finding(
             subject.document.path,
             line,
             "repeated-key",
-            f"`{'.'.join(keys)}` stands twice, and only this one counts",
+            f"`{'.'.join(keys)}` appears twice, and only this one is used",
             "Remove one of the two.",
         )
 
 
 def missing_key(subject: Subject) -> Iterator[Finding]:
-    """Every required key is there."""
+    """Report missing required keys."""
     for key in REQUIRED if isinstance(subject.document.data, dict) else ():
         if key not in subject.top:
             example = f" '{_PATTERNS[key][2]}'" if key in _PATTERNS else ""
@@ -57,13 +57,13 @@ def missing_key(subject: Subject) -> Iterator[Finding]:
             yield subject.finding(
                 "missing-key",
                 (section, name),
-                f"`{name}` does not say whether it is supported",
+                f"`{name}` has no `supported` key",
                 "Write `supported: true` or `supported: false` below it.",
             )
 
 
 def unknown_key(subject: Subject) -> Iterator[Finding]:
-    """No key is misspelt."""
+    """Report unknown keys."""
     places: list[tuple[tuple[str, ...], Mapping[Any, Any], tuple[str, ...]]] = [((), subject.top, TOP_KEYS)]
     places += [((section, name), fields, ENTRY_KEYS) for section, name, fields in subject.entries()]
     for keys, mapping, known in places:
@@ -73,13 +73,13 @@ def unknown_key(subject: Subject) -> Iterator[Finding]:
                 yield subject.finding(
                     "unknown-key",
                     (*keys, str(key)),
-                    f"`{key}` is not a key of a manifest",
-                    f"Write `{close}:`." if close else f"Remove it; the keys here are {', '.join(known)}.",
+                    f"unknown key `{key}`",
+                    f"Write `{close}:`." if close else f"Remove it; the valid keys are {', '.join(known)}.",
                 )
 
 
 def not_a_mapping(subject: Subject) -> Iterator[Finding]:
-    """The two sections and each entry are mappings."""
+    """Report sections and entries that are not mappings."""
     for section in SECTIONS:
         if section not in subject.top:
             continue
@@ -87,33 +87,33 @@ def not_a_mapping(subject: Subject) -> Iterator[Finding]:
             yield subject.finding(
                 "not-a-mapping",
                 (section,),
-                f"expected dimensions below `{section}`, and it holds {_kind(subject.top[section])}",
-                f"Write `{section}: {{}}` where nothing is declared yet.",
+                f"expected a mapping of dimensions for `{section}`, got {_kind(subject.top[section])}",
+                f"Write `{section}: {{}}` if nothing is declared yet.",
             )
         for name, fields in subject.section(section).items():
             if not isinstance(fields, dict):
                 yield subject.finding(
                     "not-a-mapping",
                     (section, str(name)),
-                    f"expected fields below `{name}`, and it holds {_kind(fields)}",
+                    f"expected a mapping for `{name}`, got {_kind(fields)}",
                     f"Write `{name}: {{supported: {'true' if fields is True else 'false'}}}`.",
                 )
 
 
 def not_a_boolean(subject: Subject) -> Iterator[Finding]:
-    """``supported`` is true or false, not a text or a number."""
+    """Report ``supported`` values that are not booleans."""
     for section, name, fields in subject.entries():
         if "supported" in fields and not isinstance(fields["supported"], bool):
             yield subject.finding(
                 "not-a-boolean",
                 (section, name, "supported"),
-                f"expected true or false for `{name}`, and it holds {_kind(fields['supported'])}",
+                f"expected true or false for `{name}`, got {_kind(fields['supported'])}",
                 "Write `supported: true` or `supported: false`, without quotes.",
             )
 
 
 def not_a_text(subject: Subject) -> Iterator[Finding]:
-    """Names, versions and notes are texts: YAML reads an unquoted 3.10 as the number 3.1."""
+    """Report names, versions and notes that are not strings. YAML parses an unquoted 3.10 as 3.1."""
     places: list[tuple[tuple[str, ...], object, bool]] = [
         ((key,), subject.top[key], key == "$schema")
         for key in ("sdk", *VERSIONS, "$schema")
@@ -127,28 +127,28 @@ def not_a_text(subject: Subject) -> Iterator[Finding]:
             yield subject.finding(
                 "not-a-text",
                 keys,
-                f"expected a text for `{keys[-1]}`, and YAML reads {_kind(value)}",
+                f"expected a string for `{keys[-1]}`, got {_kind(value)}",
                 f"Write `{keys[-1]}: '{written}'`, with the quotes."
                 if written and value is not None
-                else f"Write a text after `{keys[-1]}:`.",
+                else f"Write a string after `{keys[-1]}:`.",
             )
 
 
 def malformed_version(subject: Subject) -> Iterator[Finding]:
-    """Versions and dates look like ones."""
+    """Report malformed versions and dates."""
     places: list[tuple[tuple[str, ...], object]] = [
         ((key,), subject.top.get(key)) for key in ("sdk", *VERSIONS)
     ]
     places += [((section, name, "since"), fields.get("since")) for section, name, fields in subject.entries()]
     for keys, value in places:
         pattern, kind, example = _PATTERNS[keys[-1]]
-        # fullmatch where anchored: alone, `$` would let a trailing newline pass.
+        # Use fullmatch for anchored patterns, because `$` also matches before a trailing newline.
         matches = re.fullmatch if pattern.startswith("^") else re.search
         if isinstance(value, str) and not matches(pattern, value):
             yield subject.finding(
                 "malformed-version",
                 keys,
-                f"expected {kind} for `{keys[-1]}`, and it holds {value[:40]!r}",
+                f"expected {kind} for `{keys[-1]}`, got {value[:40]!r}",
                 f"Write `{keys[-1]}: '{example}'`, with your own value.",
             )
 
@@ -160,7 +160,7 @@ def _kind(value: object) -> str:
         bool: "a boolean",
         int: "a number",
         float: "a number",
-        str: "a text",
+        str: "a string",
         list: "a list",
         dict: "a mapping",
     }

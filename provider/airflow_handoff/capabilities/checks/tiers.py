@@ -1,4 +1,4 @@
-"""Whether the claims fit the list of dimensions."""
+"""Rules that compare claims with the list of dimensions."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from airflow_handoff.capabilities.checks.finding import SECTIONS, Finding, Rule,
 
 
 def unknown_dimension(subject: Subject) -> Iterator[Finding]:
-    """Every name is on the list, in its own section."""
+    """Report dimensions that are unknown or in the wrong section."""
     for section in SECTIONS:
         for name in map(str, subject.section(section)):
             dimension = subject.dimensions.by_name.get(name)
@@ -26,25 +26,28 @@ def unknown_dimension(subject: Subject) -> Iterator[Finding]:
                 write = (
                     f"Write `{close}:`."
                     if close
-                    else "Remove it, or upgrade Handoff from its repository if Airflow's list has it."
+                    else (
+                        "Remove it, or upgrade Handoff from its repository if Airflow has added this "
+                        "dimension."
+                    )
                 )
             yield subject.finding("unknown-dimension", (section, name), message, write)
 
 
 def since_on_unsupported(subject: Subject) -> Iterator[Finding]:
-    """What is not supported works since no version."""
+    """Report ``since`` on an unsupported dimension."""
     for section, name, fields in subject.entries():
         if fields.get("supported") is False and fields.get("since") is not None:
             yield subject.finding(
                 "since-on-unsupported",
                 (section, name, "since"),
-                f"`{name}` is not supported, and says since {fields['since']}",
+                f"`{name}` is not supported, but has `since: {fields['since']}`",
                 f"Remove `since`, or write `supported: true` if {name} works.",
             )
 
 
 def gate_contradiction(subject: Subject) -> Iterator[Finding]:
-    """Nothing that needs whole Dags is supported where whole Dags are not."""
+    """Report native Dag features that are claimed without support for native Dags."""
     gate = subject.dimensions.gate
     if subject.supported(gate.name):
         return
@@ -53,15 +56,16 @@ def gate_contradiction(subject: Subject) -> Iterator[Finding]:
             yield subject.finding(
                 "gate-contradiction",
                 (dimension.section, dimension.name),
-                f"`{dimension.name}` is supported, and `{gate.name}`, which it needs, is not",
+                f"`{dimension.name}` requires `{gate.name}`, which is not supported",
                 f"Write `supported: true` for {gate.name}, or `supported: false` here.",
             )
 
 
 def must_not_met(subject: Subject) -> Iterator[Finding]:
-    """Each dimension of the MUST tier is supported, or listed as a known gap.
+    """
+    Report MUST dimensions that are neither supported nor listed in ``unmet``.
 
-    One that appeared after the oldest revision may be left out: the manifest is older than the dimension.
+    Dimensions added after the first revision can be omitted, because the manifest may predate them.
     """
     for name in unmet_musts(subject):
         if name not in subject.unmet:
@@ -70,28 +74,25 @@ def must_not_met(subject: Subject) -> Iterator[Finding]:
             yield subject.finding(
                 "must-not-met",
                 (section, name),
-                f"`{name}` is a MUST, and {'is not supported' if declared else 'is not declared'}",
-                f"Implement it, or admit the gap: add '{name}' to `unmet` of this SDK in handoff.toml.",
+                f"`{name}` is a MUST, but {'is not supported' if declared else 'is not declared'}",
+                f"Implement it, or add '{name}' to `unmet` for this SDK in handoff.toml.",
             )
 
 
 def stale_gap(subject: Subject) -> Iterator[Finding]:
-    """A gap that is admitted in the configuration is still one."""
+    """Report entries in ``unmet`` that no longer apply."""
     for name in subject.unmet:
         if name not in unmet_musts(subject):
             yield subject.finding(
                 "stale-gap",
                 (),
-                f"'{name}' is listed in `unmet`, and it is no unmet MUST of this SDK",
-                f"Remove '{name}' from `unmet` of this SDK in handoff.toml.",
+                f"'{name}' is listed in `unmet`, but it is not an unmet MUST dimension",
+                f"Remove '{name}' from `unmet` for this SDK in handoff.toml.",
             )
 
 
 def unmet_musts(subject: Subject) -> tuple[str, ...]:
-    """Return the MUST dimensions that the claims do not meet.
-
-    :param subject: the claim file.
-    """
+    """Return the MUST dimensions that the manifest does not claim."""
     listed = subject.dimensions
     gate_open = subject.supported(listed.gate.name) is True
     return tuple(

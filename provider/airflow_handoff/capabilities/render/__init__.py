@@ -1,4 +1,4 @@
-"""Tables of claims, as Markdown, reStructuredText, HTML or JSON: pure, and the same for the same claims."""
+"""Render capability tables deterministically as Markdown, reStructuredText, HTML or JSON."""
 
 from __future__ import annotations
 
@@ -11,11 +11,7 @@ RENDERERS = {"md": to_markdown, "rst": to_rst, "html": to_html}
 
 
 def render(blocks: tuple[Block, ...], form: str) -> str:
-    """Return the text of some blocks, without a newline at its end.
-
-    :param blocks: what to say.
-    :param form: ``md``, ``rst`` or ``html``.
-    """
+    """Render blocks as ``md``, ``rst`` or ``html``, without a trailing newline."""
     return RENDERERS[form](blocks).rstrip("\n")
 
 

@@ -1,4 +1,4 @@
-"""What a page says, before any format: headings, paragraphs and tables of plain text."""
+"""Format-independent headings, paragraphs and tables."""
 
 from __future__ import annotations
 
@@ -8,12 +8,13 @@ from typing import TypeAlias
 
 @dataclass(frozen=True)
 class Cell:
-    """One cell of a table.
+    """
+    A table cell.
 
-    :param text: plain text, in one line; each format escapes it.
-    :param code: a name from a file.
-    :param kind: what it means, for colours; empty for nothing.
-    :param title: shown where a format can when somebody points at it.
+    :param text: One line of plain text, which each renderer escapes.
+    :param code: Whether to format the text as code.
+    :param kind: An optional CSS class.
+    :param title: A tooltip, for formats that support one.
     """
 
     text: str
@@ -24,10 +25,11 @@ class Cell:
 
 @dataclass(frozen=True)
 class Row:
-    """One row of a table.
+    """
+    A table row.
 
-    :param cells: as many as the header has.
-    :param heading: the first cell names the rows that follow; the others are empty.
+    :param cells: One cell per column.
+    :param heading: Whether the first cell is a group heading and the others are empty.
     """
 
     cells: tuple[Cell, ...]
@@ -36,11 +38,7 @@ class Row:
 
 @dataclass(frozen=True)
 class Table:
-    """A table.
-
-    :param header: the names of the columns.
-    :param rows: in order.
-    """
+    """A table with a header row."""
 
     header: tuple[Cell, ...]
     rows: tuple[Row, ...]
@@ -48,11 +46,11 @@ class Table:
 
 @dataclass(frozen=True)
 class Heading:
-    """A heading.
+    """
+    A heading.
 
-    :param text: plain text.
     :param level: 2 or 3.
-    :param code: a name from a file.
+    :param code: Whether to format the text as code.
     """
 
     text: str
@@ -62,10 +60,7 @@ class Heading:
 
 @dataclass(frozen=True)
 class Paragraph:
-    """A paragraph.
-
-    :param text: plain text.
-    """
+    """A paragraph of plain text."""
 
     text: str
 

@@ -1,4 +1,4 @@
-"""Claims as JSON, for programs."""
+"""Render capabilities as JSON."""
 
 from __future__ import annotations
 
@@ -9,10 +9,7 @@ from airflow_handoff.capabilities.claims import Claim, Claims
 
 
 def to_data(sdks: tuple[Claims, ...]) -> dict[str, Any]:
-    """Return plain data.
-
-    :param sdks: in order.
-    """
+    """Return the capabilities of the SDKs as a dictionary."""
     return {
         "generated_by": "handoff capabilities matrix",
         "format": 1,
@@ -21,10 +18,7 @@ def to_data(sdks: tuple[Claims, ...]) -> dict[str, Any]:
 
 
 def to_json(sdks: tuple[Claims, ...]) -> str:
-    """Return JSON text.
-
-    :param sdks: in order.
-    """
+    """Return the capabilities of the SDKs as JSON."""
     return json.dumps(to_data(sdks), indent=2, ensure_ascii=False) + "\n"
 
 

@@ -1,4 +1,4 @@
-"""Blocks as HTML: a fragment for a page that exists, or one readable page."""
+"""Render blocks as an HTML fragment or a standalone page."""
 
 from __future__ import annotations
 
@@ -38,19 +38,12 @@ code { font: 13px ui-monospace, SFMono-Regular, Menlo, Consolas, monospace; }
 
 
 def to_html(blocks: tuple[Block, ...]) -> str:
-    """Return an HTML fragment.
-
-    :param blocks: what to say.
-    """
+    """Render blocks as an HTML fragment."""
     return "\n".join(_block(block) for block in blocks) + "\n"
 
 
 def to_page(title: str, blocks: tuple[Block, ...]) -> str:
-    """Return one page that needs no other file.
-
-    :param title: the page's heading.
-    :param blocks: what to say.
-    """
+    """Render blocks as a self-contained HTML page."""
     return (
         "<!doctype html>\n"
         f"{GENERATED}\n"

@@ -1,4 +1,4 @@
-"""Blocks as Markdown that GitHub and MyST read alike."""
+"""Render blocks as Markdown that is compatible with GitHub and MyST."""
 
 from __future__ import annotations
 
@@ -10,18 +10,12 @@ _SPECIAL = re.compile(r"([\\`*_{}\[\]|~$#!^@])")
 
 
 def to_markdown(blocks: tuple[Block, ...]) -> str:
-    """Return Markdown.
-
-    :param blocks: what to say.
-    """
+    """Render blocks as Markdown."""
     return "\n\n".join(_block(block) for block in blocks) + "\n"
 
 
 def escape(text: str) -> str:
-    """Return text that Markdown shows as it is.
-
-    :param text: plain text.
-    """
+    """Escape plain text for Markdown."""
     text = " ".join(text.split()).replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
     return _SPECIAL.sub(r"\\\1", text)
 

@@ -1,4 +1,4 @@
-"""Blocks as reStructuredText."""
+"""Render blocks as reStructuredText."""
 
 from __future__ import annotations
 
@@ -13,22 +13,16 @@ _UNDERLINES = {2: "-", 3: "~"}
 
 
 def to_rst(blocks: tuple[Block, ...]) -> str:
-    """Return reStructuredText.
-
-    :param blocks: what to say.
-    """
+    """Render blocks as reStructuredText."""
     return "\n\n".join(_block(block) for block in blocks) + "\n"
 
 
 def escape(text: str) -> str:
-    """Return text that reStructuredText shows as it is, also at the start of a block.
-
-    :param text: plain text.
-    """
+    """Escape plain text for reStructuredText, including at the start of a block."""
     text = _SPECIAL.sub(r"\\\1", " ".join(text.split()))
     text = text.replace("::", ":\\:")
     if text and not text.strip("\\"):
-        return "\\ " + text  # backslashes alone are an underline; an escaped space is nothing
+        return "\\ " + text  # An invisible escaped space stops backslashes from forming an underline.
     return "\\" + text if _BLOCK_START.match(text) else text
 
 

@@ -1,23 +1,15 @@
-"""Claims, dimensions and features as blocks."""
+"""Build the tables of capabilities, dimensions and features."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
 from airflow_handoff.capabilities.claims import Claim, Claims, Status
-from airflow_handoff.capabilities.dimensions import GROUP_TITLES, GROUPS, Dimension, DimensionList
+from airflow_handoff.capabilities.dimensions import GROUPS, Dimension, DimensionList
 from airflow_handoff.capabilities.features import Features, FeatureStatus
 from airflow_handoff.capabilities.render.blocks import Block, Cell, Heading, Paragraph, Row, Table
+from airflow_handoff.capabilities.render.styles import DETAILED, Style
 
-LEGEND = (
-    "✓ is shown only with its evidence: the cases that passed, the SDK version that ran them, and the "
-    "supervisor schema. “unproven” is claimed, and no case of that version and schema shows it. “undeclared” "
-    "is not mentioned by the SDK. “n/a” needs native-dag-authoring, which the SDK does not support; a tier "
-    "with † applies only with it."
-)
-_FEATURE_LEGEND = (
-    "✓ is shown only where the system tests ran the feature on a real Airflow of that version and passed."
-)
 _KINDS = {
     Status.PROVEN: "proven",
     Status.FAILING: "failing",
@@ -28,12 +20,10 @@ _KINDS = {
 }
 
 
-def matrix_blocks(sdks: tuple[Claims, ...], dimensions: DimensionList) -> tuple[Block, ...]:
-    """Return one table across SDKs: a row for each dimension, a column for each SDK.
-
-    :param sdks: in the order of the columns.
-    :param dimensions: what can be claimed.
-    """
+def matrix_blocks(
+    sdks: tuple[Claims, ...], dimensions: DimensionList, style: Style = DETAILED
+) -> tuple[Block, ...]:
+    """Return a matrix with one row per dimension and one column per SDK."""
     header = (Cell("Dimension"), Cell("Tier"), *(Cell(claims.sdk) for claims in sdks))
     rows = [
         Row((Cell("Oldest Airflow"), Cell(""), *(Cell(claims.min_airflow_version) for claims in sdks))),
@@ -44,76 +34,65 @@ def matrix_blocks(sdks: tuple[Claims, ...], dimensions: DimensionList) -> tuple[
                 *(Cell(claims.supervisor_schema_version) for claims in sdks),
             )
         ),
-        Row((Cell("Evidence"), Cell(""), *(Cell(_run(claims)) for claims in sdks))),
     ]
+    if style.inline_evidence:
+        rows.append(Row((Cell("Evidence"), Cell(""), *(Cell(_run(claims)) for claims in sdks))))
     for group in GROUPS:
-        rows.append(_group_row(group, len(header)))
+        rows.append(_group_row(style.group_titles[group], len(header)))
         for dimension in dimensions.in_group(group):
-            cells = (support_cell(claims, claims.by_name[dimension.name]) for claims in sdks)
-            rows.append(Row((_name(dimension), Cell(_tier(dimension)), *cells)))
-    return Table(header, tuple(rows)), Paragraph(LEGEND)
+            cells = (support_cell(claims, claims.by_name[dimension.name], style) for claims in sdks)
+            rows.append(Row((_name(dimension, style), Cell(_tier(dimension)), *cells)))
+    return Table(header, tuple(rows)), Paragraph(style.legend), *_footnotes(sdks, style)
 
 
-def sdk_blocks(claims: Claims) -> tuple[Block, ...]:
-    """Return the table of one SDK, with what it says of each dimension.
+def sdk_blocks(claims: Claims, style: Style = DETAILED) -> tuple[Block, ...]:
+    """Return the table for one SDK, with its legend."""
+    return *_sdk_table(claims, style), Paragraph(style.legend), *_footnotes((claims,), style)
 
-    :param claims: what is known of it.
-    """
+
+def _sdk_table(claims: Claims, style: Style) -> tuple[Block, ...]:
     header = tuple(map(Cell, ("Dimension", "Tier", "Support", "Since Airflow", "Since SDK", "Note")))
     rows: list[Row] = []
     for group in GROUPS:
-        rows.append(_group_row(group, len(header)))
+        rows.append(_group_row(style.group_titles[group], len(header)))
         for claim in claims.claims:
             if claim.dimension.group == group:
+                support = replace(support_cell(claims, claim, style), title="")
+                details = map(Cell, (claim.since, claim.sdk_version, claim.note))
                 rows.append(
-                    Row(
-                        (
-                            _name(claim.dimension),
-                            Cell(_tier(claim.dimension)),
-                            replace(support_cell(claims, claim), title=""),
-                            Cell(claim.since),
-                            Cell(claim.sdk_version),
-                            Cell(claim.note),
-                        )
-                    )
+                    Row((_name(claim.dimension, style), Cell(_tier(claim.dimension)), support, *details))
                 )
-    facts = (
+    evidence = f", evidence: {_run(claims)}" if style.inline_evidence else ""
+    summary = (
         f"{claims.sdk}: Airflow {claims.min_airflow_version} or later, supervisor schema "
-        f"{claims.supervisor_schema_version}, evidence: {_run(claims)}."
+        f"{claims.supervisor_schema_version}{evidence}."
     )
-    return Paragraph(facts), Table(header, tuple(rows)), Paragraph(LEGEND)
+    return Paragraph(summary), Table(header, tuple(rows))
 
 
-def page_blocks(sdks: tuple[Claims, ...], dimensions: DimensionList) -> tuple[Block, ...]:
-    """Return the matrix and, below it, the table of each SDK.
-
-    :param sdks: in the order of the columns.
-    :param dimensions: what can be claimed.
-    """
-    blocks: tuple[Block, ...] = matrix_blocks(sdks, dimensions)
+def page_blocks(
+    sdks: tuple[Claims, ...], dimensions: DimensionList, style: Style = DETAILED
+) -> tuple[Block, ...]:
+    """Return the matrix followed by the table for each SDK."""
+    blocks: tuple[Block, ...] = matrix_blocks(sdks, dimensions, style)
     for claims in sdks:
-        blocks += (Heading(claims.sdk), *sdk_blocks(claims)[:-1])
+        blocks += (Heading(claims.sdk), *_sdk_table(claims, style))
     return blocks
 
 
-def dimension_blocks(dimensions: DimensionList) -> tuple[Block, ...]:
-    """Return the prose that explains each dimension.
-
-    :param dimensions: what can be claimed.
-    """
+def dimension_blocks(dimensions: DimensionList, style: Style = DETAILED) -> tuple[Block, ...]:
+    """Return a heading and a description for each dimension."""
     blocks: list[Block] = []
     for group in GROUPS:
-        blocks.append(Heading(GROUP_TITLES[group]))
+        blocks.append(Heading(style.group_titles[group]))
         for dimension in dimensions.in_group(group):
-            blocks += [Heading(dimension.name, 3, code=True), Paragraph(_sentence(dimension, dimensions))]
+            text = style.explain(dimension, dimensions.gate.name)
+            blocks += [Heading(dimension.name, 3, code=True), Paragraph(text)]
     return tuple(blocks)
 
 
-def feature_blocks(features: Features) -> tuple[Block, ...]:
-    """Return one table: a row for each feature, a column for each Airflow version.
-
-    :param features: with what the system tests showed.
-    """
+def feature_blocks(features: Features, style: Style = DETAILED) -> tuple[Block, ...]:
+    """Return a table with one row per feature and one column per Airflow version."""
     header = (Cell("Feature"), *(Cell(f"Airflow {version}") for version in features.versions))
     rows = []
     for feature in features.features:
@@ -130,29 +109,39 @@ def feature_blocks(features: Features) -> tuple[Block, ...]:
             else:
                 cells.append(Cell(f"{support.how} (unproven)", kind="unproven"))
         rows.append(Row((Cell(feature.title), *cells)))
-    return Table(header, tuple(rows)), Paragraph(_FEATURE_LEGEND)
+    return Table(header, tuple(rows)), Paragraph(style.feature_legend)
 
 
-def support_cell(claims: Claims, claim: Claim) -> Cell:
-    """Return what to show of one claim: a tick only with its evidence.
-
-    :param claims: the SDK's.
-    :param claim: one of them.
-    """
+def support_cell(claims: Claims, claim: Claim, style: Style = DETAILED) -> Cell:
+    """Return the cell that shows the status of one claim."""
     evidence, passed, failed = claims.evidence, len(claim.proof.passed), len(claim.proof.failed)
-    if claim.status is Status.PROVEN and evidence is not None:
+    text = style.marks[claim.status]
+    if style.inline_evidence and claim.status is Status.PROVEN and evidence is not None:
         shown = (_count(passed, "case"), evidence.sdk_version, evidence.supervisor_schema_version)
-        text = f"✓ {', '.join(part for part in shown if part)}"
-    elif claim.status is Status.FAILING:
-        text = f"✗ failing {failed} of {_count(passed + failed, 'case')}"
-    else:
-        text = {
-            Status.UNPROVEN: "unproven",
-            Status.UNSUPPORTED: "no",
-            Status.NOT_APPLICABLE: "n/a",
-            Status.UNDECLARED: "undeclared",
-        }[claim.status]
+        text += f" {', '.join(part for part in shown if part)}"
+    elif style.inline_evidence and claim.status is Status.FAILING:
+        text += f" failing {failed} of {_count(passed + failed, 'case')}"
     return Cell(text, kind=_KINDS[claim.status], title=claim.note)
+
+
+def _footnotes(sdks: tuple[Claims, ...], style: Style) -> tuple[Block, ...]:
+    if style.inline_evidence:
+        return ()
+    return tuple(Paragraph(f"Evidence for {claims.sdk}: {_evidence_summary(claims)}.") for claims in sdks)
+
+
+def _evidence_summary(claims: Claims) -> str:
+    evidence = claims.evidence
+    if evidence is None:
+        return "none"
+    version = f"SDK version {evidence.sdk_version}, " if evidence.sdk_version else ""
+    run = f"({version}schema {evidence.supervisor_schema_version}, tested with {evidence.supervisor})"
+    if claims.outdated:
+        return f"outdated {run}"
+    proofs = [claim.proof for claim in claims.claims if claim.status in (Status.PROVEN, Status.FAILING)]
+    passed = sum(len(proof.passed) for proof in proofs)
+    total = passed + sum(len(proof.failed) for proof in proofs)
+    return f"{passed} of {_count(total, 'case')} for claimed dimensions passed {run}"
 
 
 def _run(claims: Claims) -> str:
@@ -162,25 +151,16 @@ def _run(claims: Claims) -> str:
     return f"{outdated}{claims.evidence.sdk_version or 'no release'} under {claims.evidence.supervisor}"
 
 
-def _group_row(group: str, width: int) -> Row:
-    return Row((Cell(GROUP_TITLES[group]), *(Cell("") for _ in range(width - 1))), heading=True)
+def _group_row(title: str, width: int) -> Row:
+    return Row((Cell(title), *(Cell("") for _ in range(width - 1))), heading=True)
 
 
-def _name(dimension: Dimension) -> Cell:
-    return Cell(dimension.name, code=True, title=dimension.means)
+def _name(dimension: Dimension, style: Style) -> Cell:
+    return Cell(dimension.name, code=True, title=style.describe(dimension))
 
 
 def _tier(dimension: Dimension) -> str:
     return f"{dimension.tier} †" if dimension.conditional else dimension.tier
-
-
-def _sentence(dimension: Dimension, dimensions: DimensionList) -> str:
-    verb = "Reported with" if dimension.group == "states" else "Means:"
-    condition = f", while {dimensions.gate.name} is supported" if dimension.conditional else ""
-    gate = " While it is not supported, the dimensions that depend on it are n/a." if dimension.gate else ""
-    return (
-        f"{dimension.tier}{condition}; on the list since {dimension.since}. {verb} {dimension.means}.{gate}"
-    )
 
 
 def _count(number: int, thing: str) -> str:

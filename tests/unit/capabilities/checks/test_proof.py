@@ -54,7 +54,7 @@ def test_evidence_outdated(tmp_path: Path) -> None:
     older = replace(evidence(), sdk_version="1.0.0-beta3")
     (finding,) = found(evidence_outdated, sound(), evidence=older)
     assert finding.rule == "evidence-outdated"
-    assert "it is of 1.0.0-beta3, and the SDK is at 1.0.0" in finding.message
+    assert "1.0.0-beta3, but the SDK is at 1.0.0" in finding.message
     other = replace(evidence(), sdk="ada", supervisor_schema_version="2026-10-30")
     assert len(found(evidence_outdated, sound(), evidence=other)) == 2
     build = tmp_path / "Cargo.toml"

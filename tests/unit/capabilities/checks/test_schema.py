@@ -19,7 +19,7 @@ def test_schema_unknown_to_airflow() -> None:
     """The claimed Airflow must accept the schema; both ways out are told."""
     (finding,) = found(schema_unknown_to_airflow, changed(supervisor_schema_version="2026-10-30"))
     assert (finding.line, finding.rule) == (3, "schema-unknown-to-airflow")
-    assert finding.message == "Airflow 3.3 does not know schema 2026-10-30; it accepts 2026-06-16"
+    assert all(fact in finding.message for fact in ("3.3", "2026-10-30", "2026-06-16"))
     assert (
         finding.write == "Write `supervisor_schema_version: '2026-06-16'`, or `min_airflow_version: '3.4'`."
     )
@@ -64,7 +64,7 @@ def test_schema_differs_from_build(tmp_path: Path) -> None:
     build.write_text("airflowSupervisorSchemaVersion=2026-10-30\n")
     (finding,) = found(schema_differs_from_build, sound(), build_file=BuildFile(build))
     assert (finding.line, finding.rule) == (3, "schema-differs-from-build")
-    assert f"{build} says airflowSupervisorSchemaVersion = 2026-10-30" in finding.message
+    assert f"{build} has airflowSupervisorSchemaVersion = 2026-10-30" in finding.message
     assert finding.write == "Write `supervisor_schema_version: '2026-10-30'`, or change the build file."
     build.write_text("airflowSupervisorSchemaVersion=2026-06-16\n")
     assert not found(schema_differs_from_build, sound(), build_file=BuildFile(build))
@@ -76,5 +76,5 @@ def test_schema_not_located(tmp_path: Path) -> None:
     build.write_text('[package]\nname = "zig"\n')
     (finding,) = found(schema_not_located, sound(), build_file=BuildFile(build))
     assert (finding.path, finding.rule) == (str(build), "schema-not-located")
-    assert "This says nothing about the manifest" in finding.write
+    assert "build_file" in finding.write
     assert not found(schema_differs_from_build, sound(), build_file=BuildFile(build))

@@ -59,7 +59,7 @@ def test_unknown_key() -> None:
     strange, misspelt = found(unknown_key, data)
     assert (misspelt.line, misspelt.write) == (line_of(data, "sdk_versoin"), "Write `sdk_version:`.")
     assert strange.line == line_of(data, "owner")
-    assert strange.write.startswith("Remove it; the keys here are sdk,")
+    assert strange.write.startswith("Remove it; the valid keys are sdk,")
 
 
 def test_not_a_mapping() -> None:
@@ -70,7 +70,7 @@ def test_not_a_mapping() -> None:
     assert (entry.line, entry.write) == (line_of(data, "skipped"), "Write `skipped: {supported: true}`.")
     assert (section.line, section.message) == (
         line_of(data, "capabilities:"),
-        "expected dimensions below `capabilities`, and it holds a list",
+        "expected a mapping of dimensions for `capabilities`, got a list",
     )
 
 
@@ -99,7 +99,7 @@ def test_malformed_version() -> None:
     top, entry = found(malformed_version, data)
     assert (top.line, top.message) == (
         2,
-        "expected an Airflow version for `min_airflow_version`, and it holds 'latest'",
+        "expected an Airflow version for `min_airflow_version`, got 'latest'",
     )
     assert (entry.line, entry.write) == (
         line_of(data, "since: '3'\n"[:-1]),

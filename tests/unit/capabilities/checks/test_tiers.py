@@ -30,7 +30,7 @@ def test_a_sound_manifest_fits_the_list() -> None:
         (
             "capabilities",
             "qqqq",
-            "Remove it, or upgrade Handoff from its repository if Airflow's list has it.",
+            "Remove it, or upgrade Handoff from its repository if Airflow has added this dimension.",
         ),
     ],
 )
@@ -70,11 +70,11 @@ def test_must_not_met() -> None:
     denied, left_out = found(must_not_met, data)
     assert (denied.line, denied.message) == (
         line_of(data, "up_for_retry"),
-        "`up_for_retry` is a MUST, and is not supported",
+        "`up_for_retry` is a MUST, but is not supported",
     )
     assert (left_out.line, left_out.message) == (
         line_of(data, "capabilities:"),
-        "`connection-read` is a MUST, and is not declared",
+        "`connection-read` is a MUST, but is not declared",
     )
     assert "add 'connection-read' to `unmet`" in left_out.write
 
@@ -103,5 +103,5 @@ def test_stale_gap() -> None:
     (finding,) = found(stale_gap, sound(), unmet=("connection-read",))
     assert (finding.rule, finding.write) == (
         "stale-gap",
-        "Remove 'connection-read' from `unmet` of this SDK in handoff.toml.",
+        "Remove 'connection-read' from `unmet` for this SDK in handoff.toml.",
     )

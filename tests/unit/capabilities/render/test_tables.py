@@ -18,7 +18,6 @@ from airflow_handoff.capabilities.render import render
 from airflow_handoff.capabilities.render.data import to_data, to_json
 from airflow_handoff.capabilities.render.html import to_page
 from airflow_handoff.capabilities.render.tables import (
-    LEGEND,
     dimension_blocks,
     matrix_blocks,
     page_blocks,
@@ -102,7 +101,7 @@ def test_the_table_of_one_sdk_carries_its_notes() -> None:
     text = render(sdk_blocks(claims(data)), "md")
     assert "| `skipped` | SHOULD | unproven | 3.3.1 | 1.1 | by \\| hand |" in text
     assert text.startswith("zig: Airflow 3.3 or later, supervisor schema 2026-06-16, evidence: none.")
-    assert LEGEND.split(":")[0] in text
+    assert "with its evidence" in text
 
 
 def test_json_says_everything() -> None:

@@ -1,15 +1,14 @@
-"""The guard: a small process between the host and a runtime, run as a script of its own.
+"""
+The watchdog, a standalone script that runs between the host and a runtime.
 
-It starts the runtime in a session of its own, adopts every process that the runtime's tree lets go of, and
-takes the whole tree down when it is told to, or when its standard input ends because the host is gone
-(killed with SIGKILL, say). It uses nothing but the interpreter's built-in modules, because a task waits for
-it to start (contextlib, signal and typing would cost half as much again), and nothing of this
-package.
+It starts the runtime in a new session and adopts any orphaned descendants. It terminates the process tree on
+request, or when its standard input closes because the host died, for example from SIGKILL. Tasks wait for it
+to start, so it imports only built-in modules: contextlib, signal and typing would add about 50% to its
+startup time.
 
-Standard input is a socket to the host. The host writes marshalled tuples, each behind its length:
-``(LAUNCH, command, environment, directory)`` once, then ``(STOP, grace)`` any number of times. The guard
-answers in the same form: ``(STARTED, pid)`` or ``(REFUSED, errno, text)``, later ``(EXITED, code)`` and,
-after each stop, ``(GONE, survivors)``.
+Standard input is a socket to the host, which sends length-prefixed marshalled tuples: ``(LAUNCH, command,
+environment, directory)`` once, then any number of ``(STOP, grace)``. The watchdog replies with ``(STARTED,
+pid)`` or ``(REFUSED, errno, text)``, later ``(EXITED, code)``, and ``(GONE, survivors)`` after each stop.
 """
 
 from __future__ import annotations
@@ -26,16 +25,16 @@ LAUNCH, STOP = 1, 2
 STARTED, REFUSED, EXITED, GONE = 3, 4, 5, 6
 
 HOST = 0
-#: Seconds between TERM and KILL when the host itself is gone.
+#: Seconds between SIGTERM and SIGKILL after the host has died.
 ORPHAN_GRACE = 0.5
-#: Seconds for which processes that ignore KILL (in an uninterruptible call) are waited for.
-KILL_PATIENCE = 5.0
+#: Seconds to wait for processes that survive SIGKILL in an uninterruptible system call.
+KILL_TIMEOUT = 5.0
 _SET_DEATH_SIGNAL, _SET_CHILD_SUBREAPER = 1, 36
 _TERM, _KILL = 15, 9
 
 
 def send(message: tuple[Any, ...]) -> None:
-    """Write one message to the host; a host that is gone is noticed elsewhere."""
+    """Send a message to the host. A closed connection is detected when reading."""
     data = marshal.dumps(message)
     try:
         os.write(HOST, len(data).to_bytes(4, "big") + data)
@@ -44,14 +43,14 @@ def send(message: tuple[Any, ...]) -> None:
 
 
 class Inbox:
-    """Messages of the host, cut out of the byte stream."""
+    """Splits the byte stream from the host into messages."""
 
     def __init__(self) -> None:
         self._data = b""
         self.ended = False
 
     def read(self) -> None:
-        """Take what has come; blocks where nothing has."""
+        """Read the available data, blocking if there is none."""
         data = os.read(HOST, 1 << 20)
         self.ended = not data
         self._data += data
@@ -70,7 +69,7 @@ def load_prctl() -> Any:
     """Return Linux's ``prctl`` or a stand-in that does nothing."""
     if sys.platform != "linux":
         return lambda *arguments: 0
-    try:  # a quarter of the time that the guard takes to start is saved by not importing all of ctypes
+    try:  # Importing _ctypes instead of ctypes saves a quarter of the startup time.
         import _ctypes
 
         address = _ctypes.dlsym(_ctypes.dlopen(None, 0), "prctl")  # type: ignore[arg-type]
@@ -83,9 +82,10 @@ def load_prctl() -> Any:
 
 
 def start(prctl: Any, command: list[str], environment: dict[str, str], directory: str | None) -> int:
-    """Start the runtime with default signals, no standard input and the guard's standard output and error.
+    """
+    Start the runtime with default signal handlers, no stdin, and the watchdog's stdout and stderr.
 
-    :raises OSError: where the operating system refuses to run the command.
+    :raises OSError: If the command cannot be executed.
     """
     import _signal  # type: ignore[import-not-found]  # no stub
 
@@ -103,7 +103,7 @@ def start(prctl: Any, command: list[str], environment: dict[str, str], directory
     try:
         os.setsid()
         prctl(_SET_DEATH_SIGNAL, _KILL, 0, 0, 0)
-        if os.getppid() != me:  # the guard died before the death signal was set
+        if os.getppid() != me:  # the watchdog died before the death signal was set
             os._exit(1)
         for number in range(1, _signal.NSIG):
             try:
@@ -114,7 +114,7 @@ def start(prctl: Any, command: list[str], environment: dict[str, str], directory
         if directory:
             os.chdir(directory)
         os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
-        os.execvpe(command[0], command, environment)  # noqa: S606  -- this is what the guard is for
+        os.execvpe(command[0], command, environment)  # noqa: S606  -- this is what the watchdog is for
     except OSError as error:
         os.write(write, marshal.dumps((error.errno or 0, error.strerror or str(error))))
     except BaseException as error:
@@ -123,7 +123,7 @@ def start(prctl: Any, command: list[str], environment: dict[str, str], directory
 
 
 def parents() -> dict[int, int]:
-    """Return the parent of every process that still runs."""
+    """Return the parent PID of every running process."""
     found: dict[int, int] = {}
     if not os.path.isdir("/proc/self"):
         with os.popen("ps -axo pid=,ppid=,state=") as listing:  # noqa: S605, S607  -- no /proc on this system
@@ -143,9 +143,10 @@ def parents() -> dict[int, int]:
 
 
 def is_alone() -> bool:
-    """Whether all children are zombies, which is quick to see; where it cannot be seen they are not.
+    """
+    Quickly check whether all children are zombies, returning False if this cannot be determined.
 
-    A zombie's children are the guard's already: one that had any shows them in the second look.
+    The children of a zombie are reparented to the watchdog, so they appear in the second read.
     """
     before = after = None
     try:
@@ -163,9 +164,10 @@ def is_alone() -> bool:
 
 
 def tree() -> list[int]:
-    """Return every living process below the guard.
+    """
+    Return all running descendants of the watchdog.
 
-    A zombie's children are the guard's already, so that skipping zombies loses nobody.
+    Zombies can be skipped because their children have been reparented to the watchdog.
     """
     if is_alone():
         return []
@@ -182,7 +184,7 @@ def tree() -> list[int]:
 
 
 def signal_all(pids: list[int], number: int) -> None:
-    """Send a signal to each process that is still there."""
+    """Send a signal to each process that still exists."""
     for pid in pids:
         try:
             os.kill(pid, number)
@@ -191,7 +193,7 @@ def signal_all(pids: list[int], number: int) -> None:
 
 
 def clear(grace: float, meanwhile: Any) -> list[int]:
-    """Take the tree down: TERM, a grace in seconds, then KILL until nobody is left; return the survivors."""
+    """Send SIGTERM to all descendants, then SIGKILL after ``grace`` seconds, and return any survivors."""
     living = tree()
     signal_all(living, _TERM)
     if living and grace > 0:
@@ -202,7 +204,7 @@ def clear(grace: float, meanwhile: Any) -> list[int]:
             pause = min(pause * 2, 0.05)
             meanwhile()
             living = tree()
-    limit = time.monotonic() + KILL_PATIENCE
+    limit = time.monotonic() + KILL_TIMEOUT
     while living and time.monotonic() < limit:
         signal_all(living, _KILL)
         time.sleep(0.002)
@@ -211,17 +213,18 @@ def clear(grace: float, meanwhile: Any) -> list[int]:
     return living
 
 
-class Guard:
-    """The guard's state after the runtime was started."""
+class Watchdog:
+    """The watchdog's state after the runtime was started."""
 
     def __init__(self, runtime: int) -> None:
         self.runtime = runtime
         self.exited = False
 
     def reap(self) -> None:
-        """Report the runtime's end, once, and bury what was adopted.
+        """
+        Report the runtime's exit once, and reap adopted processes.
 
-        The runtime itself stays a zombie, so that its pid means nobody else while the host lives.
+        The runtime remains a zombie so that its PID cannot be reused while the host is running.
         """
         if not self.exited:
             status = os.waitid(os.P_PID, self.runtime, os.WEXITED | os.WNOHANG | os.WNOWAIT)
@@ -242,7 +245,7 @@ class Guard:
                     pass
 
     def serve(self, inbox: Inbox) -> None:
-        """Obey the host until it is gone or has nothing more to say."""
+        """Handle commands until the host closes the connection."""
         import _signal
         import select
 
@@ -268,7 +271,7 @@ class Guard:
 
 
 def main() -> None:
-    """Launch what the host asks for and guard it."""
+    """Launch and monitor the runtime that the host requests."""
     import _signal
 
     for number in (_signal.SIGINT, _signal.SIGTERM, _signal.SIGHUP, _signal.SIGPIPE):
@@ -292,10 +295,10 @@ def main() -> None:
     os.dup2(devnull, 1)
     os.dup2(devnull, 2)
     try:
-        Guard(runtime).serve(inbox)
+        Watchdog(runtime).serve(inbox)
     finally:
         clear(ORPHAN_GRACE, lambda: None)
-        os._exit(0)  # there is nothing to tidy and a host may be waiting
+        os._exit(0)  # Skip interpreter cleanup, because the host may be waiting.
 
 
 if __name__ == "__main__":

@@ -1,0 +1,26 @@
+"""Spelling suggestions for error messages."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+
+def closest(name: object, choices: Iterable[object], cutoff: float = 0.6) -> str | None:
+    """Return the choice that is most similar to ``name``, if its similarity is at least ``cutoff``."""
+    from difflib import get_close_matches  # Only needed for errors, so keep it out of the startup time.
+
+    return next(iter(get_close_matches(str(name), list(map(str, choices)), n=1, cutoff=cutoff)), None)
+
+
+def did_you_mean(
+    name: object, choices: Iterable[object], *, or_list: bool = False, cutoff: float = 0.6
+) -> str:
+    """
+    Return a suggestion to append to an error message, or an empty string.
+
+    :param or_list: List all choices if none is similar.
+    """
+    names = sorted(set(map(str, choices)))
+    if match := closest(name, names, cutoff):
+        return f"; did you mean {match!r}?"
+    return f"; expected one of {', '.join(names)}" if or_list and names else ""
