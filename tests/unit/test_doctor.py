@@ -73,7 +73,7 @@ def entry(classpath, **kwargs):
         (entry("no_such.Thing"), "misspelt-class", "cannot be imported"),
         (entry("json.JSONDecoder"), "misspelt-class", "execute_task"),
         (entry(PYTHON, module="m", kill_grce=1), "misspelt-keyword", "did you mean 'kill_grace'?"),
-        (entry(PYTHON, module="m", kill_grace="x"), "wrong-value", "kill_grace is 'x', a number of seconds"),
+        (entry(PYTHON, module="m", kill_grace="x"), "wrong-value", "seconds, got 'x'"),
         (entry(PYTHON, module="m", schema_policy="strickt"), "wrong-value", "did you mean 'strict'?"),
         (entry(EXECUTABLE, executables_root="/x", dag_bundle_name="y"), "root-and-dag-bundle", "exclusive"),
         (entry(PYTHON, module="m", pass_env=["*"]), "environment", "secrets"),
@@ -173,7 +173,10 @@ def test_case_schema_skew(configure, tmp_path):
     manifest = b"sdk: {supervisor_schema_version: '2030-01-01'}\ndags: {d: [t]}\n"
     path.write_bytes(write_node(manifest, b""))
     node = "airflow_handoff.coordinators.NodeCoordinator"
-    for policy, level, said in (("newest-known", "warning", "served as"), ("strict", "error", "schema_policy")):
+    for policy, level, said in (
+        ("newest-known", "warning", "served as"),
+        ("strict", "error", "schema_policy"),
+    ):
         spec = entry(
             node, bundles_root=str(path.parent), schema_policy=policy, node_executable=sys.executable
         )

@@ -364,7 +364,7 @@ def test_the_execute_bit_is_a_rule(tmp_path):
     path.chmod(0o644)
     out = run("verify", path, code=1)
     assert "execute-bit       FAILED: chmod +x" in out
-    assert out.count("BROKEN") == 1
+    assert out.count("FAILED") == 1
 
 
 def test_what_is_no_bundle_at_all(tmp_path):

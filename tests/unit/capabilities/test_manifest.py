@@ -1,8 +1,8 @@
 """The models of a claim file, and the JSON Schema that is published of them."""
 
 from __future__ import annotations
-import json
 
+import json
 from pathlib import Path
 
 import jsonschema

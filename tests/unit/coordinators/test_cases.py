@@ -754,7 +754,7 @@ def test_case_misspelt_queue_keyword(stage: Any) -> None:
     assert result.state == "failed"
     (line,) = [line for line in result.lines("error") if "cannot run tasks" in line]
     assert "'execution_timout'; did you mean 'execution_timeout'?" in line
-    assert "'zzz', it takes" in line
+    assert "'zzz'; expected one of" in line
     assert "did you mean 'newest-known'?" in line
     assert "seconds, got 'long'" in line
 
