@@ -70,7 +70,7 @@ def test_expectations_are_met_in_order_with_others_between():
     records = [{"event": "loading"}, {"event": "fields", "rows": "3"}, {"event": "done"}]
     told = missing_from([{"event": "fields", "rows": 3}], records)
     assert told == (0, 'rows: expected 3, got "3"')
-    assert missing_from([{"event": "end"}], records) == (0, 'event: "end" was expected and "done" came')
+    assert missing_from([{"event": "end"}], records) == (0, 'event: expected "end", got "done"')
 
 
 def test_a_question_is_written_as_words():
