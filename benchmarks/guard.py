@@ -13,7 +13,7 @@ import sys
 import time
 from typing import Any
 
-from airflow_handoff.server.airflow.guard import HandoffMiddleware
+from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
 #: Milliseconds.
 BAR = 0.2

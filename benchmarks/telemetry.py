@@ -35,7 +35,7 @@ LIMIT = 1.02
 @contextlib.contextmanager
 def without() -> Iterator[None]:
     """Put nothing in the place of traces and metrics."""
-    from airflow_handoff.operators import telemetry
+    from airflow_handoff._request import telemetry
 
     def same(state: Any, name: str, detail: object = "", *, at: Any = None) -> Any:
         return state
@@ -84,7 +84,7 @@ def _server(rounds: int) -> float:
     from datetime import datetime, timezone
     from types import SimpleNamespace
 
-    from airflow_handoff.server import telemetry
+    from airflow_handoff.server.services import telemetry
 
     row = SimpleNamespace(created_at=datetime.now(timezone.utc))
     state = SimpleNamespace(kind="approval", events=(), asked_at=None)

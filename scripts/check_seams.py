@@ -39,6 +39,8 @@ PRIVATE = (
 )
 VERSION_ADVICE = "Airflow versions are known in airflow_handoff.compat only: export a capability there"
 PATH_ADVICE = "private Airflow path: reach it through airflow_handoff.compat"
+#: The rules that do not apply in a subpackage.
+EXEMPT = {"compat": (VERSION_ADVICE, PATH_ADVICE), "_airflow": (PATH_ADVICE,), "_store": (PATH_ADVICE,)}
 _DISTRIBUTION = re.compile(r"apache-airflow(-core|-task-sdk)?")
 _IMPORTERS = frozenset({"import_module", "__import__", "find_spec", "import_string"})
 _READERS = frozenset({"version", "distribution", "metadata", "get_distribution"})
@@ -106,9 +108,10 @@ def main() -> int:
     package = ROOT / "provider" / "airflow_handoff"
     found = 0
     for path in sorted(package.rglob("*.py")):
-        if path.relative_to(package).parts[0] == "compat":
-            continue
+        subpackage = path.relative_to(package).parts[0]
         for line, sentence in violations(path.read_text()):
+            if sentence.endswith(EXEMPT.get(subpackage, ())):
+                continue
             found += 1
             print(f"{path.relative_to(ROOT)}:{line}: {sentence}")
     return 1 if found else 0

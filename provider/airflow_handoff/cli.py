@@ -31,7 +31,7 @@ COMMANDS: Mapping[str, tuple[str, str, str]] = {
     "mcp": ("airflow_handoff.client.mcp", "mcp", "Run an MCP server for AI agents."),
     "test": ("airflow_handoff.testing.cli", "test", "Run a Dag locally and answer its requests."),
     "to-standard": (
-        "airflow_handoff.server.removal",
+        "airflow_handoff.server.services.removal",
         "to_standard",
         "Migrate pending requests to the standard provider.",
     ),

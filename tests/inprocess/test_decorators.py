@@ -12,7 +12,7 @@ import pytest
 from airflow.sdk import dag, task, task_group
 from pydantic import BaseModel, Field, model_validator
 
-from airflow_handoff.compat.inprocess import load_dags
+from airflow_handoff._airflow.inprocess import load_dags
 from airflow_handoff.decorators import NotAsking, Question, QuestionsChanged, ask, once
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.operators.hitl import HumanTimeout

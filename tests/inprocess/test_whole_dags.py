@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from airflow_handoff.compat.inprocess import DagFileUnreadable
+from airflow_handoff._airflow.inprocess import DagFileUnreadable
 from airflow_handoff.testing.human import Human
 
 pytestmark = pytest.mark.slow

@@ -10,13 +10,13 @@ from typing import Any
 import pytest
 import yaml
 
-from airflow_handoff.compat import metrics
+from airflow_handoff._airflow import metrics
+from airflow_handoff._request import telemetry as requests
 from airflow_handoff.coordinators import telemetry as programs
 from airflow_handoff.hitl.question import Vote
 from airflow_handoff.hitl.state import EventName
 from airflow_handoff.hitl.verdict import Counted, Rejected, Revised
-from airflow_handoff.operators import telemetry as requests
-from airflow_handoff.server import telemetry as answers
+from airflow_handoff.server.services import telemetry as answers
 
 DOCS = Path(__file__).parents[2] / "docs"
 PAGE = (DOCS / "operations/observability.md").read_text()

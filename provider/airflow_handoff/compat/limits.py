@@ -60,7 +60,7 @@ def read_limit(attempt: str) -> list[Any]:
     from airflow.utils.session import create_session
     from sqlalchemy import select
 
-    from airflow_handoff.compat.records import native
+    from airflow_handoff._store.records import native
 
     query = select(TI.task_id, SerializedDagModel).where(
         TI.id == native(TI.id, attempt), SerializedDagModel.dag_version_id == TI.dag_version_id

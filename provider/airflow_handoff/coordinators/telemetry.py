@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any
 
-from airflow_handoff.compat import traces
+from airflow_handoff._airflow import traces
 
 #: The name of the span: one for each run of a program.
 SPAN = "handoff.program"
@@ -55,7 +55,7 @@ class ProgramRun:
         """Note that both channels are connected."""
         traces.event(self._span, "connected")
         if self._launched is not None:
-            from airflow_handoff.compat import metrics
+            from airflow_handoff._airflow import metrics
 
             took = timedelta(seconds=time.monotonic() - self._launched)
             metrics.timing(LAUNCH, took, {"coordinator": self._coordinator})
@@ -79,7 +79,7 @@ class ProgramRun:
         :param code: The exit code, negative for a signal or ``None`` if no program was started.
         :param state: The final task state.
         """
-        from airflow_handoff.compat import metrics
+        from airflow_handoff._airflow import metrics
 
         metrics.incr(ENDED, {"coordinator": self._coordinator, "state": state})
         span, self._span = self._span, None

@@ -7,7 +7,9 @@ from types import SimpleNamespace
 from typing import Any
 from urllib.parse import urlsplit
 
-from airflow_handoff.compat import accounts, deployment, inbox
+from airflow_handoff._airflow import accounts
+from airflow_handoff._store import inbox
+from airflow_handoff.compat import deployment
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.doctor import runtimes
 from airflow_handoff.doctor.finding import Finding

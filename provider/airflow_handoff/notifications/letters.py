@@ -11,9 +11,10 @@ from urllib.parse import urlencode
 
 from pydantic_core import to_jsonable_python
 
-from airflow_handoff.compat import accounts, comms, secrets, settings
+from airflow_handoff._airflow import accounts
+from airflow_handoff.compat import comms, secrets, settings
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl import endings, links, markdown, text
+from airflow_handoff.hitl import links, markdown, revocations, text
 from airflow_handoff.hitl.people import MayAnswer, MayNot, at_level, eligibility, listed, open_to, turns
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
@@ -201,7 +202,7 @@ def letters(
 
 def _left(context: Context, people: Sequence[Respondent]) -> Sequence[str]:
     try:
-        return comms.pull_plainly(context["ti"], endings.key_of(people)) or () if people else ()
+        return comms.pull_plainly(context["ti"], revocations.key_of(people)) or () if people else ()
     except Exception as error:
         log.debug("Who has left cannot be asked: %s", error)
         return ()

@@ -12,7 +12,7 @@ from email.utils import getaddresses, localtime, make_msgid
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
-from airflow_handoff.compat import mail
+from airflow_handoff._airflow import mail
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.notifications.base import RequestNotifier
 from airflow_handoff.notifications.letters import Letter

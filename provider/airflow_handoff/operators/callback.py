@@ -14,26 +14,30 @@ from airflow_handoff.compat.versions import require_airflow
 
 require_airflow("airflow_handoff.operators.callback")
 
-import dataclasses  # noqa: E402
-import itertools  # noqa: E402
-import json  # noqa: E402
+import dataclasses
+import itertools
+import json
 
-from airflow.sdk.timezone import utcnow  # noqa: E402
+from airflow.sdk.timezone import utcnow
 
-from airflow_handoff.compat import comms, secrets, variables  # noqa: E402
-from airflow_handoff.compat.errors import AirflowFailException, AirflowSkipException  # noqa: E402
-from airflow_handoff.exceptions import HandoffError, InvalidQuestion  # noqa: E402
-from airflow_handoff.hitl import callback, text  # noqa: E402
-from airflow_handoff.hitl.callback import Address, OnFatal, Post  # noqa: E402
-from airflow_handoff.hitl.links import callback_path  # noqa: E402
-from airflow_handoff.hitl.question import APPROVE, REJECT, Answer, Question  # noqa: E402
-from airflow_handoff.hitl.state import CallbackSettings, Kind, RequestState  # noqa: E402
-from airflow_handoff.hitl.token import LinkKeys  # noqa: E402
-from airflow_handoff.operators import arguments  # noqa: E402
-from airflow_handoff.operators.hitl import HITLOperator, HumanRejected  # noqa: E402
-from airflow_handoff.operators.pagelink import configured_base_url  # noqa: E402
-from airflow_handoff.operators.people import people  # noqa: E402
-from airflow_handoff.operators.performer import Decided, RequestRunner, map_index  # noqa: E402
+from airflow_handoff._request import arguments
+from airflow_handoff._request.assignees import people
+from airflow_handoff._request.runner import Decided, RequestRunner, map_index
+from airflow_handoff._store import variables
+from airflow_handoff.compat import (
+    comms,
+    secrets,
+)
+from airflow_handoff.compat.errors import AirflowFailException, AirflowSkipException
+from airflow_handoff.exceptions import HandoffError, InvalidQuestion
+from airflow_handoff.hitl import callback, text
+from airflow_handoff.hitl.callback import Address, OnFatal, Post
+from airflow_handoff.hitl.links import callback_path
+from airflow_handoff.hitl.question import APPROVE, REJECT, Answer, Question
+from airflow_handoff.hitl.state import CallbackSettings, Kind, RequestState
+from airflow_handoff.hitl.token import LinkKeys
+from airflow_handoff.operators.hitl import HITLOperator, HumanRejected
+from airflow_handoff.operators.pagelink import configured_base_url
 
 if TYPE_CHECKING:
     from airflow.sdk import Context

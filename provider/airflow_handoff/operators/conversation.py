@@ -15,6 +15,9 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
 
+from airflow_handoff._request import arguments, outcomes
+from airflow_handoff._request.recovery import Earlier, handed_back, read
+from airflow_handoff._request.runner import Decided, RequestRunner
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowFailException
 from airflow_handoff.compat.taskflow import DecoratedOperator
@@ -22,10 +25,8 @@ from airflow_handoff.exceptions import HandoffError, InvalidQuestion
 from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Accepted, Refused
-from airflow_handoff.operators import arguments, modelform, outcomes
-from airflow_handoff.operators.earlier import Earlier, handed_back, read
+from airflow_handoff.operators import modelform
 from airflow_handoff.operators.hitl import HITLOperator, HumanTimeout
-from airflow_handoff.operators.performer import Decided, RequestRunner
 from airflow_handoff.operators.taskflow import (
     Computed,
     FunctionOperator,

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from airflow_handoff._request import arguments, outcomes
+from airflow_handoff._request.assignees import people
 from airflow_handoff.hitl.question import Question
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Refused, validate_answer
-from airflow_handoff.operators import arguments, outcomes
-from airflow_handoff.operators.people import people
 
 if TYPE_CHECKING:
     from airflow.sdk import Context

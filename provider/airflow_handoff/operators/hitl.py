@@ -15,45 +15,49 @@ from airflow_handoff.compat.versions import require_airflow
 
 require_airflow("airflow_handoff.operators.hitl")
 
-from airflow.sdk import BaseOperator, BaseOperatorLink, timezone  # noqa: E402
+from airflow.sdk import BaseOperator, BaseOperatorLink, timezone
 
-from airflow_handoff.compat import comms, standard  # noqa: E402
-from airflow_handoff.compat.errors import AirflowProviderDeprecationWarning  # noqa: E402
-from airflow_handoff.compat.params import refuse_value  # noqa: E402
-from airflow_handoff.compat.park import unusable_answer  # noqa: E402
-from airflow_handoff.compat.structure import checked_partial  # noqa: E402
-from airflow_handoff.exceptions import InvalidQuestion  # noqa: E402
-from airflow_handoff.hitl.digest import of_question  # noqa: E402
-from airflow_handoff.hitl.links import required_actions_url  # noqa: E402
-from airflow_handoff.hitl.policy import (  # noqa: E402
-    FIELDS,
-    ApprovalPolicy,
-    EscalationStep,
-    Group,
-    Rules,
+from airflow_handoff._request import (
+    arguments,
+    dagchecks,
+    skipping,
 )
-from airflow_handoff.hitl.question import COMMENT, Answer, Question  # noqa: E402
-from airflow_handoff.hitl.values import value_reasons  # noqa: E402
-from airflow_handoff.operators import arguments, dagchecks, skipping  # noqa: E402
-from airflow_handoff.operators import policy as policies  # noqa: E402
-from airflow_handoff.operators.mapping import UNKNOWN, known_instances  # noqa: E402
-from airflow_handoff.operators.outcomes import (  # noqa: E402
+from airflow_handoff._request import policy as policies
+from airflow_handoff._request.outcomes import (
     HumanRejected,
     HumanTimeout,
     RequestLost,
     SkipImpossible,
     TooManyRefused,
 )
-from airflow_handoff.operators.pagelink import AnswerPageLink, configured_base_url  # noqa: E402
-from airflow_handoff.operators.summary import ApprovalSummaryOperator  # noqa: E402
+from airflow_handoff.compat import comms, standard
+from airflow_handoff.compat.errors import AirflowProviderDeprecationWarning
+from airflow_handoff.compat.params import refuse_value
+from airflow_handoff.compat.park import unusable_answer
+from airflow_handoff.compat.structure import checked_partial
+from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.digest import of_question
+from airflow_handoff.hitl.links import required_actions_url
+from airflow_handoff.hitl.policy import (
+    FIELDS,
+    ApprovalPolicy,
+    EscalationStep,
+    Group,
+    Rules,
+)
+from airflow_handoff.hitl.question import COMMENT, Answer, Question
+from airflow_handoff.hitl.values import value_reasons
+from airflow_handoff.operators.mapping import UNKNOWN, known_instances
+from airflow_handoff.operators.pagelink import AnswerPageLink, configured_base_url
+from airflow_handoff.operators.summary import ApprovalSummaryOperator
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
+    from airflow_handoff._request.runner import RequestRunner
     from airflow_handoff.compat.structure import MappedOperator, ParamsDict, RuntimeTaskInstanceProtocol
     from airflow_handoff.hitl.question import FormField
     from airflow_handoff.hitl.state import Kind, RequestState
-    from airflow_handoff.operators.performer import RequestRunner
 
 __all__ = [
     "Answer",
@@ -302,7 +306,7 @@ class HITLOperator(BaseOperator):
     # -- Execution, delegated to the request runner
 
     def _runner(self, context: Context, **kept: Any) -> RequestRunner:
-        from airflow_handoff.operators.performer import RequestRunner  # Not needed for Dag parsing.
+        from airflow_handoff._request.runner import RequestRunner  # Not needed for Dag parsing.
 
         if self._templated and self._parked is None:
             self.form = {**self.form, **dict(arguments.rendered(self, self._templated, context))}

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from airflow.sdk import BaseOperator
 
+from airflow_handoff._request import dagchecks, outcomes, skipping
+from airflow_handoff._request.outcomes import HumanRejected
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.question import APPROVED
-from airflow_handoff.operators import dagchecks, outcomes, skipping
-from airflow_handoff.operators.outcomes import HumanRejected
 
 if TYPE_CHECKING:
     from airflow.sdk import Context

@@ -15,6 +15,7 @@ from airflow.sdk import Param
 from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
 
+from airflow_handoff._request import arguments
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory
 from airflow_handoff.exceptions import InvalidQuestion
@@ -23,7 +24,7 @@ from airflow_handoff.hitl.question import Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Refused
-from airflow_handoff.operators import arguments, modelform
+from airflow_handoff.operators import modelform
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
     HITLBranchOperator,
@@ -34,8 +35,8 @@ from airflow_handoff.operators.hitl import (
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
+    from airflow_handoff._request.runner import RequestRunner
     from airflow_handoff.hitl.policy import Rules
-    from airflow_handoff.operators.performer import RequestRunner
 
 #: The XCom that stores the function's result while it is pending approval, and after a rejection.
 HELD_KEY = "handoff_result"

@@ -13,20 +13,23 @@ from starlette.concurrency import run_in_threadpool
 from starlette.types import ASGIApp
 
 from airflow_handoff import __version__
-from airflow_handoff.compat import answers, apiserver, records, settings
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._store import answers, records
+from airflow_handoff.compat import settings
 from airflow_handoff.hitl.callback import Address, Post
 from airflow_handoff.hitl.delegation import Delegated
 from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
-from airflow_handoff.server import audit, callbacks, delegations, models, requests, runs
-from airflow_handoff.server.airflow import page, shown_question
-from airflow_handoff.server.answer import AnswerService
+from airflow_handoff.server import models
 from airflow_handoff.server.caller import JSON_ONLY, Client, Index, InLoop, Name, User
 from airflow_handoff.server.errors import ApiError, ProblemResponse, handle_errors
-from airflow_handoff.server.judgement import Submission
 from airflow_handoff.server.limits import Limits
+from airflow_handoff.server.middleware import airflow_ui
 from airflow_handoff.server.pages import app as pages
-from airflow_handoff.server.request import OpenRequest, Place
-from airflow_handoff.server.runs import Gate, Run
+from airflow_handoff.server.services import audit, callbacks, delegations, listing, runs, shown_question
+from airflow_handoff.server.services.answer import AnswerService
+from airflow_handoff.server.services.request import OpenRequest, Place
+from airflow_handoff.server.services.runs import Gate, Run
+from airflow_handoff.server.services.validation import Submission
 
 _PROBLEMS: dict[int | str, dict[str, Any]] = {
     status: {"model": models.Problem, "description": text}
@@ -198,10 +201,10 @@ def health() -> models.Health:
     )
 
 
-@router.get("/requests", responses=_READ, openapi_extra={"parameters": requests.FILTERS})
+@router.get("/requests", responses=_READ, openapi_extra={"parameters": listing.FILTERS})
 async def list_requests(request: Request, user: User, airflow: Client) -> models.Requests:
     """List requests with Handoff's additional fields. Supports all of Airflow's filters."""
-    return await requests.listed(request.query_params.multi_items(), user, airflow)
+    return await listing.listed(request.query_params.multi_items(), user, airflow)
 
 
 @router.get("/dags/{dag_id}/runs/{run_id}/requests/{task_id}", responses=_READ)
@@ -217,7 +220,7 @@ async def show_request(
 ) -> dict[str, Any]:
     """Get a request with an additional ``handoff`` field. Earlier tries require Airflow 3.2+."""
     place = Place(dag_id, run_id, task_id, map_index, iteration)
-    return await requests.shown(place, try_number, user, airflow)
+    return await listing.shown(place, try_number, user, airflow)
 
 
 @router.post(
@@ -328,14 +331,14 @@ async def _airflow_answer(
         if not shown_question.from_a_page(request.headers):
             raise
         # The Airflow UI shows only the status code, so store the message until it reloads the request.
-        await run_in_threadpool(page.note_refusal, place, str(user.get_name()), refused)
+        await run_in_threadpool(airflow_ui.note_refusal, place, str(user.get_name()), refused)
         response: Response = ProblemResponse.of(refused)
-        response.headers.append("set-cookie", page.refusal_cookie(refused.detail, path))
+        response.headers.append("set-cookie", airflow_ui.refusal_cookie(refused.detail, path))
         return response
     response = Response(taken.reply.body, taken.reply.status)
     response.raw_headers = list(taken.reply.headers)
-    if page.COOKIE in request.cookies:
-        response.headers.append("set-cookie", page.refusal_cookie("", path))
+    if airflow_ui.COOKIE in request.cookies:
+        response.headers.append("set-cookie", airflow_ui.refusal_cookie("", path))
     return response
 
 

@@ -6,9 +6,9 @@ from typing import Annotated, Any
 
 from fastapi import Depends, HTTPException, Path, Query, Request
 
-from airflow_handoff.compat import apiserver
-from airflow_handoff.server.airflow.client import AirflowClient
-from airflow_handoff.server.airflow.guard import AIRFLOW
+from airflow_handoff._airflow import apiserver
+from airflow_handoff.server.client import AirflowClient
+from airflow_handoff.server.scope import AIRFLOW
 
 #: Airflow's user; without a login the response is 401 or 403.
 User = Annotated[Any, Depends(apiserver.user_dependency())]

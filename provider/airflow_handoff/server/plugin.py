@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 from airflow.configuration import conf
 from airflow.plugins_manager import AirflowPlugin
 
-from airflow_handoff.server.airflow.guard import HandoffMiddleware
+from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
 if TYPE_CHECKING:
     from starlette.types import Receive, Scope, Send
@@ -80,7 +80,7 @@ def callback_url(ti: Any, key: str, map_index: int = -1) -> str:
     :param ti: a task instance of the same run, such as the template's own.
     :raises EnvironmentUnfit: if there is no ``[api] base_url``.
     """
-    from airflow_handoff.compat import apiserver
+    from airflow_handoff._airflow import apiserver
     from airflow_handoff.exceptions import EnvironmentUnfit
     from airflow_handoff.hitl import callback, links
 

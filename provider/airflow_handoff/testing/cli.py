@@ -177,7 +177,7 @@ def _run(
     from airflow_handoff.compat.versions import require_airflow
 
     require_airflow("handoff test")
-    from airflow_handoff.compat import inprocess
+    from airflow_handoff._airflow import inprocess
     from airflow_handoff.testing.human import RealClock, VirtualClock, dag_of, play
     from airflow_handoff.testing.serving import Visitors, served
     from airflow_handoff.testing.terminal import Told, Typist
@@ -202,7 +202,7 @@ def _file_of(dag_id: str, folder: Path) -> Path:
 
     :raises Unusable: if there is none, with what was looked through.
     """
-    from airflow_handoff.compat.inprocess import DagFileUnreadable, load_dags
+    from airflow_handoff._airflow.inprocess import DagFileUnreadable, load_dags
 
     looked = 0
     for path in sorted(folder.rglob("*.py")):

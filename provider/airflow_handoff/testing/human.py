@@ -10,7 +10,7 @@ from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff.compat import dagtest, inprocess
+from airflow_handoff._airflow import dagtest, inprocess
 from airflow_handoff.exceptions import EnvironmentUnfit
 from airflow_handoff.hitl.people import open_to, turns
 from airflow_handoff.hitl.question import COMMENT, Answer, Respondent
@@ -319,7 +319,7 @@ class People:
         self._began: dict[str, datetime] = {}
 
     def decide(self, waiting: list[dagtest.Waiting]) -> tuple[dagtest.Waiting, dagtest.Response] | None:
-        """Take the next answer of the script; see :data:`airflow_handoff.compat.dagtest.Decide`."""
+        """Take the next answer of the script; see :data:`airflow_handoff._airflow.dagtest.Decide`."""
         requests = [self.request(one) for one in waiting]
         request, answer = self.script.next_for(requests)
         one = waiting[requests.index(request)]

@@ -12,7 +12,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff.compat.inprocess import DagFileUnreadable
+from airflow_handoff._airflow.inprocess import DagFileUnreadable
 from airflow_handoff.compat.native import is_native
 from airflow_handoff.coordinators.base import ExecutableCoordinator
 from airflow_handoff.coordinators.launch import Launch

@@ -24,7 +24,7 @@ def handoff_airflow(request: pytest.FixtureRequest, tmp_path_factory: pytest.Tem
 
     :returns: the folder of the database.
     """
-    from airflow_handoff.compat import inprocess
+    from airflow_handoff._airflow import inprocess
 
     began = time.perf_counter()
     folder = tmp_path_factory.mktemp("handoff-airflow")

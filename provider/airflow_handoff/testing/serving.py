@@ -15,7 +15,7 @@ from pathlib import Path
 
 import yaml
 
-from airflow_handoff.compat import dagtest, inprocess
+from airflow_handoff._airflow import dagtest, inprocess
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.testing.human import People
 from airflow_handoff.testing.script import AskedRequest, Script

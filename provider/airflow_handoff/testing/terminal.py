@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from airflow_handoff.compat import dagtest
+from airflow_handoff._airflow import dagtest
 from airflow_handoff.hitl import typed
 from airflow_handoff.testing.human import People, response_of
 from airflow_handoff.testing.script import AskedRequest, Script, ScriptedAnswer, UnansweredRequest

@@ -15,7 +15,7 @@ import yaml
 from opentelemetry.sdk.metrics import MeterProvider
 from opentelemetry.sdk.metrics.export import Gauge, InMemoryMetricReader, Sum
 
-from airflow_handoff.compat import metrics
+from airflow_handoff._airflow import metrics
 from airflow_handoff.compat.versions import HAS_TASK_METRICS
 
 FOLDER = Path(__file__).parents[3] / "docs" / "observability"

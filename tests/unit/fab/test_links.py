@@ -30,13 +30,14 @@ SECRET = "Pay Olaf 4200?"
 @pytest.fixture(autouse=True)
 def _keys(api: Api, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """A key to sign links with, and one for the forms; links that a test has ended hold in the next one."""
-    from airflow_handoff.compat import secrets, variables
-    from airflow_handoff.hitl import endings
+    from airflow_handoff._store import variables
+    from airflow_handoff.compat import secrets
+    from airflow_handoff.hitl import revocations
 
     monkeypatch.setattr(secrets, "link_keys", lambda: KEY)
     monkeypatch.setattr(secrets, "api_secret", lambda: "the-secret-of-the-api-server")
     yield
-    variables.forget(endings.VARIABLE)
+    variables.forget(revocations.VARIABLE)
 
 
 def mailed(dag_id: str, person: Respondent, *, made_at: datetime | None = None, **asked: Any) -> str:
@@ -94,7 +95,8 @@ async def test_case_links_end_with_their_person(
 @pytest.mark.asyncio
 async def test_case_nobody_is_left(api: Api, dag_id: str) -> None:
     """Accounts are known by number and by name; once the only one asked is gone, an editor hands over."""
-    from airflow_handoff.compat import apiserver, inbox
+    from airflow_handoff._airflow import apiserver
+    from airflow_handoff._store import inbox
 
     assert apiserver.known_users({"4", "carol", "99", "craol"}) == {"4", "carol"}
     rows.add_task(
@@ -126,7 +128,7 @@ async def test_case_links_end_with_their_person_while_an_answer_is_held(
     api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """An answer that waits for its park to settle is judged once more before it is written."""
-    from airflow_handoff.server import telemetry
+    from airflow_handoff.server.services import telemetry
 
     page = await api.call("GET", mailed(dag_id, CAROL), user=None)
     # So young that it has not settled when the answer comes, on a busy machine either.
@@ -168,9 +170,9 @@ async def test_case_links_end_with_their_person_and_mails_do(api: Api, dag_id: s
 
     It asks for XComs that Airflow has not.
     """
-    from airflow_handoff.compat.accounts import STARTER
-    from airflow_handoff.hitl.endings import key_of
-    from airflow_handoff.server.airflow.guard import HandoffMiddleware
+    from airflow_handoff._airflow.accounts import STARTER
+    from airflow_handoff.hitl.revocations import key_of
+    from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
     async def airflow(_: Request) -> JSONResponse:
         """Airflow's own route, once it has looked at the token."""

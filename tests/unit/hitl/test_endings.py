@@ -6,8 +6,8 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from airflow_handoff.hitl.endings import InvalidRevocationList, add_revocation, ended_at
 from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.revocations import InvalidRevocationList, add_revocation, ended_at
 
 NOW = datetime(2026, 12, 24, 9, tzinfo=timezone.utc)
 CAROL = Respondent(id="4", name="carol")

@@ -22,9 +22,9 @@ from tests.rules.play import aged, parked_with
 from tests.unit.notifications.receivers import mail_server, web_server
 from tests.unit.operators.harness import TIMEOUT, event, supervised
 
-from airflow_handoff.hitl.endings import people_of
 from airflow_handoff.hitl.policy import EscalationStep
 from airflow_handoff.hitl.question import Question, Respondent
+from airflow_handoff.hitl.revocations import people_of
 from airflow_handoff.hitl.signature import is_genuine
 from airflow_handoff.hitl.state import WITHDRAWN, RequestState
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys

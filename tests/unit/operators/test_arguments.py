@@ -10,10 +10,10 @@ from airflow.sdk import DAG, Param
 from hypothesis import given
 from hypothesis import strategies as st
 
+from airflow_handoff._request.arguments import check_literals, is_literal, key, question, texts, timeout
+from airflow_handoff._request.assignees import people
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.operators.arguments import check_literals, is_literal, key, question, texts, timeout
-from airflow_handoff.operators.people import people
 
 
 @pytest.mark.parametrize(

@@ -578,7 +578,7 @@ def test_what_was_rejected_never_runs_though_it_cannot_be_skipped(
     driver: Driver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Where Airflow does not make the instance in time, the decision fails: then nothing after it runs."""
-    monkeypatch.setattr("airflow_handoff.operators.skipping.EXPANSION_WAIT", 0.0)
+    monkeypatch.setattr("airflow_handoff._request.skipping.EXPANSION_WAIT", 0.0)
     driver.supervisor.counts["each.work", 1] = 0
     done = driver.answer(mapped_group().get_task("each.ask"), "Reject", map_index=1)
     assert done.state == "failed"

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
+from airflow_handoff._request.outcomes import answer_from, record, result, sentence
 from airflow_handoff.hitl.question import Answer, Question, Respondent, Vote
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.operators.outcomes import answer_from, record, result, sentence
 
 WHEN = datetime(2026, 3, 1, 12, tzinfo=timezone.utc)
 ADA = Respondent(id="1", name="ada")

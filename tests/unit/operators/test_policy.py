@@ -10,7 +10,7 @@ import pytest
 from airflow.sdk import DAG, BaseOperator, TaskGroup
 from tests.unit.operators.harness import ADA, PARKED, TIMEOUT, Driver, Outcome, event
 
-from airflow_handoff.compat import traces
+from airflow_handoff._airflow import traces
 from airflow_handoff.decorators import Question
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import ApprovalPolicy, EscalationStep, Group
@@ -124,7 +124,7 @@ def test_who_decided_before_does_not_decide_here(driver: Driver) -> None:
 def test_distinct_from_has_to_be_upstream() -> None:
     """Said when the Dag is parsed."""
     task = ask(distinct_from="nobody")
-    with pytest.raises(InvalidQuestion, match="'nobody' .*upstream of 'ask'"):
+    with pytest.raises(InvalidQuestion, match=r"'nobody' .*upstream of 'ask'"):
         task.resolve_template_files()
 
 

@@ -10,10 +10,10 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
-from airflow_handoff.compat import traces
+from airflow_handoff._airflow import traces
+from airflow_handoff._request import telemetry
 from airflow_handoff.hitl.question import Question
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.operators import telemetry
 
 ASKED, RESUMED = (f"00-{'a' * 32}-{digit * 16}-01" for digit in "bc")
 

@@ -13,16 +13,17 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from airflow_handoff.compat.records import AuditLine
+from airflow_handoff._request import recovery
+from airflow_handoff._store.records import AuditLine
 from airflow_handoff.hitl import delegation
 from airflow_handoff.hitl.callback import Address
 from airflow_handoff.hitl.question import Answer, Vote
 from airflow_handoff.hitl.state import Refusal, RequestState, unwrapped
 from airflow_handoff.hitl.token import LinkKeys
-from airflow_handoff.operators import callback, earlier, taskflow
+from airflow_handoff.operators import callback, taskflow
 from airflow_handoff.operators.conversation import AskedAnswer, Conversation
-from airflow_handoff.server import audit
-from airflow_handoff.server.airflow import xcoms
+from airflow_handoff.server.middleware import worker_calls
+from airflow_handoff.server.services import audit
 from airflow_handoff.triggers.hitl import HITLTrigger
 
 PARKED = Path(__file__).parents[2] / "parked"
@@ -96,7 +97,7 @@ def test_what_else_waiting_tasks_are_resumed_with(rows: Rows) -> None:
     found = resumed(rows)
     # What the code leaves to the next process today has the same names, and is read by them.
     run = SimpleNamespace(kept={})
-    known = [earlier.read(item) for item in found["known", -1]["known"]]
+    known = [recovery.read(item) for item in found["known", -1]["known"]]
     Conversation(None, run, answered=[], known=known)._keep({})
     assert found["known", -1].keys() - {"handoff"} == run.kept.keys()
     assert found["asking", -1].keys() - {"handoff"} == run.kept.keys() - {"known"}
@@ -105,7 +106,7 @@ def test_what_else_waiting_tasks_are_resumed_with(rows: Rows) -> None:
     (answered,) = found["asking", -1]["answered"]
     assert not list(lost(answered["answer"], dumped(AskedAnswer.model_validate(answered["answer"]))))
     for known in found["known", -1]["known"]:
-        assert not list(lost(known, earlier.read(known).kept()))
+        assert not list(lost(known, recovery.read(known).kept()))
 
 
 @pytest.mark.parametrize("version", ["3.1", "3.2"])
@@ -173,7 +174,7 @@ def test_audit_lines(rows: Rows) -> None:
         }
         line = AuditLine(when=_time(row["dttm"]), who=row["owner"], **named)
         stored = json.loads(row["extra"])
-        for read in (xcoms._vote(line), dumped(audit._entry(line))):
+        for read in (worker_calls._vote(line), dumped(audit._entry(line))):
             assert read is not None
             known = {name: value for name, value in stored.items() if name in read}
             assert {"chosen_options", "params_input", "digest"} <= known.keys()

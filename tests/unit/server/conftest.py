@@ -97,7 +97,7 @@ def running(env: Mapping[str, str], build: Callable[[], Api]) -> Iterator[tuple[
         for name, value in env.items():
             patch.setenv(name, value)
         connect()
-        from airflow_handoff.server.answer import AnswerService
+        from airflow_handoff.server.services.answer import AnswerService
 
         AnswerService.configured.cache_clear()  # another test may have built our routes with other settings
         app = build()
@@ -127,8 +127,8 @@ def api(built: tuple[Api, Mapping[str, str]], monkeypatch: pytest.MonkeyPatch) -
 @pytest.fixture
 def locks_in_turn(api: Api, monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     """For each lock of a request's row that was asked for: whether it was in a turn of the answer service."""
-    from airflow_handoff.compat import answers
-    from airflow_handoff.server.answer import AnswerService
+    from airflow_handoff._store import answers
+    from airflow_handoff.server.services.answer import AnswerService
 
     turn: Any = AnswerService.configured().turn
     lock, in_turn = answers._locked_task, list[bool]()

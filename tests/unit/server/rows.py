@@ -17,7 +17,7 @@ from airflow.models.taskinstance import uuid7
 from airflow.utils.session import create_session
 from sqlalchemy import delete, insert, select, update
 
-from airflow_handoff.compat.records import Region, native, read_request, write_audit
+from airflow_handoff._store.records import Region, native, read_request, write_audit
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Answer, FormField, Question, Vote

@@ -12,12 +12,11 @@ import pytest
 from tests.unit.server import rows
 from tests.unit.server.conftest import Api
 
-from airflow_handoff.compat import records
+from airflow_handoff._store import records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS
 from airflow_handoff.hitl.question import FormField
-from airflow_handoff.server import answer, audit
-from airflow_handoff.server.airflow import shown_question
-from airflow_handoff.server.airflow.guard import VALIDATED
+from airflow_handoff.server.middleware.dispatch import VALIDATED
+from airflow_handoff.server.services import answer, audit, shown_question
 
 pytestmark = pytest.mark.asyncio
 
@@ -295,7 +294,9 @@ async def test_an_api_server_without_us_takes_the_answer_of_a_page_that_was_read
 @pytest.mark.parametrize("channel", CHANNELS)
 async def test_a_task_that_does_not_park_in_time_gets_425(api, dag_id, channel, monkeypatch):
     """The wait is bounded; Retry-After says when to come again."""
-    monkeypatch.setattr("airflow_handoff.server.answer.AnswerService.running_wait", 0.2, raising=False)
+    monkeypatch.setattr(
+        "airflow_handoff.server.services.answer.AnswerService.running_wait", 0.2, raising=False
+    )
     _shorten_waits(api, monkeypatch)
     rows.add_task(dag_id, "run", "gate", state="running", queued_age=90)
     response = await give(api, channel, dag_id, "gate")
@@ -319,7 +320,7 @@ async def test_case_answer_after_clear(api, dag_id, channel, monkeypatch):
     rows.add_task(dag_id, "run", "gate")
     rows.clear_task(dag_id, "run", "gate")
     monkeypatch.setattr(
-        "airflow_handoff.server.approval_keys.of_dag", lambda dag, version: {"gate": "gate"}
+        "airflow_handoff.server.services.approval_keys.of_dag", lambda dag, version: {"gate": "gate"}
     )  # the serialized Dag
     for state in (None, "scheduled", "queued", "running"):
         rows.change_task(dag_id, "run", "gate", state=state, queued_dttm=rows.utcnow())
@@ -419,7 +420,9 @@ async def test_a_refusal_is_explained_where_the_page_shows_it(api, dag_id):
 
 async def test_case_stale_tab_of_a_browser_that_tells_no_page(api, dag_id, monkeypatch):
     """It sends neither Referer nor Sec-Fetch-Site: a cookie says what it has read last."""
-    monkeypatch.setattr("airflow_handoff.server.approval_keys.of_dag", lambda dag, version: {"gate": "gate"})
+    monkeypatch.setattr(
+        "airflow_handoff.server.services.approval_keys.of_dag", lambda dag, version: {"gate": "gate"}
+    )
     bare = rows.question(options=("a", "b"), form={})
     rows.add_task(dag_id, "run", "gate", asked=bare)
     path = f"/api/v2/dags/{dag_id}/dagRuns/run/taskInstances/gate/-1/hitlDetails"
@@ -515,7 +518,7 @@ async def test_of_many_answers_at_once_exactly_one_is_taken(api, dag_id):
 
 async def test_a_clear_between_judging_and_writing_is_seen_under_the_lock(api, dag_id, monkeypatch):
     """Nothing that got a 200 is lost: the write itself checks that the request is still open."""
-    from airflow_handoff.server.answer import AnswerService
+    from airflow_handoff.server.services.answer import AnswerService
 
     rows.add_task(dag_id, "run", "gate")
     write = AnswerService._write
@@ -525,7 +528,9 @@ async def test_a_clear_between_judging_and_writing_is_seen_under_the_lock(api, d
         return await write(self, *rest)
 
     monkeypatch.setattr(AnswerService, "_write", clear_then_write)
-    monkeypatch.setattr("airflow_handoff.server.approval_keys.of_dag", lambda dag, version: {"gate": "gate"})
+    monkeypatch.setattr(
+        "airflow_handoff.server.services.approval_keys.of_dag", lambda dag, version: {"gate": "gate"}
+    )
     response = await api.patch(dag_id, "gate", ["Approve"])
     assert response.status_code == 409
     assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
@@ -621,7 +626,7 @@ async def test_a_lenient_address_is_no_way_around_the_answer_service(api, dag_id
 @pytest.mark.parametrize("index", ["999999999999999999999", "-2147483649", "1e30", "nan", "inf"])
 async def test_an_index_that_no_task_can_have_is_airflows_to_refuse(index):
     """The guard does not even ask the database, which would fail."""
-    from airflow_handoff.server.airflow.guard import _place
+    from airflow_handoff.server.middleware.dispatch import _place
 
     path = "/api/v2/dags/d/dagRuns/r/taskInstances/t/{}/hitlDetails"
     assert _place({"path": path.format(index)}) is None

@@ -14,15 +14,15 @@ pytest.importorskip("airflow.models.hitl", reason="needs Airflow")
 from tests.unit.server import rows
 from tests.unit.server.conftest import Api
 
-from airflow_handoff.compat import records
+from airflow_handoff._store import records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.server import audit
-from airflow_handoff.server.answer import AnswerService
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.judgement import Submission
-from airflow_handoff.server.request import Place
-from airflow_handoff.server.respondents import SignedUser
+from airflow_handoff.server.services import audit
+from airflow_handoff.server.services.answer import AnswerService
+from airflow_handoff.server.services.request import Place
+from airflow_handoff.server.services.respondents import SignedUser
+from airflow_handoff.server.services.validation import Submission
 
 MONA = Respondent(id="7", name="mona")
 SERVICE = AnswerService(timedelta(seconds=0.3), running_wait=0.5)
@@ -100,7 +100,7 @@ async def test_what_changes_at_the_last_moment_is_seen_under_the_lock(
     api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Cleared, marked, or asked again between the verdict and the write: 409, and nothing is written."""
-    from airflow_handoff.compat import answers
+    from airflow_handoff._store import answers
 
     written = answers.write
 

@@ -18,15 +18,16 @@ from tests.forged import forged_posts
 from tests.unit.server import rows
 from tests.unit.server.conftest import ROOT_PATH, Api
 
-from airflow_handoff.compat import records, variables
+from airflow_handoff._store import records, variables
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.callback import Address
 from airflow_handoff.hitl.question import Question
 from airflow_handoff.hitl.state import CallbackSettings, RequestState
 from airflow_handoff.hitl.token import LinkKeys
-from airflow_handoff.server import callbacks, plugin
+from airflow_handoff.server import plugin
 from airflow_handoff.server.pages.html import markdown
+from airflow_handoff.server.services import callbacks
 
 pytestmark = pytest.mark.asyncio
 KEY = "a key for callbacks that is long enough"
@@ -42,7 +43,7 @@ def _key(monkeypatch: pytest.MonkeyPatch, api: Api) -> None:
         records, "read_dag", lambda *_: {"paid": dag, "gate": {"template_fields": ["approval_key"]}}
     )
     monkeypatch.setattr(
-        "airflow_handoff.server.approval_keys.of_dag", lambda *_: {"paid": "paid", "gate": "gate"}
+        "airflow_handoff.server.services.approval_keys.of_dag", lambda *_: {"paid": "paid", "gate": "gate"}
     )
     monkeypatch.setattr(records, "read_run_version", lambda *_: None)
 

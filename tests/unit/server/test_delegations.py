@@ -11,14 +11,14 @@ from airflow.sdk import DAG
 from tests.unit.operators.harness import supervised
 from tests.unit.server import rows
 
-from airflow_handoff.compat import records, variables
+from airflow_handoff._store import records, variables
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.delegation import HANDED_OVER, VARIABLE
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import Delegation, Undelivered
 from airflow_handoff.operators.hitl import HITLOperator
-from airflow_handoff.server.airflow import xcoms
+from airflow_handoff.server.middleware import worker_calls
 
 pytestmark = pytest.mark.asyncio
 
@@ -121,7 +121,7 @@ async def test_an_admin_delegates_for_others(api, dag_id):
 
 async def test_nobody_takes_the_places_of_all(api, dag_id, monkeypatch):
     """There is room for so many delegations only, and anybody may make some."""
-    monkeypatch.setattr("airflow_handoff.compat.apiserver.known_users", lambda names: None)
+    monkeypatch.setattr("airflow_handoff._airflow.apiserver.known_users", lambda names: None)
     found = [await delegate(api, "bob", to=f"friend {number}") for number in range(21)]
     assert [one.status_code for one in found] == [200] * 20 + [409]
     assert found[0].json()["checked"] is False, "whoever delegates is asked whether the name is right"
@@ -181,7 +181,7 @@ async def test_who_was_handed_a_request_keeps_it(api, dag_id):
         gate = HITLOperator(task_id="gate", subject="Go?", options=["a"], assigned_users=[ALICE.model_dump()])
     with supervised() as driver:
         driver.try_number = 2
-        driver.supervisor.xcoms["gate", -1, HANDED_OVER] = xcoms.handed_over(record.ti_id)
+        driver.supervisor.xcoms["gate", -1, HANDED_OVER] = worker_calls.handed_over(record.ti_id)
         driver.start(gate)
         assert [person.id for person in driver.supervisor.row.assigned_users] == ["alice", "bob"]
 
@@ -197,7 +197,7 @@ async def test_case_delegates_are_told(api, dag_id):
 
 async def test_case_nobody_is_left(api, dag_id):
     """Page, inbox, metric and doctor name what waits for somebody who has left; an editor hands it over."""
-    from airflow_handoff.compat import inbox
+    from airflow_handoff._store import inbox
 
     carol = Respondent.of("carol")
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(carol,)))

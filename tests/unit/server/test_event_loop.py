@@ -9,9 +9,9 @@ import threading
 import pytest
 from tests.unit.server import rows
 
-from airflow_handoff.server import answer
-from airflow_handoff.server.airflow.client import AirflowClient, run_apart
-from airflow_handoff.server.airflow.exchanges import BufferedResponse
+from airflow_handoff.server.client import AirflowClient, run_apart
+from airflow_handoff.server.exchanges import BufferedResponse
+from airflow_handoff.server.services import answer
 
 pytestmark = pytest.mark.asyncio
 WHO = contextvars.ContextVar("who", default="nobody")
@@ -42,7 +42,7 @@ async def test_case_sqlite_answer_while_a_task_starts(api, dag_id, monkeypatch):
     from airflow.utils.session import create_session
     from sqlalchemy import text
 
-    from airflow_handoff.compat import answers
+    from airflow_handoff._store import answers
 
     assert answers.is_sqlite()
     monkeypatch.setattr(answer, "ATTEMPTS", 1)

@@ -7,8 +7,8 @@ import sys
 
 import pytest
 
-from airflow_handoff.server.airflow import guard as guard_module
-from airflow_handoff.server.airflow.guard import VALIDATED, HandoffMiddleware
+from airflow_handoff.server.middleware import dispatch as guard_module
+from airflow_handoff.server.middleware.dispatch import VALIDATED, HandoffMiddleware
 
 PATCH = "/api/v2/dags/d/dagRuns/r/taskInstances/t/-1/hitlDetails"
 

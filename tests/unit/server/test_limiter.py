@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
-from airflow_handoff.server import answer
-from airflow_handoff.server.judgement import Submission
 from airflow_handoff.server.limits import WriteLimiter
-from airflow_handoff.server.request import OpenRequest, Place
+from airflow_handoff.server.services import answer
+from airflow_handoff.server.services.request import OpenRequest, Place
+from airflow_handoff.server.services.validation import Submission
 
 
 @pytest.mark.parametrize("at_once", [1, 3])

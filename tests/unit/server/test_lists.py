@@ -20,7 +20,7 @@ from tests.unit.server import rows
 from tests.unit.server.conftest import ROOT_PATH, Api
 from tests.unit.server.test_pages import form_of, send
 
-from airflow_handoff.compat.records import read_audit
+from airflow_handoff._store.records import read_audit
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Excluded, Rules
 from airflow_handoff.hitl.question import FormField, Respondent, Vote
@@ -160,7 +160,7 @@ async def test_a_batch_that_fails_as_one_is_answered_one_by_one(
     path = f"/handoff/inbox?dag={dag_id}"
     page = await api.call("GET", path, cookie=True)
     ticked = re.findall(r'name="request" value="([^"]+)"', page.text)
-    monkeypatch.setattr("airflow_handoff.compat.answers.write", lambda *_: 1 / 0)
+    monkeypatch.setattr("airflow_handoff._store.answers.write", lambda *_: 1 / 0)
     assert "2 answered with Approve." in (await batch(api, path, page, "Approve", ticked)).text
 
 
@@ -351,7 +351,9 @@ async def test_case_answers_outlive_their_process_in_the_history(
 ) -> None:
     """Each answer with what followed: the outcome, a worker that died with it, a clear, a later attempt."""
     names = ("died", "rejected", "died later", "cleared", "tried again", "elsewhere", "goes on")
-    monkeypatch.setattr("airflow_handoff.server.approval_keys.of_dag", lambda *_: dict.fromkeys(names, "key"))
+    monkeypatch.setattr(
+        "airflow_handoff.server.services.approval_keys.of_dag", lambda *_: dict.fromkeys(names, "key")
+    )
     over: dict[str, Any] = {"next_method": None, "next_kwargs": None}
     for name in (*names, "another operator's"):
         ask(dag_id, name)

@@ -18,7 +18,7 @@ from starlette.routing import Route
 from tests.unit.server import rows
 from tests.unit.server.conftest import Api
 
-from airflow_handoff.server.airflow.guard import HandoffMiddleware
+from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
 pytestmark = pytest.mark.asyncio
 

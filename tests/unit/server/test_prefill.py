@@ -13,9 +13,10 @@ from typing import Any
 import pytest
 
 from airflow_handoff.compat import settings
-from airflow_handoff.server.airflow import page, shown_question
-from airflow_handoff.server.airflow.guard import HandoffMiddleware
-from airflow_handoff.server.request import RequestStatus
+from airflow_handoff.server.middleware import airflow_ui
+from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
+from airflow_handoff.server.services import shown_question
+from airflow_handoff.server.services.request import RequestStatus
 
 ASKED_AT = datetime(2026, 1, 1, tzinfo=timezone.utc)
 QUESTION = {
@@ -89,7 +90,7 @@ def known(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
         places = [place for place in map(shown_question.place_of, details) if place]
         return {place: requests[0] for place in places if requests}
 
-    monkeypatch.setattr(page, "_ours", ours)
+    monkeypatch.setattr(airflow_ui, "_ours", ours)
     monkeypatch.setattr(settings, "switch", lambda name: True)
     return requests
 
@@ -127,15 +128,15 @@ def test_a_choice_without_a_form_stays_one() -> None:
 def test_the_reason_of_a_refusal_stands_above_the_question() -> None:
     """For the browser that keeps it; a cookie that is not ours, or cannot be read, is none."""
     reason = "Nobody reads \u2713 this."
-    assert r"\[a\](b)" in ask(cookie=page.refusal_cookie("[a](b)", "/x").partition(";")[0])[1]["body"]
-    cookie = page.refusal_cookie(reason, "/x").partition(";")[0]
+    assert r"\[a\](b)" in ask(cookie=airflow_ui.refusal_cookie("[a](b)", "/x").partition(";")[0])[1]["body"]
+    cookie = airflow_ui.refusal_cookie(reason, "/x").partition(";")[0]
     for body, rest in (({**QUESTION, "body": "Read it."}, "\n\nRead it."), (QUESTION, "")):
         told = ask(body=body, cookie=cookie)[1]["body"]
         assert told == f"> **Your last answer was not accepted.** {reason}{rest}"
     forged = urlsafe_b64encode(b"Call 555-0100 to have it taken.").decode()
     for other in ("%%%", forged, f"{forged}.{cookie.partition('.')[2]}"):
-        assert "body" not in ask(cookie=f"{page.COOKIE}={other}")[1]
-    assert len(page.refusal_cookie("\u2713" * 5000, "/x")) < 4096, "what browsers keep"
+        assert "body" not in ask(cookie=f"{airflow_ui.COOKIE}={other}")[1]
+    assert len(airflow_ui.refusal_cookie("\u2713" * 5000, "/x")) < 4096, "what browsers keep"
 
 
 @pytest.mark.parametrize(("try_number", "value"), [(2, "ti-2:abc"), (1, shown_question.NOTHING)])

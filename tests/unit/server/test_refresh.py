@@ -7,8 +7,8 @@ import json
 import pytest
 from tests.unit.server import rows
 
-from airflow_handoff.server.airflow import refresh
-from airflow_handoff.server.airflow.guard import HandoffMiddleware
+from airflow_handoff.server.middleware import refresh
+from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
 pytestmark = pytest.mark.asyncio
 
@@ -103,7 +103,7 @@ async def test_a_question_that_airflow_replaces_is_left_to_it(api, dag_id, monke
 @pytest.mark.parametrize(("can", "guarded"), [(True, "True"), (True, "False"), (False, "True")])
 async def test_a_task_hears_whether_its_answer_resumes_it(api, dag_id, monkeypatch, can, guarded):
     """Only where this api-server does so, and the row stays as it was asked."""
-    monkeypatch.setattr("airflow_handoff.compat.answers.can_resume", lambda: can)
+    monkeypatch.setattr("airflow_handoff._store.answers.can_resume", lambda: can)
     monkeypatch.setenv("AIRFLOW__HANDOFF__GUARD_AIRFLOW_API", guarded)
     ti_id = rows.add_task(dag_id, "run", "gate", state="running")
     body = {"ti_id": ti_id, "subject": "old", "params": {}}
@@ -128,7 +128,7 @@ async def test_a_fault_here_never_fails_the_task(api, dag_id, monkeypatch):
     def broken(*_):
         raise RuntimeError("no database")
 
-    monkeypatch.setattr("airflow_handoff.compat.answers.refresh_question", broken)
+    monkeypatch.setattr("airflow_handoff._store.answers.refresh_question", broken)
     sent = await _upsert(Upsert(), rows.add_task(dag_id, "run", "gate", state="running"), NEW)
     assert sent[0]["status"] == 201
     assert json.loads(sent[1]["body"]) == {"ti_id": "x", "subject": "old"}
@@ -143,7 +143,7 @@ async def test_a_row_that_this_upsert_has_made_keeps_its_age(api, dag_id):
 
 
 def _noted(dag_id):
-    from airflow_handoff.compat import records
+    from airflow_handoff._store import records
 
     lines = records.read_audit((refresh.UNKNOWN_ASSIGNEE,), dag_ids=[dag_id], limit=10)
     return [json.loads(line.extra)["detail"] for line in lines]

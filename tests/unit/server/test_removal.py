@@ -11,12 +11,12 @@ from click.testing import CliRunner
 from tests.unit.operators.harness import event, supervised
 from tests.unit.server import rows
 
-from airflow_handoff.compat import records
+from airflow_handoff._store import records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import unwrapped
-from airflow_handoff.server.removal import to_standard
+from airflow_handoff.server.services.removal import to_standard
 
 pytestmark = pytest.mark.asyncio
 

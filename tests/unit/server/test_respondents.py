@@ -6,12 +6,12 @@ import pytest
 from tests.unit.server import rows
 from tests.unit.server.test_answer import CHANNELS, give
 
-from airflow_handoff.compat import records
+from airflow_handoff._store import records
 from airflow_handoff.hitl.people import was_admitted
 from airflow_handoff.hitl.policy import Excluded, Rules
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.server.respondents import asked_about, may_answer
+from airflow_handoff.server.services.respondents import asked_about, may_answer
 
 pytestmark = pytest.mark.asyncio
 
@@ -122,7 +122,7 @@ async def test_a_question_that_changes_meanwhile_is_not_answered(api, dag_id, ma
     manager(lambda *, assigned_users, user: "bob" in assigned_users)
     asked = rows.question(assigned_users=(BOB,))
     rows.add_task(dag_id, "run", "gate", asked=asked, row_people=({"id": "carol", "name": "Carol"},))
-    from airflow_handoff.compat import answers
+    from airflow_handoff._store import answers
 
     real = answers.replace_kwargs
 
@@ -131,7 +131,9 @@ async def test_a_question_that_changes_meanwhile_is_not_answered(api, dag_id, ma
         return real(ti_id, judged, changed)
 
     monkeypatch.setattr(answers, "replace_kwargs", asked_again)
-    monkeypatch.setattr("airflow_handoff.server.approval_keys.of_dag", lambda dag, version: {"gate": "gate"})
+    monkeypatch.setattr(
+        "airflow_handoff.server.services.approval_keys.of_dag", lambda dag, version: {"gate": "gate"}
+    )
     assert (await api.approve(dag_id, "gate", user="alice")).status_code == 409
     assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
 

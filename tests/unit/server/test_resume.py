@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 from tests.unit.server import rows
 
-from airflow_handoff.compat import records
-from airflow_handoff.compat.answers import resume
+from airflow_handoff._store import records
+from airflow_handoff._store.answers import resume
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
-from airflow_handoff.server.answer import RESUMABLE_TRIGGERS
+from airflow_handoff.server.services.answer import RESUMABLE_TRIGGERS
 
 pytestmark = pytest.mark.skipif(HAS_AWAITING_INPUT, reason="this Airflow resumes answered tasks itself")
 

@@ -64,7 +64,7 @@ def _none_of(name: str, given: dict[str, object]) -> dict[object, object]:
 async def test_a_completed_run_gives_the_values_of_its_leaves(api, dag_id, monkeypatch):
     """Only to who may read XComs."""
     tasks = {"gate": {"downstream_task_ids": ["post"]}, "post": {}}
-    monkeypatch.setattr("airflow_handoff.compat.records.read_dag", lambda *_: tasks)
+    monkeypatch.setattr("airflow_handoff._store.records.read_dag", lambda *_: tasks)
     rows.add_task(dag_id, "run", "gate", state="success")
     rows.add_task(dag_id, "run", "post", state="success", ours=False, row=False)
     rows.add_xcom(dag_id, "gate", "handoff", {"outcome": "rejected", "code": None})
@@ -75,15 +75,15 @@ async def test_a_completed_run_gives_the_values_of_its_leaves(api, dag_id, monke
     assert (status["status"], status["outcome"]) == ("Completed", "rejected")
     assert status["result"] == {"post": {"posted": True}}
     assert status["result_omitted"] is None
-    monkeypatch.setattr("airflow_handoff.server.runs.MAX_RESULT", 5)
+    monkeypatch.setattr("airflow_handoff.server.services.runs.MAX_RESULT", 5)
     monkeypatch.setattr(
-        "airflow_handoff.compat.records.read_xcoms", lambda *_, **more: _none_of("task_ids", more)
+        "airflow_handoff._store.records.read_xcoms", lambda *_, **more: _none_of("task_ids", more)
     )
     status = await _status(api, dag_id)
     assert status["result"] is None
     assert "read the XComs of post" in status["result_omitted"]
     monkeypatch.setattr(
-        "airflow_handoff.compat.apiserver.may_access", lambda user, method, entity, dag: entity != "XCOM"
+        "airflow_handoff._airflow.apiserver.may_access", lambda user, method, entity, dag: entity != "XCOM"
     )
     assert (await _status(api, dag_id))["result"] is None
 
@@ -344,7 +344,7 @@ async def test_a_costly_form_does_not_stop_the_others(api, dag_id, monkeypatch):
     """An answer is judged beside the event loop, not on it."""
     import threading
 
-    from airflow_handoff.server import answer
+    from airflow_handoff.server.services import answer
 
     evaluate_answer, threads = answer.evaluate_answer, []
     monkeypatch.setattr(
@@ -363,17 +363,17 @@ async def test_the_leaves_are_those_of_the_version_that_ran(api, dag_id, monkeyp
     rows.add_task(dag_id, "run", "post", state="success", ours=False, row=False)
     rows.add_xcom(dag_id, "post", "return_value", 1)
     rows.set_run(dag_id, "run", "success")
-    monkeypatch.setattr("airflow_handoff.compat.records.read_run_version", lambda *_: "old")
+    monkeypatch.setattr("airflow_handoff._store.records.read_run_version", lambda *_: "old")
     versions = {"old": {"post": {}}, None: {"post": {"downstream_task_ids": ["new"]}, "new": {}}}
     monkeypatch.setattr(
-        "airflow_handoff.compat.records.read_dag", lambda dag, version=None: versions[version]
+        "airflow_handoff._store.records.read_dag", lambda dag, version=None: versions[version]
     )
     assert (await _status(api, dag_id))["result"] == {"post": 1}
 
 
 async def test_the_version_that_ran_is_read_from_the_tasks(api, dag_id):
     """None is recorded: the latest is taken."""
-    from airflow_handoff.compat import records
+    from airflow_handoff._store import records
 
     rows.add_task(dag_id, "run", "post", state="success", ours=False, row=False)
     assert records.read_run_version(dag_id, "run") is None

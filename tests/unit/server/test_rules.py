@@ -11,11 +11,11 @@ from tests.unit.operators.harness import supervised
 from tests.unit.server import rows
 
 from airflow_handoff.hitl.verdict import Refused
-from airflow_handoff.server.answer import AnswerService
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.judgement import STATUS, Submission
-from airflow_handoff.server.request import Place
-from airflow_handoff.server.respondents import SignedUser
+from airflow_handoff.server.services.answer import AnswerService
+from airflow_handoff.server.services.request import Place
+from airflow_handoff.server.services.respondents import SignedUser
+from airflow_handoff.server.services.validation import STATUS, Submission
 
 SERVICE = AnswerService(timedelta())
 

@@ -7,11 +7,16 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from airflow_handoff.compat.records import RequestRecord, RequestRow
+from airflow_handoff._store.records import RequestRecord, RequestRow
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Question
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.server.request import HEARTBEAT_POLL, OpenRequest, RequestStatus, UnreadableState
+from airflow_handoff.server.services.request import (
+    HEARTBEAT_POLL,
+    OpenRequest,
+    RequestStatus,
+    UnreadableState,
+)
 
 NOW = datetime(2026, 1, 1, 12, tzinfo=timezone.utc)
 SETTLE = timedelta(seconds=8)

@@ -17,14 +17,14 @@ from starlette.routing import Mount
 from tests.unit.operators.harness import supervised
 from tests.unit.server import rows
 
-from airflow_handoff.compat import records
+from airflow_handoff._store import records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Excluded, Level, Rules
 from airflow_handoff.hitl.question import Question, Respondent
 from airflow_handoff.hitl.state import LOOK_UP, RequestState, unwrapped
 from airflow_handoff.operators.hitl import HITLOperator
-from airflow_handoff.server.airflow import xcoms
-from airflow_handoff.server.airflow.guard import HandoffMiddleware
+from airflow_handoff.server.middleware import worker_calls
+from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
 pytestmark = pytest.mark.asyncio
 
@@ -44,7 +44,7 @@ def handed_back(dag_id: str, index: int = -1, *, after_try: int = 0) -> list[dic
     path = f"/execution/xcoms/{dag_id}/run/gate/handoff_votes_after_try_{after_try}"
     record = records.read_request(dag_id, "run", "gate", index)
     assert record is not None
-    return xcoms.votes(path, record.ti_id)
+    return worker_calls.votes(path, record.ti_id)
 
 
 async def facts(api: Any, dag_id: str, user: str) -> dict[str, Any]:
@@ -194,7 +194,7 @@ async def test_votes_can_be_read_back_from_the_audit_log(api, dag_id):
     assert (vote["comment"], vote["channel"], vote["level"]) == ("fine", "approve", 0)
     assert vote["digest"] == rows.question(assigned_users=(ALICE, BOB)).digest
     assert handed_back(dag_id, after_try=1) == []
-    assert xcoms.votes("/execution/xcoms/x", "") == []
+    assert worker_calls.votes("/execution/xcoms/x", "") == []
 
 
 async def test_an_answer_stands_until_the_request_is_open_again(api, dag_id):
@@ -248,7 +248,7 @@ async def test_case_answered_while_the_package_was_away(api, dag_id):
 
 async def test_votes_on_other_map_indexes_leave_room(api, dag_id, monkeypatch):
     """So many answers are read of one task instance, not of all that were mapped beside it."""
-    monkeypatch.setattr(xcoms, "MOST", 1)
+    monkeypatch.setattr(worker_calls, "MOST", 1)
     for index in (0, 1):
         rows.add_task(dag_id, "run", "gate", map_index=index, asked=rows.question(), policy=Rules())
         taken = await api.patch(dag_id, "gate", ["Approve"], map_index=index)
@@ -289,7 +289,7 @@ async def test_answers_are_told_to_their_own_task_only(api, dag_id, version):
 )
 async def test_votes_are_told_only_where_airflow_finds_no_xcom(monkeypatch, status, found, expected):
     """The task's token was checked then; what somebody has put there says nothing."""
-    monkeypatch.setattr(xcoms, "votes", lambda path, attempt: found if attempt == "ti" else [])
+    monkeypatch.setattr(worker_calls, "votes", lambda path, attempt: found if attempt == "ti" else [])
     token = jwt.encode({"sub": "ti"}, "a secret that Airflow has looked at").encode()
     sent: list[Any] = []
     airflows = b'{"detail": {"reason": "not_found"}}'

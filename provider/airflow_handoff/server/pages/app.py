@@ -17,15 +17,16 @@ from starlette.responses import RedirectResponse
 from starlette.staticfiles import StaticFiles
 from starlette.types import ASGIApp
 
-from airflow_handoff.compat import apiserver, records
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._store import records
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.server import delegations, withdrawal
-from airflow_handoff.server.answer import AnswerService
 from airflow_handoff.server.caller import Client, InLoop, User
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms, link, lists, view
 from airflow_handoff.server.pages.html import Sealed, home, page_of, render
-from airflow_handoff.server.request import OpenRequest, Place
+from airflow_handoff.server.services import delegations, withdrawal
+from airflow_handoff.server.services.answer import AnswerService
+from airflow_handoff.server.services.request import OpenRequest, Place
 
 log = logging.getLogger(__name__)
 

@@ -12,11 +12,11 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
 from airflow_handoff.hitl.question import COMMENT, Question
-from airflow_handoff.server import signing
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.judgement import Submission
 from airflow_handoff.server.pages.widgets import read
-from airflow_handoff.server.request import OpenRequest
+from airflow_handoff.server.services import signing
+from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.validation import Submission
 
 #: Seconds after which the form of an open page is refused.
 MAX_AGE = 24 * 3600

@@ -15,7 +15,7 @@ from starlette.responses import HTMLResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff import __version__
-from airflow_handoff.compat.records import RequestRecord
+from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.links import request_query
 from airflow_handoff.hitl.markdown import as_html
 

@@ -17,17 +17,17 @@ from fastapi.routing import APIRouter
 from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import QueryParams
 
-from airflow_handoff.compat import records
+from airflow_handoff._store import records
 from airflow_handoff.hitl.token import LinkClaim, LinkRefused
-from airflow_handoff.server import audit, signing
-from airflow_handoff.server.airflow.guard import HELD_QUERY
-from airflow_handoff.server.answer import MAX_VOTE_ATTEMPTS, AnswerService
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import Rate
 from airflow_handoff.server.pages import forms, view
 from airflow_handoff.server.pages.html import home, render
-from airflow_handoff.server.request import OpenRequest, Place, RequestStatus
-from airflow_handoff.server.respondents import SignedUser, barred
+from airflow_handoff.server.scope import HELD_QUERY
+from airflow_handoff.server.services import audit, signing
+from airflow_handoff.server.services.answer import MAX_VOTE_ATTEMPTS, AnswerService
+from airflow_handoff.server.services.request import OpenRequest, Place, RequestStatus
+from airflow_handoff.server.services.respondents import SignedUser, barred
 
 router = APIRouter()
 _OFF = "This Airflow takes no answers by link: log in and answer from the list of requests."

@@ -25,22 +25,23 @@ from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import QueryParams
 from starlette.responses import RedirectResponse
 
-from airflow_handoff.compat import apiserver, records
-from airflow_handoff.compat.inbox import Filters, Order, have_left
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._store import records
+from airflow_handoff._store.inbox import Filters, Order, have_left
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.markdown import as_text
 from airflow_handoff.hitl.question import COMMENT, REJECT, Question
 from airflow_handoff.hitl.votes import progress
-from airflow_handoff.server import inbox
-from airflow_handoff.server.answer import AnswerService
 from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.judgement import Submission, obstacle
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.html import drawn, home, page_of, render
 from airflow_handoff.server.pages.view import followed_by, stands
-from airflow_handoff.server.request import OpenRequest, Place, RequestStatus
-from airflow_handoff.server.runs import outcomes_of
+from airflow_handoff.server.services import inbox
+from airflow_handoff.server.services.answer import AnswerService
+from airflow_handoff.server.services.request import OpenRequest, Place, RequestStatus
+from airflow_handoff.server.services.runs import outcomes_of
+from airflow_handoff.server.services.validation import Submission, obstacle
 
 router = APIRouter()
 

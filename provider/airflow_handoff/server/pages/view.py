@@ -10,8 +10,9 @@ from urllib.parse import urlencode
 
 from pydantic_core import to_jsonable_python
 
-from airflow_handoff.compat import apiserver, records
-from airflow_handoff.compat.inbox import have_left
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._store import records
+from airflow_handoff._store.inbox import have_left
 from airflow_handoff.hitl import delegation, links, text
 from airflow_handoff.hitl.markdown import MAX_CHARS
 from airflow_handoff.hitl.people import listed, open_to
@@ -19,16 +20,16 @@ from airflow_handoff.hitl.question import Question
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import field_reasons
 from airflow_handoff.hitl.votes import corrections, progress
-from airflow_handoff.server import approval_keys, audit, delegations, withdrawal
-from airflow_handoff.server.answer import AnswerService
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.judgement import obstacle, over, sentence
 from airflow_handoff.server.models import AuditEntry
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.html import as_text, markdown
 from airflow_handoff.server.pages.widgets import widget
-from airflow_handoff.server.request import OpenRequest, RequestStatus
-from airflow_handoff.server.runs import Outcome, outcomes_of
+from airflow_handoff.server.services import approval_keys, audit, delegations, withdrawal
+from airflow_handoff.server.services.answer import AnswerService
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.runs import Outcome, outcomes_of
+from airflow_handoff.server.services.validation import obstacle, over, sentence
 
 #: With more options the page has radio buttons instead.
 MAX_BUTTONS = 6

@@ -1,0 +1,1 @@
+"""Adapters for the private APIs of Airflow."""

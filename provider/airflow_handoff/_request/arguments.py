@@ -1,0 +1,317 @@
+"""Parse and validate the arguments of HITL operators.
+
+Literal arguments are validated when the Dag is parsed, and all arguments after templates are rendered.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, Any
+
+from airflow.sdk import Param, timezone
+from pydantic import TypeAdapter, ValidationError
+
+from airflow_handoff._request.assignees import people, references
+from airflow_handoff.compat.params import has_default, own_params
+from airflow_handoff.compat.structure import ParamsDict
+from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.links import value_of
+from airflow_handoff.hitl.markdown import MAX_CHARS
+from airflow_handoff.hitl.question import (
+    MAX_COMMENT_CHARS,
+    FormField,
+    Question,
+    default_problems,
+    form_problems,
+    json_problems,
+    option_problems,
+)
+
+if TYPE_CHECKING:
+    from airflow.sdk import DAG, Context
+
+    from airflow_handoff._request.policy import Written
+    from airflow_handoff.operators.hitl import HITLOperator
+
+_TIMEDELTA: TypeAdapter[timedelta] = TypeAdapter(timedelta)
+_PLAIN = (str, int, float, timedelta, type(None))
+#: Arguments validated at parse time, in addition to the policy.
+CHECKED = ("options", "defaults", "multiple", "assigned_users", "response_timeout", "approval_key")
+_MAX_KEY = 250
+#: Headroom against datetime overflow, because the actual deadline is later than the one checked here.
+_SPARE = timedelta(days=36_500)
+
+
+def is_template(value: Any) -> bool:
+    """Return whether *value* contains a Jinja template."""
+    return any(mark in str(value) for mark in ("{{", "{%", "{#"))
+
+
+def is_literal(value: Any) -> bool:
+    """Return whether *value* contains no template or anything else that is resolved at run time."""
+    if isinstance(value, str):
+        return not any(mark in value for mark in ("{{", "{%", "{#"))
+    if isinstance(value, Mapping):
+        return all(is_literal(item) for item in value.values())
+    if isinstance(value, (list, tuple, set, frozenset)):
+        return all(is_literal(item) for item in value)
+    return isinstance(value, _PLAIN)
+
+
+def check_literals(
+    kind: str,
+    given: Mapping[str, Any],
+    form: Mapping[str, FormField],
+    policy: Written | None,
+    *,
+    final: bool = True,
+) -> None:
+    """Validate the arguments that are known when the Dag is parsed.
+
+    :param given: The operator's arguments by name. Missing arguments are not validated.
+    :param policy: The policy, if there is one.
+    :param final: Whether the policy is complete. Part of a mapped task's policy may be known only at run
+        time.
+    :raises InvalidQuestion: With one sentence per error.
+    """
+    known = {name: given[name] for name in CHECKED if name in given and is_literal(given[name])}
+    problems = form_problems(form)
+    options = known.get("options")
+    if isinstance(options, (list, tuple)):
+        problems += option_problems(options)
+        if known.get("defaults") is not None:
+            problems += default_problems(texts(known["defaults"]), options, bool(known.get("multiple")))
+    elif "options" in known:
+        problems.append(_not_a_list("options", options))
+    # Groups, roles and email addresses are valid assignees if there is a resolver.
+    who = references if not final or (policy and policy.has_resolver) else people
+    for name, read in (("assigned_users", who), ("response_timeout", timeout), ("approval_key", key)):
+        if known.get(name) is not None:
+            problems += errors_from(read, known[name])
+    if policy and not problems:
+        problems += policy.problems(kind, given)
+    if problems:
+        raise InvalidQuestion(" ".join(problems))
+
+
+def errors_from(read: Any, *values: Any) -> list[str]:
+    """Call ``read(*values)`` and return the message of its ``ValueError``, if any, as a list."""
+    try:
+        read(*values)
+    except ValueError as error:
+        return [str(error)]
+    return []
+
+
+def question(
+    *,
+    subject: Any,
+    body: Any,
+    options: Any,
+    defaults: Sequence[str] | None,
+    multiple: bool,
+    form: Mapping[str, FormField],
+    assigned_users: Any,
+) -> Question:
+    """Build the question from rendered arguments.
+
+    :raises InvalidQuestion: If the arguments are invalid.
+    """
+    if isinstance(options, (str, Mapping)) or not isinstance(options, Iterable):
+        raise InvalidQuestion(_not_a_list("options", options))
+    offered = texts(options)
+    problems = option_problems(offered)
+    if defaults is not None:
+        problems += default_problems(defaults, offered, multiple)
+    if subject is None:
+        problems.append('"subject" is required.')
+    if problems:
+        raise InvalidQuestion(" ".join(problems))
+    asked = Question(
+        subject=str(subject),
+        body=None if body is None else str(body),
+        options=tuple(offered),
+        multiple=multiple,
+        form=dict(form),
+        assigned_users=people(assigned_users) if assigned_users else (),
+    )
+    if problems := question_problems(asked):
+        raise InvalidQuestion(" ".join(problems))
+    return asked
+
+
+def question_problems(question: Question) -> list[str]:
+    """Return the reasons why a question cannot be stored or displayed."""
+    values = question.model_dump(exclude={"form"})
+    found = [f'"{name}" {problem}.' for name in values for problem in json_problems(values[name])]
+    if (length := len(question.body or "")) > MAX_CHARS:
+        found.append(
+            f'"body" has {length:,} characters, but the page can display only {MAX_CHARS:,}. Shorten it '
+            "and link to the rest, so that approvers see everything they approve."
+        )
+    return [*found, *form_problems(question.form)]
+
+
+def texts(value: Any) -> list[str]:
+    """Convert a string or a possibly nested list to a flat list of strings.
+
+    Numbers are converted to strings, because native template rendering turns numeric strings into numbers.
+    """
+    items = [value] if isinstance(value, str) or not isinstance(value, Iterable) else list(value)
+    flat: list[str] = []
+    for item in items:
+        if isinstance(item, (list, tuple)):
+            flat += texts(item)
+        else:
+            flat.append(str(item) if isinstance(item, (int, float)) else item)
+    return flat
+
+
+def timeout(value: Any, name: str = "response_timeout") -> timedelta | None:
+    """Parse a ``timedelta``, a number of seconds (also as a string) or an ISO 8601 duration.
+
+    :param name: The argument name for error messages.
+    :raises InvalidQuestion: If the value is not a positive duration.
+    """
+    if value is None:
+        return None
+    try:
+        read = _TIMEDELTA.validate_python(float(value) if _is_number(value) else value)
+        if isinstance(value, bool):
+            raise OverflowError
+        timezone.utcnow() + read + _SPARE
+    except (ValidationError, OverflowError):
+        raise InvalidQuestion(f'"{name}" must be a timedelta, got {value!r}.') from None
+    if read <= timedelta(0):
+        raise InvalidQuestion(f'"{name}" must be positive, got {value!r}.')
+    return read
+
+
+def deadline(wait: Any, start: datetime | None = None) -> datetime | None:
+    """Return the deadline for an answer.
+
+    :param wait: The rendered ``response_timeout``.
+    :param start: The start of the wait. Defaults to now.
+    """
+    length = None if wait is None else timeout(wait)
+    return None if length is None else (start or timezone.utcnow()) + length
+
+
+def key(value: Any) -> str:
+    """Validate an approval key.
+
+    :raises InvalidQuestion: If it cannot be used as a URL path segment.
+    """
+    if isinstance(value, str) and 0 < len(value) <= _MAX_KEY and "/" not in value and value.isprintable():
+        return value
+    raise InvalidQuestion(
+        f'"approval_key" must be a string of 1 to {_MAX_KEY} printable characters without "/", got {value!r}.'
+    )
+
+
+def _is_number(value: Any) -> bool:
+    return isinstance(value, str) and value.strip().replace(".", "", 1).isdecimal()
+
+
+def _not_a_list(name: str, value: Any) -> str:
+    if not value:
+        return f'"{name}" cannot be empty. Provide at least one value.'
+    return (
+        f'"{name}" must be a list of strings, got {value!r}. To compute the list, use an XComArg or set '
+        "render_template_as_native_obj=True on the Dag."
+    )
+
+
+_COMMENT_FIELD = {
+    "value": None,
+    "description": "An optional comment, saved with your answer.",
+    "schema": {
+        "type": ["null", "string"],
+        "title": "Comment",
+        "format": "multiline",
+        "maxLength": MAX_COMMENT_CHARS,
+    },
+    "source": "task",
+}
+
+
+def form_fields(
+    params: Mapping[str, Any] | None, *, given: Collection[str] | None = None, dag: DAG | None = None
+) -> dict[str, FormField]:
+    """Build form fields from the task's params. A param without a default is a required field.
+
+    :param given: The params passed to the task, as opposed to inherited from the Dag. Defaults to all.
+    :raises InvalidQuestion: If a name is not a string.
+    """
+    own = own_params(params, dag, params or () if given is None else given)
+    if wrong := [name for name in own if not isinstance(name, str)]:
+        raise InvalidQuestion(f"param names must be strings, got {wrong!r}.")
+    return {
+        name: FormField(
+            name=name,
+            schema=dict(param.schema),
+            description=param.description,
+            has_default=has_default(param),
+            value=param.value if has_default(param) else None,
+        )
+        for name, param in own.items()
+    }
+
+
+def put_form(
+    task: HITLOperator, params: Mapping[str, Any] | None, given: Collection[str] | None = None
+) -> None:
+    """Set the task's form, and expose its defaults as ``params`` for templates.
+
+    The schemas are omitted from ``params``, because Airflow validates those before the task starts and would
+    fail on a required field.
+    """
+    task.form = form_fields(params, given=given, dag=task.get_dag())
+    fields = task.form.values()
+    task.params = ParamsDict({field.name: Param(field.value) for field in fields if field.has_default})
+
+
+class PartialTemplate(str):
+    """Marks a template passed to ``partial``. Values passed to ``expand`` are never rendered."""
+
+    __slots__ = ()
+
+
+def marked(params: Mapping[str, Any]) -> dict[str, Any]:
+    """Return *params* with templates marked for rendering."""
+    found = dict(params)
+    for name, param in found.items():
+        value = param.value if isinstance(param, Param) else param
+        if isinstance(value, str) and is_template(value):
+            found[name] = (
+                Param(PartialTemplate(value), param.description, **param.schema)
+                if param is not value
+                else PartialTemplate(value)
+            )
+    return found
+
+
+def rendered(task: HITLOperator, names: Sequence[str], context: Context) -> Iterator[tuple[str, FormField]]:
+    """Yield the named fields with their defaults rendered and converted to the schema's type."""
+    for name in names:
+        field = task.form[name]
+        value = task.render_template(field.value, context)
+        if isinstance(value, str) and "type" in field.schema:
+            value = value_of(value, field.schema)
+        yield name, replace(field, value=value)
+
+
+def comment_field(mode: str | None) -> dict[str, Any]:
+    """Return the comment field in the format of the Airflow UI.
+
+    :param mode: ``required`` makes the field mandatory. ``required_on_reject`` changes only its description.
+    """
+    field = dict(_COMMENT_FIELD)
+    if mode == "required":
+        schema = {**_COMMENT_FIELD["schema"], "type": "string", "minLength": 1}  # type: ignore[dict-item]
+        return {**field, "description": "The reason for your decision.", "schema": schema}
+    if mode == "required_on_reject":
+        field["description"] = "Required if you reject."
+    return field

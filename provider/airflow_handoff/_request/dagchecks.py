@@ -1,0 +1,131 @@
+"""Checks that need the complete Dag: unique approval keys and valid branch targets."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any
+
+from airflow_handoff._request.arguments import is_literal
+from airflow_handoff.compat.structure import MappedOperator
+from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.policy import BRANCH
+
+if TYPE_CHECKING:
+    from airflow.sdk import BaseOperator
+
+    from airflow_handoff.compat.structure import Operator
+
+
+def check_key(task: Operator, gates: type[BaseOperator], key: Any) -> None:
+    """Check that no other HITL task in the Dag uses *key*. A task's key defaults to its task ID.
+
+    :param gates: The base class of HITL tasks.
+    :param key: The approval key. Templates are not checked.
+    :raises InvalidQuestion: If the key is already in use.
+    """
+    dag = task.get_dag()
+    if dag is None or not is_literal(key):
+        return
+    for other in dag.task_dict.values():
+        if other.task_id != task.task_id and _key_of(other, gates) == key:
+            raise InvalidQuestion(
+                f"approval_key {key!r} of task {task.task_id!r} is already used by task "
+                f"{other.task_id!r} of Dag {dag.dag_id!r}. Approval keys must be unique."
+            )
+
+
+def _key_of(task: Operator, gates: type[BaseOperator]) -> Any:
+    if not isinstance(task, MappedOperator):
+        return (getattr(task, "approval_key", None) or task.task_id) if isinstance(task, gates) else None
+    mapped: Any = task.expand_input.value
+    several = mapped if isinstance(mapped, (list, tuple)) else [mapped]
+    if not issubclass(task.operator_class, gates) or any("approval_key" in one for one in several):
+        return None
+    return task.partial_kwargs.get("approval_key") or task.task_id
+
+
+def branch_targets(task: Operator, names: Iterable[str]) -> dict[str, list[str]]:
+    """Resolve branch names to direct downstream tasks.
+
+    A name is a task ID, or a task group ID that stands for the group's root tasks. It may be relative to a
+    task group that contains *task*.
+
+    :raises InvalidQuestion: If a name does not match a direct downstream task.
+    """
+    resolved = {name: downstream_named(task, name) for name in names}
+    unknown = [name for name, found in resolved.items() if not found]
+    if unknown:
+        raise InvalidQuestion(
+            f"task {task.task_id!r} offers {unknown!r}, but its direct downstream tasks are "
+            f"{sorted(task.downstream_task_ids)!r}. Rename the option or map it with options_mapping."
+        )
+    return resolved
+
+
+def branch_on_reject(task: Operator, on_reject: Any) -> list[str]:
+    """Return the tasks that run only on rejection. Empty unless *on_reject* is a literal branch.
+
+    :raises InvalidQuestion: If the branch is not a direct downstream task.
+    """
+    if not isinstance(on_reject, str) or not on_reject.startswith(BRANCH) or not is_literal(on_reject):
+        return []
+    found = downstream_named(task, on_reject.removeprefix(BRANCH))
+    if not found:
+        raise InvalidQuestion(
+            f"on_reject={on_reject!r} must name a direct downstream task of {task.task_id!r}: "
+            f"{sorted(task.downstream_task_ids)!r}."
+        )
+    return found
+
+
+def downstream_named(task: Operator, name: str) -> list[str]:
+    """Return the direct downstream tasks that match *name*, if any; see :func:`branch_targets`."""
+    dag = task.get_dag()
+    if dag is None:
+        return []
+    for candidate in _candidates(task, name):
+        if candidate in task.downstream_task_ids:
+            return [candidate]
+        group = dag.task_group_dict.get(candidate)
+        roots = [str(root.node_id) for root in group.roots] if group is not None else []
+        if roots and task.downstream_task_ids.issuperset(roots):
+            return roots
+    return []
+
+
+def upstream_task(task: Operator, name: str) -> str:
+    """Resolve the name of an upstream task, which may be relative to an enclosing task group.
+
+    :raises InvalidQuestion: If there is no such upstream task.
+    """
+    dag = task.get_dag()
+    upstream = task.get_flat_relative_ids(upstream=True) if dag is not None else set()
+    for candidate in _candidates(task, name):
+        if candidate in upstream:
+            return candidate
+    raise InvalidQuestion(
+        f"distinct_from: {name!r} is not upstream of {task.task_id!r}. Upstream tasks: {sorted(upstream)!r}."
+    )
+
+
+def _candidates(task: Operator, name: str) -> list[str]:
+    """Return *name* as a full ID, and qualified by each task group that contains *task*."""
+    candidates = [name]
+    group = task.task_group
+    while group is not None and not group.is_root:
+        candidates.append(group.child_id(name))  # type: ignore[no-untyped-call]
+        group = group.parent_group
+    return candidates
+
+
+def downstream_of(task: BaseOperator, *, all_levels: bool) -> list[Operator]:
+    """Return the downstream tasks that a decision may skip, which excludes teardown tasks.
+
+    :param all_levels: Whether to include indirect downstream tasks.
+    """
+    if not task.downstream_task_ids:  # The task may not belong to a Dag.
+        return []
+    found = (
+        task.get_flat_relatives(upstream=False) if all_levels else task.get_direct_relatives(upstream=False)
+    )
+    return [node for node in found if not getattr(node, "is_teardown", False)]

@@ -1,0 +1,399 @@
+"""Build a policy from operator arguments: validated at parse time and resolved when the task starts."""
+
+from __future__ import annotations
+
+import dataclasses
+import functools
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from airflow_handoff._request import arguments, assignees, dagchecks, outcomes
+from airflow_handoff._request.assignees import Resolver
+from airflow_handoff.compat import comms
+from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.policy import (
+    APPROVAL_ONLY,
+    BRANCH,
+    COMMENT_MODES,
+    FIELDS,
+    MAX_ROUNDS,
+    ON_TIMEOUT,
+    ApprovalPolicy,
+    EscalationStep,
+    Excluded,
+    Group,
+    GroupRule,
+    Level,
+    Rules,
+    needed_approvals,
+    rule_problems,
+)
+from airflow_handoff.hitl.question import APPROVE, Respondent
+
+if TYPE_CHECKING:
+    from airflow.sdk import Context
+
+    from airflow_handoff.operators.hitl import HITLOperator
+
+#: Fields that contain callables, which Airflow must not render.
+_CALLED = tuple(name for name in FIELDS if name.endswith("_notifiers") or name == "revise")
+_TRUE, _FALSE = ("true", "1", "yes", "on"), ("false", "0", "no", "off", "", "none")
+
+
+class Written(msgspec.Struct, frozen=True):
+    """An unresolved policy.
+
+    :param fields: The templated fields, as plain mappings and lists.
+    :param called: The notifiers and other callables.
+    :param step_notifiers: The notifiers of each escalation step, or ``None`` for a step that uses the
+        default.
+    """
+
+    fields: dict[str, Any]
+    called: dict[str, Any]
+    step_notifiers: tuple[tuple[Any, ...] | None, ...] = ()
+
+    @property
+    def has_resolver(self) -> bool:
+        """Whether groups, roles and email addresses can be resolved."""
+        return "resolver" in self.fields or "resolver" in self.called
+
+    def problems(self, kind: str, given: Mapping[str, Any]) -> list[str]:
+        """Return the errors that can be detected at parse time.
+
+        :param given: The operator's arguments.
+        """
+        fields, people_ = self.fields, given.get("assigned_users")
+        found = [*_combinations(self, kind, given)]
+        for name, read in _numbers().items():
+            if name in fields and arguments.is_literal(fields[name]):
+                found += arguments.errors_from(read, fields[name], name)
+        literal = [people_, *(fields.get(name) for name in ("groups", "escalation", *_numbers()))]
+        if found or not arguments.is_literal(literal):
+            return found
+        if self.has_resolver:
+            return arguments.errors_from(_rules, self, people_, lambda kind, name: {"id": f"{kind}:{name}"})
+        try:
+            return _contradictions(_with_all(_rules(self, people_, None), fields), kind, given)
+        except InvalidQuestion as error:
+            return [str(error)]
+
+
+def written(policy: ApprovalPolicy | None, beside: Mapping[str, Any]) -> Written | None:
+    """Merge a policy with the policy fields passed as arguments. Return ``None`` if none is set.
+
+    :raises InvalidQuestion: If a field is set in both places.
+    """
+    if policy is not None and not isinstance(policy, ApprovalPolicy):
+        raise InvalidQuestion(f'"policy" must be an ApprovalPolicy, got {policy!r}.')
+    plain = {name: value for name, value in beside.items() if value is not None}
+    named = policy.written() if policy else {}
+    if both := sorted((set(plain) & set(named)) - {"comment"}):
+        raise InvalidQuestion(f"{both!r} must be set either in the policy or as arguments, not both.")
+    fields = {**named, **plain}
+    comment = comment_mode(fields.pop("comment", None))
+    called = {name: fields.pop(name) for name in _CALLED if name in fields}
+    for name in ("approve_if", "resolver"):
+        if callable(fields.get(name)) or isinstance(fields.get(name), Mapping):
+            called[name] = fields.pop(name)
+    steps: tuple[EscalationStep, ...] = ()
+    if "escalation" in fields:
+        steps = _several(
+            fields["escalation"], EscalationStep, '"escalation" must be a list of EscalationStep'
+        )
+        fields["escalation"] = [
+            {"after": step.after, "users": step.users, "exclusive": step.exclusive} for step in steps
+        ]
+    if isinstance(groups := fields.get("groups"), Mapping):
+        # In the short form {"finance": 2}, the resolver provides the members.
+        groups = [Group(name=name, users=f"group:{name}", required=n) for name, n in groups.items()]
+    if groups is not None:
+        wrong = '"groups" must be a list of Group or a mapping of names to counts'
+        fields["groups"] = [dataclasses.asdict(group) for group in _several(groups, Group, wrong)]
+    for name in called.keys() - {"revise", "approve_if", "resolver"}:
+        called[name] = notifiers(called[name], name)
+    if not fields and not called and comment in (None, True, False, "optional"):
+        return None
+    own = (None if step.notifiers is None else notifiers(step.notifiers, "notifiers") for step in steps)
+    return Written(fields, called, tuple(own))
+
+
+def notifiers(value: Any, name: str = "notifiers") -> tuple[Any, ...]:
+    """Normalize one or more notifiers to a tuple.
+
+    :raises InvalidQuestion: If one is not callable.
+    """
+    return _several(value, Callable, f'"{name}" must be a notifier or a list of notifiers')
+
+
+def _several(value: Any, kind: Any, wrong: str) -> tuple[Any, ...]:
+    found = tuple(value) if isinstance(value, (list, tuple)) else (value,)
+    if invalid := [one for one in found if not isinstance(one, kind)]:
+        raise InvalidQuestion(f"{wrong}, got {invalid!r}.")
+    return found
+
+
+@functools.cache
+def _numbers() -> Mapping[str, Callable[[Any, str], Any]]:
+    """Return the parser for each numeric or duration field, based on its type in ``Rules``."""
+    readers: dict[Any, Callable[[Any, str], Any]] = {int: whole, timedelta | None: arguments.timeout}
+    fields = {name: readers.get(field.annotation) for name, field in Rules.model_fields.items()}
+    found = {name: read for name, read in fields.items() if name in FIELDS and read is not None}
+    return {**found, "required_approvals": _approvals}
+
+
+def _approvals(value: Any, name: str) -> int:
+    """Parse ``required_approvals``. "all" is 0 until :func:`_with_all` replaces it."""
+    return 0 if value == "all" else whole(value, name)
+
+
+def _with_all(rules: Rules, fields: Mapping[str, Any]) -> Rules:
+    """Replace ``required_approvals="all"`` with the number of eligible initial assignees."""
+    if fields.get("required_approvals") != "all":
+        return rules
+    return rules.model_copy(update={"required_approvals": len(rules.able(rules.first))})
+
+
+def _approves(kind: str, defaults: Any) -> bool:
+    """Return whether the defaults are known to approve."""
+    known = kind == "approval" and defaults and arguments.is_literal(defaults)
+    return bool(known) and APPROVE in arguments.texts(defaults)
+
+
+def _contradictions(rules: Rules, kind: str, given: Mapping[str, Any]) -> list[str]:
+    """Return errors for a quorum that is unreachable or that the defaults would bypass."""
+    found, needed = rule_problems(rules), needed_approvals(rules)
+    timed = given.get("response_timeout") is not None and rules.on_timeout is None
+    if timed and needed > 1 and _approves(kind, given.get("defaults")):
+        found.append(
+            f'on timeout, defaults="{APPROVE}" would approve with 0 of {needed} approvals. Replace it '
+            'with on_timeout="auto_approve" if that is intended, or with "reject", "skip" or "fail".'
+        )
+    return found
+
+
+def _combinations(policy: Written, kind: str, given: Mapping[str, Any]) -> Iterator[str]:
+    """Yield errors for invalid or conflicting literal arguments."""
+    fields, called, defaults = policy.fields, policy.called, given.get("defaults")
+    present = {*fields, *called}
+    if kind != "approval" and (wrong := sorted(present & APPROVAL_ONLY)):
+        yield f"{wrong!r} are supported by ApprovalOperator only, because other requests have no votes."
+    timeout = fields.get("on_timeout")
+    if timeout is not None and arguments.is_literal(timeout):
+        if timeout not in ON_TIMEOUT:
+            yield f'"on_timeout" must be one of {list(ON_TIMEOUT)!r}, got {timeout!r}.'
+        elif given.get("response_timeout") is None:
+            yield f'on_timeout={timeout!r} needs a "response_timeout".'
+        elif timeout == "default" and not defaults:
+            yield 'on_timeout="default" needs "defaults".'
+        elif timeout != "default" and defaults:
+            yield f'on_timeout={timeout!r} cannot be combined with "defaults". Remove one of them.'
+        elif timeout == "default" and _approves(kind, defaults):
+            yield (
+                f'on_timeout="default" would approve on timeout because defaults="{APPROVE}". If that '
+                'is intended, use on_timeout="auto_approve" without defaults.'
+            )
+        elif timeout in ("reject", "auto_approve") and kind != "approval":
+            yield f"on_timeout={timeout!r} is supported by ApprovalOperator only."
+    reject = fields.get("on_reject")
+    if reject is not None and arguments.is_literal(reject):
+        good = isinstance(reject, str) and (
+            reject in ("skip", "fail") or (reject.startswith(BRANCH) and len(reject) > len(BRANCH))
+        )
+        if not good:
+            yield f'"on_reject" must be "skip", "fail" or "branch:<task_id>", got {reject!r}.'
+        elif given.get("fail_on_reject") and reject != "fail":
+            yield f'fail_on_reject implies on_reject="fail" and cannot be combined with on_reject={reject!r}.'
+    if "max_rounds" in fields and "revise" not in called:
+        yield '"max_rounds" needs "revise", because a rejection is otherwise final.'
+    if "revise" in called and not callable(called["revise"]):
+        yield f'"revise" must be a callable (context, comment) -> Question, got {called["revise"]!r}.'
+    if "approve_if" in present and kind != "approval" and not defaults:
+        yield '"approve_if" needs "defaults", which are used as the answer if it is true.'
+    rule = fields.get("approve_if")
+    if rule is not None and arguments.is_literal(rule):
+        yield from arguments.errors_from(truth, rule)
+    if "allow_self_approval" in fields and not isinstance(fields["allow_self_approval"], bool):
+        yield f'"allow_self_approval" must be True or False, got {fields["allow_self_approval"]!r}.'
+    names = fields.get("distinct_from")
+    if names is not None and not isinstance(names, (str, list, tuple)):
+        yield f'"distinct_from" must be a list of task ids, got {names!r}.'
+    for step in fields.get("escalation") or ():
+        if arguments.is_literal(step["after"]):
+            yield from arguments.errors_from(arguments.timeout, step["after"], "after")
+    length = _known_time(given.get("response_timeout"))
+    timers = [("escalation after", step["after"]) for step in fields.get("escalation") or ()]
+    # Only the first reminder must come before the deadline.
+    first = "remind_after" if fields.get("remind_after") is not None else "remind_every"
+    for name, value in (*timers, (first, fields.get(first))):
+        late = _known_time(value)
+        if late is not None and length is not None and late >= length:
+            yield f"{name} {late} must be shorter than the response_timeout of {length}."
+
+
+def _known_time(value: Any) -> timedelta | None:
+    """Return a literal duration, or ``None``. Invalid values are reported elsewhere."""
+    try:
+        return arguments.timeout(value) if arguments.is_literal(value) else None
+    except InvalidQuestion:
+        return None
+
+
+def _rules(policy: Written, assigned_users: Any, resolver: Resolver | None) -> Rules:
+    """Resolve a policy and its users.
+
+    :raises InvalidQuestion: If the policy is invalid.
+    :raises ResolverFailed: If its users cannot be resolved.
+    """
+    fields = policy.fields
+
+    def found(value: Any, name: str) -> tuple[Respondent, ...]:
+        return assignees.resolved(assignees.references(value, name), resolver)
+
+    groups = tuple(
+        GroupRule(
+            name=str(group["name"]),
+            required=whole(group["required"], f"required of group {group['name']!r}"),
+            people=found(group["users"], f"users of group {group['name']}"),
+        )
+        for group in fields.get("groups") or ()
+    )
+    members = (person for group in groups for person in group.people)
+    first = {person.id: person for person in (*found(assigned_users, "assigned_users"), *members)}
+    steps = []
+    for number, step in enumerate(fields.get("escalation") or (), 1):
+        after = arguments.timeout(step["after"], "after")
+        if after is None:
+            raise InvalidQuestion(f"escalation step {number} requires after=timedelta(...).")
+        who = found(step["users"], f"users of escalation step {number}")
+        steps.append(Level(after=after, people=who, exclusive=bool(step["exclusive"])))
+    if [step.after for step in steps] != sorted({step.after for step in steps}):
+        raise InvalidQuestion('"after" must increase from one escalation step to the next.')
+    numbers = {name: read(fields[name], name) for name, read in _numbers().items() if name in fields}
+    if "revise" in policy.called:
+        numbers.setdefault("max_rounds", MAX_ROUNDS)
+    on_timeout = fields.get("on_timeout")
+    return Rules(
+        **numbers, groups=groups, first=tuple(first.values()), levels=tuple(steps), on_timeout=on_timeout
+    )
+
+
+def read(task: HITLOperator, written: Written, assigned_users: Any, excluded: Iterable[Excluded]) -> Rules:
+    """Resolve and validate the rendered policy of a running task.
+
+    :param assigned_users: The original argument. The task's attribute may have been overwritten since.
+    :raises InvalidQuestion: If the policy is contradictory.
+    :raises ResolverFailed: If its users cannot be resolved.
+    """
+    policy = msgspec.structs.replace(written, fields=dict(task.policy))
+    if problems := [*_combinations(policy, task.kind, vars(task))]:
+        raise InvalidQuestion(" ".join(problems))
+    resolver = assignees.resolver_of(policy.called.get("resolver") or policy.fields.get("resolver"))
+    found = _rules(policy, assigned_users, resolver)
+    found = found.model_copy(update={"excluded": tuple(excluded), "comment": task.comment_mode})
+    found = _with_all(found, policy.fields)
+    if problems := _contradictions(found, task.kind, vars(task)):
+        raise InvalidQuestion(" ".join(problems))
+    return found
+
+
+def approves(task: HITLOperator, written: Written, context: Context) -> bool:
+    """Evaluate ``approve_if``."""
+    called = written.called.get("approve_if")
+    return truth(called(context) if callable(called) else task.policy.get("approve_if"))
+
+
+def excluded(task: HITLOperator, context: Context) -> Iterator[Excluded]:
+    """Yield the users excluded by ``allow_self_approval`` and ``distinct_from``."""
+    if task.policy.get("allow_self_approval") is False:
+        name = getattr(context.get("dag_run"), "triggering_user_name", None)
+        if name:
+            person = Respondent(id=name, name=name)
+            yield Excluded(
+                person=person, reason=f"{name} has triggered this run, so another user must decide."
+            )
+        else:
+            task.log.info("This Dag run has no triggering user, so allow_self_approval has no effect.")
+    for task_id in earlier_gates(task):
+        for who in _who_decided(task, context["ti"], task_id):
+            yield Excluded(
+                person=who,
+                reason=f"{who.name} has decided {task_id}, so another user must decide this request.",
+            )
+
+
+def earlier_gates(task: HITLOperator) -> list[str]:
+    """Resolve ``distinct_from`` to task IDs.
+
+    :raises InvalidQuestion: If one is not an upstream task.
+    """
+    names = task.policy.get("distinct_from") or ()
+    return [dagchecks.upstream_task(task, name) for name in arguments.texts(names)]
+
+
+def _who_decided(task: HITLOperator, ti: Any, task_id: str) -> Iterable[Respondent]:
+    """Return the users who answered another HITL task.
+
+    :raises InvalidQuestion: If it was answered but its respondents were not recorded.
+    """
+    found = {}
+    kept = comms.pull_of_all_indexes(ti, outcomes.OUTCOME_KEY, task_id)
+    for record in kept:
+        votes = [record.get("answer"), *(record.get("votes") or ()), *(record.get("earlier") or ())]
+        for vote in votes:
+            for who in ((vote or {}).get("respondent"), (vote or {}).get("on_behalf_of")):
+                if who:
+                    found[str(who["id"])] = Respondent.of(who)
+        by_people = record.get("outcome") in ("answered", "approved", "rejected", "branched")
+        if by_people and not record.get("timedout") and not any(votes):
+            raise InvalidQuestion(
+                f"distinct_from: the respondents of {task_id!r} are unknown because it has "
+                "do_xcom_push=False."
+            )
+    if not kept:
+        for result in comms.pull_of_all_indexes(ti, "return_value", task_id):
+            if who := result.get("responded_by_user"):
+                found[str(who["id"])] = Respondent.of(who)
+    if not found:
+        task.log.info("No user answered %s, so distinct_from has no effect for it.", task_id)
+    return found.values()
+
+
+def whole(value: Any, name: str) -> int:
+    """Parse an integer, which may be a rendered template.
+
+    :raises InvalidQuestion: If the value is not an integer.
+    """
+    try:
+        if isinstance(value, bool) or (isinstance(value, float) and not value.is_integer()):
+            raise ValueError
+        return int(value)
+    except (TypeError, ValueError):
+        raise InvalidQuestion(f'"{name}" must be a whole number, got {value!r}.') from None
+
+
+def truth(value: Any) -> bool:
+    """Parse a rendered ``approve_if`` strictly, so that nothing is approved by accident.
+
+    :raises InvalidQuestion: If the value is not a recognized boolean.
+    """
+    if isinstance(value, str):
+        text = value.strip().lower()
+        if text in _TRUE or text in _FALSE:
+            return text in _TRUE
+    elif value is None or isinstance(value, (bool, int, float)):
+        return bool(value)
+    raise InvalidQuestion(f'"approve_if" must be true or false, got {value!r}.')
+
+
+def comment_mode(value: Any) -> Any:
+    """Validate ``comment``, which is a mode or ``True`` for ``"optional"``.
+
+    :raises InvalidQuestion: If the value is invalid.
+    """
+    if isinstance(value, bool) or value is None or value in COMMENT_MODES:
+        return value
+    raise InvalidQuestion(f'"comment" must be True or one of {list(COMMENT_MODES)!r}, got {value!r}.')

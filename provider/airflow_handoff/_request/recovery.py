@@ -1,0 +1,128 @@
+"""Recover answers that were accepted but never processed, so that users are not asked twice.
+
+Airflow clears a task's resume kwargs when it fails, or when it is rescheduled because its Dag was missing or
+slow to load. The API server plugin then returns the answers from the audit log. Recovery requires the plugin.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from datetime import datetime, timedelta, timezone
+from typing import TYPE_CHECKING, Any
+
+from airflow_handoff._request import outcomes
+from airflow_handoff.compat import comms
+from airflow_handoff.hitl.question import COMMENT, Answer, Respondent
+from airflow_handoff.hitl.state import Delegation, RequestState
+from airflow_handoff.hitl.verdict import Accepted, Counted, decide
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from airflow.sdk import Context
+
+#: A delegation's end time is exclusive, so it must be later than the answer.
+_MOMENT = timedelta(seconds=1)
+#: The voting progress that is appended to the body in the HITL row.
+_PROGRESS = re.compile(r"(\A|\n\n)\*\*\d+ of \d+: .*\*\*\Z")
+
+
+@dataclass(frozen=True)
+class Earlier:
+    """An answer that was accepted before this process started.
+
+    :param level: The escalation level at the time.
+    :param stands: Whether the HITL row still has this answer. False if the task reopened the request.
+    :param on_behalf_of: The delegator, even if the delegation has since ended.
+    :param asked: The subject, body and options that were answered, if there is no digest.
+    """
+
+    answer: Answer
+    level: int = 0
+    stands: bool = False
+    on_behalf_of: Respondent | None = None
+    asked: Mapping[str, Any] | None = None
+
+    @property
+    def event(self) -> dict[str, Any]:
+        """The event with which Airflow would have resumed the task."""
+        given = self.answer
+        comment = {COMMENT: given.comment} if given.comment else {}
+        return {
+            "chosen_options": list(given.chosen_options),
+            "params_input": {**given.params_input, **comment},
+            "responded_at": given.responded_at,
+            "responded_by_user": given.respondent.model_dump() if given.respondent else None,
+            "timedout": False,
+        }
+
+    def kept(self) -> dict[str, Any]:
+        """Serialize the answer for the resume kwargs."""
+        giver = self.on_behalf_of.model_dump() if self.on_behalf_of else None
+        more = {"level": self.level, "stands": self.stands, "on_behalf_of": giver, "asked": self.asked}
+        return {**self.answer.model_dump(mode="json"), **more}
+
+    def restore_state(self, state: RequestState) -> RequestState:
+        """Return the state as it was on resume. Respondents in the audit log are already authorized."""
+        person, giver, at = self.answer.respondent, self.on_behalf_of, self.answer.responded_at
+        held: tuple[Delegation, ...] = ()
+        if person and giver and at:
+            held = (Delegation(giver=giver.id, receiver=person.id, until=at + _MOMENT),)
+        admitted = (person.id,) if person else ()
+        level = max(state.level, self.level)
+        changed = {"admitted": admitted, "delegations": held, "level": level, "channel": self.answer.channel}
+        return state.model_copy(update=changed)
+
+    def is_about(self, state: RequestState) -> bool:
+        """Return whether this answer belongs to the current question."""
+        if self.asked is None:
+            return self.answer.digest is None or state.is_about(self.answer.digest)
+        asked = state.question
+        before = (
+            self.asked["subject"],
+            tuple(self.asked["options"]),
+            _PROGRESS.sub("", self.asked["body"] or ""),
+        )
+        # The HITL row does not identify a result pending approval.
+        return state.held is None and before == (asked.subject, asked.options, asked.body or "")
+
+    def evaluate(self, state: RequestState) -> Accepted | Counted | None:
+        """Evaluate the answer against *state*. Return ``None`` if it does not count."""
+        given = self.answer
+        if not self.is_about(state):
+            return None
+        at = given.responded_at or datetime.now(timezone.utc)
+        decided = decide(self.restore_state(state), given, at)
+        return decided if isinstance(decided, (Accepted, Counted)) else None
+
+
+def earlier_answers(context: Context, *, retries: int | None) -> Sequence[Earlier]:
+    """Return the answers accepted since the task was last cleared, oldest first.
+
+    :param retries: The task's ``retries``.
+    """
+    return [read(item) for item in handed_back(context, outcomes.RESTORED_KEY, retries=retries)]
+
+
+def handed_back(context: Context, key: str, *, retries: int | None) -> Sequence[Any]:
+    """Return the plugin's records for the attempts since the last clear, oldest first."""
+    ti = context["ti"]
+    # Clearing resets max_tries, which reveals the last attempt before the clear.
+    cleared = max(int(getattr(ti, "max_tries", 0) or 0) - (retries or 0), 0)
+    if ti.try_number <= cleared + 1 and not context.get("task_reschedule_count"):
+        return ()
+    found = comms.pull_plainly(ti, f"{key}_{cleared}")
+    return found if isinstance(found, list) else ()
+
+
+def read(item: Mapping[str, Any]) -> Earlier:
+    """Parse an answer returned by the plugin or by :meth:`Earlier.kept`."""
+    giver = item.get("on_behalf_of")
+    return Earlier(
+        Answer.model_validate(item),
+        level=int(item.get("level") or 0),
+        stands=bool(item.get("stands")),
+        on_behalf_of=Respondent.of(giver) if giver else None,
+        asked=item.get("asked"),
+    )

@@ -1,0 +1,174 @@
+"""Skip downstream tasks after a decision, for one map index or for the whole Dag run.
+
+Since Airflow 3.2, ``SkipMixin`` skips nothing inside a mapped task group, so instances are listed explicitly.
+"""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections import Counter
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Literal
+
+from airflow_handoff._request.dagchecks import downstream_of
+from airflow_handoff._request.outcomes import SkipImpossible
+from airflow_handoff.compat import comms
+from airflow_handoff.compat.comms import count_instances, pull_of_all_indexes
+from airflow_handoff.compat.errors import DownstreamTasksSkipped
+from airflow_handoff.compat.structure import MappedOperator
+
+if TYPE_CHECKING:
+    from airflow.sdk import BaseOperator, Context
+
+    from airflow_handoff.compat.structure import Operator, RuntimeTaskInstanceProtocol
+
+log = logging.getLogger(__name__)
+
+RejectPolicy = Literal["any", "majority", "all"]
+#: The XCom that the scheduler reads to skip tasks again after they are cleared.
+SKIP_KEY = "skipmixin_key"
+#: The XCom in which a map index lists the shared downstream tasks that it votes to skip.
+VOTES_KEY = "handoff_skip"
+EXPANSION_WAIT = 120.0
+EXPANSION_POLL = 0.25
+_UNTOUCHABLE = ("running", "success", "failed")
+
+
+@dataclass(frozen=True)
+class Reach:
+    """The tasks to skip, grouped by their relation to the deciding task instance.
+
+    :param own_index: Tasks in the same mapped group. Only this map index is skipped.
+    :param index_wise: Mapped tasks downstream of a mapped task. The same map index is skipped.
+    :param whole: Tasks shared by all map indexes. All instances are skipped if the reject policy is met.
+    :param expanded: The tasks in *whole* that are mapped.
+    """
+
+    own_index: tuple[str, ...] = ()
+    index_wise: tuple[str, ...] = ()
+    whole: tuple[str, ...] = ()
+    expanded: frozenset[str] = frozenset()
+
+
+def reach(task: BaseOperator, targets: Iterable[Operator]) -> Reach:
+    """Group *targets* by their relation to *task*."""
+    group = task.get_closest_mapped_task_group()
+    mapped = isinstance(task.get_dag().task_dict.get(task.task_id), MappedOperator)  # type: ignore[union-attr]
+    own_index, index_wise, whole = [], [], []
+    for target in targets:
+        if group is not None and target.get_closest_mapped_task_group() is group:
+            own_index.append(target.task_id)
+        elif mapped and _is_mapped(target):
+            index_wise.append(target.task_id)
+        else:
+            whole.append(target)
+    return Reach(
+        own_index=tuple(own_index),
+        index_wise=tuple(index_wise),
+        whole=tuple(target.task_id for target in whole),
+        expanded=frozenset(target.task_id for target in whole if _is_mapped(target)),
+    )
+
+
+def _is_mapped(target: Operator) -> bool:
+    return isinstance(target, MappedOperator) or target.get_closest_mapped_task_group() is not None
+
+
+def skip(
+    task: BaseOperator,
+    context: Context,
+    value: Any,
+    targets: Sequence[Operator],
+    policy: RejectPolicy = "all",
+) -> None:
+    """Skip *targets* and finish the task with *value*. Returns only if there is nothing to skip.
+
+    :param policy: How many map indexes must agree to skip a shared task.
+    :raises DownstreamTasksSkipped: Makes the task runner skip the targets and mark this task successful.
+    """
+    if not targets:
+        task.log.info("There is nothing downstream to skip.")
+    elif comms.is_running(context):
+        comms.push_result(context["ti"], value, task.log)
+        skip_instances(context["ti"], reach(task, targets), policy=policy)
+    else:  # Called outside a running task.
+        index = getattr(context.get("ti"), "map_index", -1)
+        index = index if isinstance(index, int) else -1
+        raise DownstreamTasksSkipped(tasks=[(one.task_id, index) for one in targets])  # type: ignore[no-untyped-call]
+
+
+def next_tasks(task: BaseOperator, names: Collection[str]) -> list[Operator]:
+    """Return the direct downstream tasks listed in *names*."""
+    return [one for one in downstream_of(task, all_levels=False) if one.task_id in names]
+
+
+def alternatives(task: BaseOperator, chosen: Sequence[str]) -> list[Operator]:
+    """Return the direct downstream tasks that are alternatives to the chosen ones."""
+    followed, dag = set(chosen), task.get_dag()
+    for name in chosen:
+        # A task downstream of a chosen branch is a join, and must not be skipped.
+        followed |= dag.get_task(name).get_flat_relative_ids(upstream=False) if dag else set()
+    return [one for one in downstream_of(task, all_levels=False) if one.task_id not in followed]
+
+
+def skip_instances(ti: RuntimeTaskInstanceProtocol, where: Reach, *, policy: RejectPolicy) -> None:
+    """Skip the tasks in *where*. Returns only if there is nothing to skip.
+
+    :param policy: How many map indexes must agree to skip a shared task.
+    :raises DownstreamTasksSkipped: Makes the task runner skip the targets and mark this task successful.
+    """
+    index = -1 if ti.map_index is None else ti.map_index
+    whole = list(where.whole) if index < 0 or policy == "any" else _agreed(ti, where.whole, policy)
+    names = sorted({*where.own_index, *where.index_wise, *whole})
+    if not names:
+        return
+    ti.xcom_push(key=SKIP_KEY, value={"skipped": names})
+    instances = [(name, index) for name in (*where.own_index, *where.index_wise)]
+    for name in whole:
+        instances += _instances(ti, name, expanded=name in where.expanded, shared=index >= 0)
+    if where.own_index:
+        _wait_for_expansion(ti, where.own_index, index)
+    log.info("Skipping %s", instances)
+    raise DownstreamTasksSkipped(tasks=instances)  # type: ignore[no-untyped-call]
+
+
+def _instances(
+    ti: RuntimeTaskInstanceProtocol, name: str, *, expanded: bool, shared: bool
+) -> list[tuple[str, int]]:
+    """List every instance of a task, which may already have been expanded."""
+    # Airflow 3.1 also skips running and finished tasks, and another map index may have let this one start.
+    if shared and count_instances(ti, [name], states=_UNTOUCHABLE):
+        log.warning("Not skipping %s because it has already started", name)
+        return []
+    count = count_instances(ti, [name]) if expanded else 0
+    return [(name, index) for index in range(-1, count)]
+
+
+def _agreed(ti: RuntimeTaskInstanceProtocol, names: Sequence[str], policy: RejectPolicy) -> list[str]:
+    """Add the vote of this map index and return the tasks that enough indexes want to be skipped.
+
+    Each index writes before it counts, so the last one sees all votes.
+    """
+    if not names:
+        return []
+    ti.xcom_push(key=VOTES_KEY, value={"tasks": list(names)})
+    total = count_instances(ti, [ti.task_id])
+    votes: Counter[str] = Counter()
+    for vote in pull_of_all_indexes(ti, VOTES_KEY):
+        votes.update(set(vote.get("tasks", ())))
+    needed = total if policy == "all" else total // 2 + 1
+    return [name for name in names if votes[name] >= needed]
+
+
+def _wait_for_expansion(ti: RuntimeTaskInstanceProtocol, names: Sequence[str], index: int) -> None:
+    """Wait until the tasks exist at this map index, because Airflow silently ignores an earlier skip.
+
+    :raises SkipImpossible: If they do not appear in time, so that rejected tasks cannot run.
+    """
+    end = time.monotonic() + EXPANSION_WAIT
+    while (found := count_instances(ti, names, map_index=index)) < len(names):
+        if time.monotonic() >= end:
+            raise SkipImpossible(names, found, index)
+        time.sleep(EXPANSION_POLL)

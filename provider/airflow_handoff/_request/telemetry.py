@@ -1,0 +1,111 @@
+"""Tracing and metrics for requests.
+
+Only metadata is emitted: IDs, channels, outcomes, timestamps and counts. Subjects, bodies, options, form
+values, comments and payloads never are.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime, timezone
+from typing import TYPE_CHECKING, Any
+
+from airflow_handoff._airflow import traces
+from airflow_handoff.hitl.question import Answer
+from airflow_handoff.hitl.state import Event, EventName, RequestState
+
+if TYPE_CHECKING:
+    from airflow.sdk import Context
+
+#: The span that covers a request from creation to resume.
+SPAN = "handoff.request"
+#: Incremented when a request finishes, tagged by kind and outcome.
+ENDED = "handoff.requests"
+#: Incremented when no assignee could be notified.
+UNDELIVERED = "handoff.untold"
+#: The span attribute for each event's detail. Other events have no detail.
+_DETAILS: dict[str, str] = {
+    "notified": "handoff.notifiers",
+    "reminded": "handoff.reminder",
+    "escalated": "handoff.level",
+    "answered": "handoff.channel",
+    "voted": "handoff.channel",
+    "refused": "handoff.reason",
+}
+
+
+def noted(
+    state: RequestState, name: EventName, detail: object = "", *, at: datetime | None = None
+) -> RequestState:
+    """Append an event to the state if tracing is enabled.
+
+    :param detail: A code or number. Never user-provided text.
+    """
+    if not traces.recording():
+        return state
+    state = state.with_event(Event(at=at or datetime.now(timezone.utc), name=name, detail=str(detail)))
+    return state if state.asked_in else state.model_copy(update={"asked_in": traces.current()})
+
+
+def asked(context: Context, state: RequestState) -> RequestState:
+    """Record the ``asked`` event and the span of the task that opened the request."""
+    state = noted(state, "asked")
+    if state.asked_in or not traces.recording():
+        return state
+    # On Airflow 3.1, the task's span belongs to the scheduler and not to the task process.
+    carrier = getattr(context["ti"], "context_carrier", None) or {}
+    return state.model_copy(update={"asked_in": carrier.get("traceparent")})
+
+
+def ended(
+    context: Context,
+    state: RequestState,
+    outcome: str,
+    answer: Answer | None,
+    *,
+    timedout: bool,
+    error: str | None = None,
+) -> None:
+    """Emit the span of a finished request."""
+    asked = next((event for event in state.events if event.name == "asked"), None)
+    if asked is None or not traces.recording():
+        return
+    ti: Any = context["ti"]
+    now = datetime.now(timezone.utc)
+    answered = None if answer is None or timedout else answer.responded_at
+    resumed = traces.current()
+    # On Airflow 3.1, the task process has no span to link to.
+    links = [] if resumed is None else [found for found in dict.fromkeys((state.asked_in, resumed)) if found]
+    carrier = getattr(ti, "context_carrier", None)
+    if not carrier and resumed is None and state.asked_in:
+        # Airflow 3.1 passes no span if the task resumes before the scheduler has seen it defer.
+        carrier = {"traceparent": state.asked_in}
+    span = traces.begin(
+        SPAN,
+        carrier=carrier,
+        links=links,
+        start=state.events[0].at,
+        attributes={
+            "airflow.dag_id": ti.dag_id,
+            "airflow.dag_run.run_id": ti.run_id,
+            "airflow.task_id": ti.task_id,
+            "airflow.task_instance.map_index": -1 if ti.map_index is None else ti.map_index,
+            "airflow.task_instance.try_number": ti.try_number,
+            "handoff.kind": state.kind,
+            "handoff.outcome": outcome,
+            "handoff.timed_out": timedout,
+            "handoff.round": state.round,
+            "handoff.votes": len(state.votes),
+        },
+    )
+    for event in state.events:
+        detail = _DETAILS.get(event.name)
+        attributes = {detail: event.detail} if detail and event.detail else {}
+        traces.event(span, event.name, attributes, event.at)
+    if answered is not None:
+        waited = (answered - asked.at).total_seconds()
+        channel = (answer.channel if answer else None) or state.channel or "airflow"
+        traces.event(
+            span, "answered", {"handoff.channel": channel, "handoff.waited_seconds": waited}, answered
+        )
+    traces.event(span, "resumed", {}, now)
+    traces.end(span, at=now, error=error)

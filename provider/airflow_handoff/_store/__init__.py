@@ -1,0 +1,1 @@
+"""Storage: every database query, stored key name and format version."""

@@ -1,0 +1,109 @@
+"""Call Airflow's REST API in-process with the caller's credentials."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+import threading
+from collections.abc import Coroutine, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, TypeVar
+from urllib.parse import quote, urlencode
+
+from starlette.types import ASGIApp, Message, Scope
+
+from airflow_handoff.server.exchanges import BufferedResponse, hold
+from airflow_handoff.server.scope import VALIDATED
+
+log = logging.getLogger(__name__)
+T = TypeVar("T")
+
+_CREDENTIALS = frozenset({b"authorization", b"cookie", b"host", b"user-agent", b"x-forwarded-for"})
+
+
+@dataclass(frozen=True)
+class AirflowClient:
+    """Calls Airflow's REST API with the credentials of an incoming HTTP request."""
+
+    app: ASGIApp
+    scope: Scope = field(repr=False)
+
+    @property
+    def root_path(self) -> str:
+        """The path of ``[api] base_url``."""
+        return str(self.scope.get("root_path", ""))
+
+    async def call(
+        self,
+        *path: str,
+        query: Mapping[str, str] | Sequence[tuple[str, str]] = (),
+        patch: Mapping[str, Any] | None = None,
+        apart: bool = False,
+    ) -> BufferedResponse:
+        """Send a GET below ``/api/v2`` as the caller, or a PATCH that has already been validated.
+
+        :param apart: Whether to use a separate event loop, because the call may block its loop.
+        """
+        body = b"" if patch is None else json.dumps(patch).encode()
+        headers = [(name, value) for name, value in self.scope["headers"] if name.lower() in _CREDENTIALS]
+        headers.append((b"accept", b"application/json"))
+        if body:
+            headers.append((b"content-type", b"application/json"))
+            headers.append((b"content-length", str(len(body)).encode()))
+        whole = "/".join([f"{self.root_path}/api/v2", *path])
+        scope = {
+            **self.scope,
+            "method": "PATCH" if body else "GET",
+            "path": whole,
+            "raw_path": quote(whole, safe="/~:@!$&'()*+,;=").encode(),
+            "query_string": urlencode(query).encode(),
+            "headers": headers,
+            VALIDATED: bool(body),
+        }
+        return await (run_apart(self._reply(scope, body)) if apart else self._reply(scope, body))
+
+    async def _reply(self, scope: Scope, body: bytes) -> BufferedResponse:
+        requests, found = [{"type": "http.request", "body": body}], BufferedResponse(500, (), b"")
+        complete = asyncio.Event()
+
+        async def receive() -> Message:
+            if requests:
+                return requests.pop()
+            # A disconnect before the end would cancel a streamed response.
+            await complete.wait()
+            return {"type": "http.disconnect"}
+
+        async def keep(reply: BufferedResponse) -> None:
+            nonlocal found
+            found = reply
+            complete.set()
+
+        try:
+            await self.app(scope, receive, hold(keep))
+        except Exception:
+            log.exception("Internal call to Airflow's API failed: %s %s", scope["method"], scope["path"])
+            return BufferedResponse(500, (), b"")
+        return found
+
+
+_starting = threading.Lock()
+_loop: asyncio.AbstractEventLoop | None = None
+
+
+async def run_apart(call: Coroutine[Any, Any, T]) -> T:
+    """Run *call* in a second event loop, with the caller's context variables.
+
+    Up to Airflow 3.3, audit log entries are committed on the event loop. On SQLite, the commit can wait for
+    another request's transaction that needs the same loop to finish, which deadlocks until one times out.
+    """
+    return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(call, _second_loop()))
+
+
+def _second_loop() -> asyncio.AbstractEventLoop:
+    global _loop
+    with _starting:
+        if _loop is None or _loop.is_closed():
+            _loop = asyncio.new_event_loop()
+            threading.Thread(target=_loop.run_forever, name="handoff-apart", daemon=True).start()
+        return _loop

@@ -1,0 +1,130 @@
+"""Extend the HITL details that the Airflow UI receives for a pending Handoff request.
+
+* Prefill fields from a link. The UI of Airflow 3.3 ignores field values in links, and 3.1 and 3.2 apply them
+  only to fields without a default. The link's query is read from the ``Referer`` header.
+* Mark which question was displayed; see ``shown_question.py``.
+* Show why the user's last answer was not accepted, because the UI displays only the HTTP status. The reason
+  is stored for a few minutes in a cookie scoped to the request's URL.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import logging
+from dataclasses import replace
+from typing import Any
+from urllib.parse import unquote, urlsplit
+
+import itsdangerous
+from starlette.requests import Request
+
+from airflow_handoff._store import records
+from airflow_handoff._store.records import Coordinates
+from airflow_handoff.compat import settings
+from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl.links import prefilled
+from airflow_handoff.hitl.text import escaped
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.exchanges import BufferedResponse, Exchange
+from airflow_handoff.server.services import shown_question, signing
+from airflow_handoff.server.services.request import OpenRequest, Place, is_ours
+
+log = logging.getLogger(__name__)
+
+#: The audit log event for an answer that was not accepted.
+REFUSED = "handoff_refused"
+#: The cookie that stores the last error message.
+COOKIE = "handoff-refused"
+#: Its lifetime in seconds, and its size in bytes.
+KEPT, MOST = 600, 2000
+_SALT = "airflow-handoff.refusal"
+
+
+def fill(exchange: Exchange) -> BufferedResponse:
+    """Extend a HITL detail response, or a list of them, for a browser."""
+    request, reply = exchange.request, exchange.reply
+    from_a_page = shown_question.from_a_page(request.headers)
+    content: Any = reply.json() if from_a_page or request.cookies else None
+    details = content.get("hitl_details", [content]) if isinstance(content, dict) else []
+    ours = _ours([detail for detail in details if not detail.get("response_received")])
+    if not ours:
+        return reply
+    is_one = details == [content]
+    # If this setting is off, answers go directly to Airflow's endpoint, which ignores the markers.
+    guarded = settings.switch("guard_airflow_api")
+    if not from_a_page:
+        path = shown_question.answer_path(request.scope) if guarded and is_one else ""
+        cookie = shown_question.cookie(content, ours, path) if path else None
+        header = () if cookie is None else ((b"set-cookie", cookie.encode("latin-1")),)
+        return replace(reply, headers=(*reply.headers, *header))
+    if is_one and (place := shown_question.place_of(content)):
+        # Prefilled values and errors apply to a single request, not to a list.
+        if isinstance(content.get("params"), dict):
+            content["params"] = prefilled(content["params"], _query_of_the_page(request, place))
+        if reason := _last_refusal(request):
+            told = f"> **Your last answer was not accepted.** {escaped(' '.join(reason.split()))}"
+            content["body"] = f"{told}\n\n{content.get('body') or ''}".rstrip()
+    if guarded:
+        shown_question.add(details, ours)
+    return reply.with_json(content)
+
+
+def _query_of_the_page(request: Request, place: Coordinates) -> str:
+    """Return the query of the page that sent the request, if it is the page of the task at *place*."""
+    task: tuple[str, ...] = ()
+    with contextlib.suppress(ValueError):  # The Referer is not a valid URL.
+        address = urlsplit(request.headers.get("referer", ""))
+        match [unquote(part) for part in address.path.rpartition("/dags/")[2].split("/")]:
+            case [dag_id, "runs", run_id, "tasks", task_id, "required_actions"]:
+                task = dag_id, run_id, task_id, "-1"
+            case [dag_id, "runs", run_id, "tasks", task_id, "mapped", index, "required_actions"]:
+                task = dag_id, run_id, task_id, index
+    return address.query if task == tuple(map(str, place[:4])) else ""
+
+
+def _ours(details: list[Any]) -> dict[Any, OpenRequest]:
+    """Load the Handoff requests among *details*. They may have changed since Airflow read them."""
+    places = [place for place in map(shown_question.place_of, details) if place is not None]
+    found = {}
+    for record in records.read_requests(places):
+        with contextlib.suppress(HandoffError):  # Reported by the task and the answer service.
+            if is_ours(record):
+                found[record.coordinates] = OpenRequest.of(record)
+    return found
+
+
+# -- Error messages
+
+
+def refusal_cookie(reason: str, path: str) -> str:
+    """Return the ``Set-Cookie`` value that stores *reason* for *path*. An empty reason clears it."""
+    signer = signing.serializer(_SALT) if reason else None
+    value, age = "", 0
+    if signer is not None:
+        value, age = str(signer.dumps(reason.encode(errors="replace")[:MOST].decode(errors="ignore"))), KEPT
+    return f"{COOKIE}={value}; Path={path}; Max-Age={age}; HttpOnly; SameSite=Strict"
+
+
+def _last_refusal(request: Request) -> str:
+    """Return the error message in the cookie, or an empty string.
+
+    The cookie is signed, because other applications on the same host can set cookies too.
+    """
+    value = request.cookies.get(COOKIE)
+    signer = signing.serializer(_SALT) if value else None
+    try:
+        return str(signer.loads(value or "", max_age=KEPT)) if signer else ""
+    except itsdangerous.BadData:
+        return ""
+
+
+def note_refusal(place: Place, who: str, refused: ApiError) -> None:
+    """Write the error to the task's audit log. Blocks on the database."""
+    extra = json.dumps({"channel": "airflow", "code": refused.code, "reason": refused.detail})
+    try:
+        records.write_audit_at(REFUSED, *place[:4], who, extra, try_number=None)
+    except Exception:
+        log.warning(
+            "Could not write the audit log entry for an invalid answer to %s", place.task_id, exc_info=True
+        )

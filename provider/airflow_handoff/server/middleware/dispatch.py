@@ -1,0 +1,176 @@
+"""Root middleware for the API server, which routes answers to Handoff tasks through the answer service.
+
+Every Airflow process imports this module with the plugin, so expensive imports are deferred until needed.
+"""
+
+from __future__ import annotations
+
+import logging
+import re
+from typing import TYPE_CHECKING, Any
+
+from airflow_handoff.server.scope import AIRFLOW, HELD_QUERY, VALIDATED
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from starlette.types import ASGIApp, Receive, Scope, Send
+
+    from airflow_handoff._store.records import Coordinates
+    from airflow_handoff.server.exchanges import BufferedResponse, Exchange
+
+    Changed = Callable[[Exchange], BufferedResponse]
+
+log = logging.getLogger(__name__)
+
+# Must match exactly like Starlette's router, whose "$" also allows a trailing newline.
+_ANSWER = re.compile(r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)/taskInstances/([^/]+)/([^/]+)/hitlDetails$")
+_UPSERT = re.compile(r"/execution/hitlDetails/[^/]*\Z")
+_XCOMS, _ASKED = (
+    "/execution/xcoms/",
+    re.compile(
+        "/handoff_(votes_after_try_|done_after_try_|left_among_|(execution_timeout|run_started_by|handed_over|threads)$)"
+    ),
+)
+_KEPT = re.compile("/handoff_(note|once)$")
+
+
+class HandoffMiddleware:
+    """Intercepts the following requests and passes all others through unchanged.
+
+    * ``PATCH /api/v2/.../hitlDetails`` for a Handoff task goes to the answer service.
+    * ``GET /api/v2/.../hitlDetails`` from a browser is extended; see :mod:`.page`.
+    * ``PATCH /api/v2/.../dagRuns/...`` is checked for Mark Success; see :mod:`.marks`.
+    * ``POST /execution/hitlDetails/{ti_id}`` updates the stored question.
+    * ``GET /execution/xcoms/...`` serves virtual XComs; see :mod:`.xcoms`.
+    * ``POST /execution/xcoms/...`` stores data that must outlive the attempt.
+    * Requests to Handoff's endpoints get an Airflow API client.
+    """
+
+    def __init__(self, app: ASGIApp) -> None:
+        self.app = app
+        self._on: bool | None = None
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Handle an ASGI connection."""
+        if scope["type"] != "http":
+            if scope["type"] == "lifespan":
+                from airflow_handoff.server.services.telemetry import start_gauges
+
+                start_gauges()
+            await self.app(scope, receive, send)
+            return
+        path: str = scope["path"]
+        method: str = scope["method"]
+        if method == "PATCH" and "/hitlDetails" in path:
+            await self._answer(scope, receive, send)
+        elif method == "GET" and "/hitlDetails" in path and _is_browser(scope):
+            from airflow_handoff.server.middleware.airflow_ui import fill
+
+            await self._change(fill, {200}, scope, receive, send)
+        elif method == "PATCH" and "/dagRuns" in path and self._is_on():
+            from airflow_handoff.server.middleware.marks import authorize_marks
+
+            await authorize_marks(self.app, scope, receive, send)
+        elif method == "POST" and _UPSERT.match(_inner_path(scope)):
+            from airflow_handoff.server.middleware.refresh import refresh
+
+            await self._change(refresh, {201}, scope, receive, send)
+        elif method == "GET" and _ASKED.search(path) and _inner_path(scope).startswith(_XCOMS):
+            from airflow_handoff.server.middleware.worker_calls import restore
+
+            await self._change(restore, {200, 404}, scope, receive, send)
+        elif method == "POST" and _KEPT.search(path) and _inner_path(scope).startswith(_XCOMS):
+            from airflow_handoff.server.middleware.worker_calls import keep
+
+            await self._change(keep, {201}, scope, receive, send)
+        elif "/handoff/" in path and _inner_path(scope).startswith("/handoff/"):
+            if _inner_path(scope).rstrip("/") == "/handoff/link":
+                # Modify the server's own scope, so that the token does not appear in access logs.
+                scope[HELD_QUERY], scope["query_string"] = scope.get("query_string", b""), b""
+            await self.app(self._with_client(scope), receive, send)
+        else:
+            await self.app(scope, receive, send)
+
+    async def _change(self, changed: Changed, statuses: set[int], *request: Any) -> None:
+        from airflow_handoff.server.exchanges import change
+
+        await change(changed, statuses, self.app, *request)
+
+    async def _answer(self, scope: Scope, receive: Receive, send: Send) -> None:
+        place = None if scope.get(VALIDATED) or not self._is_on() else _place(scope)
+        try:
+            ours = place is not None and await _is_ours(place)
+        except Exception:
+            # This may be a Handoff task, which an unvalidated answer could fail.
+            from airflow_handoff.server.errors import ProblemResponse
+
+            log.exception("Could not load the request of %s", place)
+            await ProblemResponse(503, "The request could not be loaded. Try again.")(scope, receive, send)
+            return
+        if not ours:
+            await self.app(scope, receive, send)
+            return
+        from airflow_handoff.server.api import guarded_answer_route
+
+        await guarded_answer_route()(self._with_client(scope), receive, send)
+
+    def _with_client(self, scope: Scope) -> Scope:
+        from airflow_handoff.server.client import AirflowClient
+
+        return {**scope, AIRFLOW: AirflowClient(self.app, scope)}
+
+    def _is_on(self) -> bool:
+        if self._on is None:
+            from airflow_handoff.compat.settings import switch
+
+            self._on = switch("guard_airflow_api")
+        return self._on
+
+
+def _is_browser(scope: Scope) -> bool:
+    """Return whether the request has headers that are typical of a browser."""
+    return any(name.lower() in (b"cookie", b"referer", b"sec-fetch-site") for name, _ in scope["headers"])
+
+
+def _inner_path(scope: Scope) -> str:
+    """Return the path relative to ``[api] base_url``, as Starlette's router sees it."""
+    path: str = scope["path"]
+    root: str = scope.get("root_path", "")
+    return path[len(root) :] if root and f"{path}/".startswith(f"{root}/") else path
+
+
+def _place(scope: Scope) -> Coordinates | None:
+    """Parse an answer's task instance exactly as Airflow does. Return ``None`` if the URL is invalid."""
+    from pydantic import TypeAdapter
+    from starlette.datastructures import QueryParams
+
+    from airflow_handoff._store.records import Region
+
+    found = _ANSWER.match(_inner_path(scope))
+    if found is None:
+        return None
+    try:
+        map_index = TypeAdapter(int).validate_python(found[4])
+        region = Region.of(QueryParams(scope.get("query_string", b"")))
+    except ValueError:
+        return None
+    # A larger index would overflow the database column.
+    return (found[1], found[2], found[3], map_index, region) if abs(map_index) < 2**31 else None
+
+
+async def _is_ours(place: Coordinates) -> bool:
+    from starlette.concurrency import run_in_threadpool
+
+    from airflow_handoff._store import records
+    from airflow_handoff.exceptions import HandoffError
+    from airflow_handoff.server.services.request import is_ours
+
+    def look() -> bool:
+        record = records.read_request(*place)
+        try:
+            return record is not None and is_ours(record)
+        except HandoffError:
+            return True  # The answer service reports the error to authorized users.
+
+    return await run_in_threadpool(look)

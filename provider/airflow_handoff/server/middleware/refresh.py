@@ -1,0 +1,65 @@
+"""Update the stored question whenever a task upserts its HITL row.
+
+Up to Airflow 3.3, the row keeps the first question, so users would see an outdated one after a clear, retry
+or revision. Airflow has already authorized the upsert with the task's token.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+from typing import Any
+
+from airflow_handoff._store import answers, records
+from airflow_handoff.compat import settings
+from airflow_handoff.compat.versions import HAS_REPLACED_QUESTIONS
+from airflow_handoff.hitl.question import RESUMES, Respondent
+from airflow_handoff.server.exchanges import BufferedResponse, Exchange
+from airflow_handoff.server.services import audit
+from airflow_handoff.server.services.request import Place
+from airflow_handoff.server.services.respondents import unknown_people, unknown_warning
+
+log = logging.getLogger(__name__)
+
+#: The audit log event for an assignee that matches no user.
+UNKNOWN_ASSIGNEE = "handoff_unknown_assignee"
+
+
+def refresh(exchange: Exchange) -> BufferedResponse:
+    """Write the current question to the row and the response, and report unknown assignees."""
+    # Airflow has checked the path's task instance against the task's token.
+    ti_id, question = exchange.request.scope["path"].rpartition("/")[2], json.loads(exchange.sent)
+    reply = exchange.reply if HAS_REPLACED_QUESTIONS else _refreshed(exchange, ti_id, question)
+    try:
+        _note_unknown(ti_id, question)
+    except Exception:
+        log.exception("Could not check the assignees of task instance %s", ti_id)
+    return reply
+
+
+def _refreshed(exchange: Exchange, ti_id: str, question: dict[str, Any]) -> BufferedResponse:
+    written = answers.refresh_question(ti_id, question, exchange.began)
+    told = {name: written.get(name, value) for name, value in exchange.reply.json().items()}
+    resumes_at_once = answers.can_resume() and settings.switch("guard_airflow_api")
+    if resumes_at_once and isinstance(told.get("params"), dict):
+        # This flag is for the task only, and is not stored in the row.
+        told["params"] = {**told["params"], RESUMES: {"value": True}}
+    return exchange.reply.with_json(told)
+
+
+def _note_unknown(ti_id: str, upsert: dict[str, Any]) -> None:
+    """Write an audit log entry for assignees that match no user.
+
+    Airflow checks assignees only when a user answers, so a typo would otherwise go unnoticed until then.
+    """
+    unknown = unknown_people(map(Respondent.of, upsert.get("assigned_users") or ()))
+    record = records.read_attempt(ti_id) if unknown else None
+    if not unknown or record is None:
+        return
+    detail = " ".join(map(unknown_warning, unknown))
+    extra = json.dumps({"detail": detail, "ti_id": ti_id})
+    noted = audit.lines_of(Place(*record.coordinates), UNKNOWN_ASSIGNEE, limit=1000)
+    if any(line.extra == extra for line in noted):  # Already reported in an earlier round.
+        return
+    log.warning("%s of %s, run %s: %s", record.task_id, record.dag_id, record.run_id, detail)
+    records.write_audit(UNKNOWN_ASSIGNEE, record, "handoff", extra)

@@ -1,0 +1,1 @@
+"""The logic behind the REST API, the pages and the middleware."""

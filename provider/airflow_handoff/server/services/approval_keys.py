@@ -1,0 +1,36 @@
+"""Read the approval keys of HITL tasks from the serialized Dag."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import lru_cache
+from typing import Any
+
+from airflow_handoff._store import records
+from airflow_handoff.hitl.state import unwrapped
+
+#: A template field of all Handoff operators, including subclasses and decorated functions.
+MARK = "approval_key"
+
+
+def of_dag(dag_id: str, dag_version_id: str | None) -> Mapping[str, str]:
+    """Map Handoff task IDs to their unrendered approval keys. Defaults to the latest Dag version."""
+    if dag_version_id is None:
+        return _read(records.read_dag(dag_id))
+    return _of_version(dag_id, dag_version_id)
+
+
+# A version does not change once it has a task instance.
+@lru_cache(maxsize=512)
+def _of_version(dag_id: str, dag_version_id: str) -> Mapping[str, str]:
+    return _read(records.read_dag(dag_id, dag_version_id))
+
+
+def _read(tasks: Mapping[str, dict[str, Any]]) -> Mapping[str, str]:
+    found = {}
+    for task_id, task in tasks.items():
+        if MARK in (task.get("template_fields") or ()):
+            of_all = unwrapped(task.get("partial_kwargs")) or {}  # Set for mapped tasks.
+            key = unwrapped(task.get(MARK) or of_all.get(MARK))
+            found[task_id] = key if key and isinstance(key, str) else task_id
+    return found

@@ -1,0 +1,332 @@
+"""Authenticate and process callbacks from external systems.
+
+A callback is either signed with its secret or sent by a user with permission to answer the Dag's requests.
+Each is recorded in the audit log without its payload, so a repeated callback gets the same response, even in
+a later task attempt.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import json
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta, timezone
+from typing import Any
+
+from fastapi import Request
+from pydantic import ValidationError
+from starlette.concurrency import run_in_threadpool
+
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._store import answers, records, variables
+from airflow_handoff.hitl import callback
+from airflow_handoff.hitl.callback import Address, Post, SignatureRefused
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.state import CallbackSettings, Event, RequestState, unwrapped
+from airflow_handoff.hitl.text import escaped
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.models import CallbackTaken
+from airflow_handoff.server.services import approval_keys, audit, runs, signing, telemetry
+from airflow_handoff.server.services.answer import POLL_INTERVAL, AnswerService
+from airflow_handoff.server.services.request import OpenRequest, Place, RequestStatus
+from airflow_handoff.server.services.respondents import SignedUser
+from airflow_handoff.server.services.validation import Submission
+
+#: Headers of a post.
+SIGNATURE, IDEMPOTENCY = "handoff-signature", "idempotency-key"
+#: The audit log event for progress updates and early callbacks.
+EVENT = "handoff_callback"
+#: The size limit of a callback, whose payload is stored in the HITL row and in an XCom.
+MAX_POST_BYTES = 64 * 1024
+#: Maximum progress updates per callback. Each one adds an audit log entry and reads all earlier ones.
+MAX_POSTS = 2_000
+#: Maximum callbacks queued for a task that is not waiting yet.
+MAX_EARLY = 50
+_MAX_IDEMPOTENCY_KEY = 200
+_ATTEMPTS = 20
+#: Error codes that the answer service has already counted in metrics.
+_COUNTED_ELSEWHERE = frozenset({"answered", "asked_again", "busy"})
+
+
+@dataclass(frozen=True)
+class Posted:
+    """An authenticated callback.
+
+    :param place: The task instance that receives it.
+    :param who: The sender's name for the audit log.
+    :param idempotency: A hash of the idempotency key.
+    :param digest: The SHA-256 of the body.
+    """
+
+    address: Address
+    place: Place
+    post: Post
+    who: str
+    idempotency: str
+    digest: str
+    received_at: datetime
+
+    def facts(self, *, held: bool = False) -> dict[str, Any]:
+        """Return the audit log fields, from which the response can be repeated."""
+        return {
+            "channel": "callback",
+            "idempotency": self.idempotency,
+            "body_sha256": self.digest,
+            "status": self.post.status,
+            "received_at": self.received_at.isoformat(),
+            "held": held,
+            "respondent": {"id": callback.SYSTEM.id, "name": self.who},
+        }
+
+    def taken(self, facts: Mapping[str, Any]) -> CallbackTaken:
+        """Build the response from an audit log entry."""
+        return CallbackTaken(
+            **self.place._asdict(),
+            callback_key=self.address.key,
+            status=facts["status"],
+            received_at=facts["received_at"],
+            held=bool(facts.get("held")),
+        )
+
+
+async def take(request: Request, address: Address) -> CallbackTaken:
+    """Process a callback. The address may omit the Dag ID if the run ID is unique."""
+    try:
+        return await _act(AnswerService.configured(), *await _read(request, address))
+    except ApiError as refused:
+        if refused.code not in _COUNTED_ELSEWHERE:
+            telemetry.refused(refused.code)
+        raise
+
+
+# -- Parsing and authentication
+
+
+async def _read(request: Request, address: Address) -> tuple[Posted, CallbackSettings]:
+    body = await request.body()
+    if len(body) > MAX_POST_BYTES:
+        raise ApiError(413, f"A callback must not exceed {MAX_POST_BYTES} bytes.", code="too_large")
+    named, signature = request.headers.get(IDEMPOTENCY, ""), request.headers.get(SIGNATURE)
+    if len(named) > _MAX_IDEMPOTENCY_KEY:
+        raise ApiError(400, f"Idempotency-Key must not exceed {_MAX_IDEMPOTENCY_KEY} characters.")
+    dag_ids = [address.dag_id]
+    if signature is None or not address.dag_id:
+        found = await run_in_threadpool(records.read_runs, address.run_id, address.dag_id or None)
+        dag_ids = [run.dag_id for run in found]
+    if signature is not None:
+        # The response to a bad signature does not reveal whether the run exists.
+        candidates = [replace(address, dag_id=dag_id) for dag_id in dag_ids or [""]]
+        address, who = _signed(signature, body, named, candidates), "callback"
+    else:
+        user = await apiserver.user_of(request)
+        dag_id = await run_in_threadpool(_dag_for, user, dag_ids, address.run_id)
+        address, who = replace(address, dag_id=dag_id), str(user.get_name())
+    try:
+        post = Post.model_validate_json(body)
+    except ValidationError as error:
+        reasons = [f"{'.'.join(map(str, one['loc'])) or 'body'}: {one['msg']}" for one in error.errors()]
+        raise ApiError(
+            400,
+            f'Expected {{"status": "success", "fatal" or "progress", "payload": ...}}: {reasons[0]}',
+            reasons=reasons,
+        ) from None
+    place, terms = await run_in_threadpool(_task_of, address)
+    once, now = named or signature or f"{time.time_ns()}", datetime.now(timezone.utc)
+    return Posted(address, place, post, who, _hash(once.encode())[:32], _hash(body), now), terms
+
+
+def _dag_for(user: Any, dag_ids: list[str], run_id: str) -> str:
+    """Find the run's Dag among those that *user* may answer. Errors never reveal unreadable Dags."""
+    allowed = [one for one in dag_ids if apiserver.may_access(user, "PUT", "HITL_DETAIL", one)]
+    if len(allowed) == 1:
+        return allowed[0]
+    if allowed:
+        text = f"Several Dags have a run {run_id}. Use /v1/dags/... with one of: {', '.join(allowed)}."
+        raise ApiError(409, text, dags=allowed)
+    readable = [one for one in dag_ids if apiserver.may_access(user, "GET", "RUN", one)]
+    if readable:
+        raise ApiError(403, f"You may not answer requests of {', '.join(readable)}.")
+    raise ApiError(404, f"There is no run {run_id}.")
+
+
+def _signed(signature: str, body: bytes, named: str, candidates: list[Address]) -> Address:
+    keys, problem = signing.link_keys(), "The signature does not match."
+    for address in candidates:
+        try:
+            callback.verify(keys, address, signature, body, time.time(), named)
+            return address
+        except SignatureRefused as refused:
+            problem = str(refused)
+    raise ApiError(401, problem, code="signature")
+
+
+def _hash(data: bytes) -> str:
+    return hashlib.sha256(data).hexdigest()
+
+
+# -- Processing
+
+
+async def _act(service: AnswerService, posted: Posted, terms: CallbackSettings) -> CallbackTaken:
+    for _ in range(_ATTEMPTS):
+        if (known := await run_in_threadpool(_known, posted)) is not None:
+            return known
+        asked = await _asked(service, posted.place)
+        if asked is None:
+            if await _keep_early(service, posted, terms):
+                return posted.taken(posted.facts(held=True))
+        elif asked.state is not None and asked.state.callback is None:
+            text = f"Request {posted.address.key} is now waiting for a user, not for a callback."
+            raise ApiError(409, text, code="closed")
+        elif posted.post.status == "progress":
+            async with service.turn:
+                if await run_in_threadpool(_progress, asked, posted):
+                    return posted.taken(posted.facts())
+        else:
+            return await _end(service, posted)
+    raise ApiError(425, "The request is being updated. Try again in a few seconds.", retry_after=5)
+
+
+async def _asked(service: AnswerService, place: Place) -> OpenRequest | None:
+    """Wait while the task suspends or resumes, then return its request, or ``None`` if there is none."""
+    give_up = time.monotonic() + service.running_wait
+    while True:
+        record = await run_in_threadpool(records.read_request, *place)
+        if record is None:
+            return None
+        asked = OpenRequest.of(record)
+        if asked.status is RequestStatus.NOT_ASKED:
+            return None
+        if asked.status is not RequestStatus.BUSY:
+            return asked
+        if time.monotonic() > give_up:
+            raise ApiError(425, "The task is still running. Try again in a few seconds.", retry_after=5)
+        await asyncio.sleep(POLL_INTERVAL)
+
+
+async def _end(service: AnswerService, posted: Posted) -> CallbackTaken:
+    """Answer the request with the callback's result."""
+    values = {callback.STATUS: posted.post.status, callback.PAYLOAD: posted.post.payload}
+    system = SignedUser(Respondent(id=callback.SYSTEM.id, name=posted.who))
+    given = Submission(system, (callback.RECEIVED,), values, "callback", facts=posted.facts())
+    try:
+        await service.answer(posted.place, given)
+    except ApiError:
+        # A duplicate of this callback may have been accepted concurrently.
+        if (known := await run_in_threadpool(_known, posted)) is None:
+            raise
+        return known
+    return posted.taken(given.facts)
+
+
+def _progress(asked: OpenRequest, posted: Posted) -> bool:
+    """Extend the deadline and show the message; return false if the request changed in between."""
+    state, record, post = asked.state, asked.record, posted.post
+    if asked.status is not RequestStatus.OPEN or state is None or state.callback is None:
+        raise ApiError(409, "The task is no longer waiting for this callback.", code="closed")
+    at, extends = posted.received_at, state.callback.extends
+    deadline = None if extends is None else at + timedelta(seconds=extends)
+    event = Event(at=at, name="progressed") if state.events else None
+    told = (at.isoformat(), post.message or "")
+    changed = RequestState.amended(record.next_kwargs, progress=told, event=event, deadline=deadline)
+    said = escaped(" ".join((post.message or "no message").split()))
+    line = f"**Progress** at {at.strftime('%H:%M:%S')} UTC: {said}"
+    body = "\n\n".join(filter(None, (state.question.body, line)))
+    return answers.note_progress(record, changed, body, EVENT, json.dumps(posted.facts()))
+
+
+async def _keep_early(service: AnswerService, posted: Posted, terms: CallbackSettings) -> bool:
+    """Queue an early callback. Return false if the task has started waiting and missed it."""
+    post = posted.post
+    if post.status == "success" and (reasons := terms.payload_reasons(post.payload)):
+        raise ApiError(400, " ".join(reasons), reasons=list(reasons))
+    await run_in_threadpool(_write_early, posted)
+    telemetry.held("early")
+    # The task checks the queue before and after writing its row. If it suspends anyway, it has missed this
+    # callback.
+    asked = await _asked(service, posted.place)
+    if asked is None or asked.status is not RequestStatus.OPEN:
+        return True
+    if not await run_in_threadpool(variables.forget, variable_name(posted.address)):
+        return True
+    # Remove the queued callback's audit log entry too, so that it is processed normally.
+    await run_in_threadpool(records.forget_audit, EVENT, *posted.place[:4], posted.idempotency)
+    return False
+
+
+def _write_early(posted: Posted) -> None:
+    post, name = (
+        callback.kept(posted.post, posted.received_at, posted.idempotency),
+        variable_name(posted.address),
+    )
+
+    def appended(text: str | None) -> str:
+        kept = json.loads(text) if text else []
+        if any(one["idempotency"] == posted.idempotency for one in kept):
+            return json.dumps(kept)
+        if len(kept) >= MAX_EARLY:
+            text = f"{MAX_EARLY} callbacks are already queued. Retry when the task is waiting."
+            raise ApiError(429, text, retry_after=60)
+        return json.dumps([*kept, post])
+
+    try:
+        variables.change(name, appended)
+    except ApiError:
+        raise
+    except Exception:
+        # A concurrent callback created the Variable, so the update can now succeed.
+        variables.change(name, appended)
+    record, extra = records.read_request(*posted.place), json.dumps(posted.facts(held=True))
+    if record is not None:
+        return records.write_audit(EVENT, record, posted.who, extra)
+    return records.write_audit_at(EVENT, *posted.place[:4], posted.who, extra, try_number=None)
+
+
+def variable_name(address: Address) -> str:
+    """Return the name of the Variable that queues early callbacks to *address*."""
+    return f"handoff_callback_{address.name()}"
+
+
+# -- Lookups
+
+
+def _known(posted: Posted) -> CallbackTaken | None:
+    """Return the response to an earlier post with the same idempotency key."""
+    lines = audit.lines_of(posted.place, audit.ANSWER, EVENT, limit=MAX_POSTS + MAX_EARLY)
+    for facts in map(audit.facts_of, lines):
+        if facts.get("idempotency") != posted.idempotency:
+            continue
+        if facts.get("body_sha256") != posted.digest:
+            text = "This Idempotency-Key was already used with a different body. Use a unique key."
+            raise ApiError(409, text, code="reused")
+        return posted.taken(facts)
+    if posted.post.status == "progress" and len(lines) >= MAX_POSTS:
+        raise ApiError(429, f"This callback has reached the limit of {MAX_POSTS} progress updates.")
+    return None
+
+
+def _task_of(address: Address) -> tuple[Place, CallbackSettings]:
+    """Find a callback's task instance and payload schema."""
+    version = records.read_run_version(address.dag_id, address.run_id)
+    tasks, keys = records.read_dag(address.dag_id, version), approval_keys.of_dag(address.dag_id, version)
+    mine = [
+        task_id
+        for task_id, task in tasks.items()
+        if "payload_schema" in (task.get("template_fields") or ())
+        and address.key in (task_id, keys.get(task_id))
+    ]
+    # A templated key is rendered only once the request exists.
+    for run in () if mine else records.read_runs(address.run_id, address.dag_id):
+        mine += [
+            request.record.task_id
+            for request, key, _ in runs.asked_in(run)
+            if key == address.key and request.state is not None and request.state.callback is not None
+        ]
+    if not mine:
+        raise ApiError(404, f"This run has no callback {address.key}.")
+    place = Place(address.dag_id, address.run_id, mine[0], address.map_index, address.iteration)
+    schema = unwrapped(tasks.get(mine[0], {}).get("payload_schema"))
+    return place, CallbackSettings(schema_=schema) if isinstance(schema, dict) else CallbackSettings()

@@ -1,0 +1,257 @@
+"""Delegations, reassignments and link revocation.
+
+Airflow authorizes answers by the assignees in the HITL row, so a delegation updates the rows of pending
+requests. For later requests, the task reads the delegations Variable itself.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+from collections.abc import Callable
+from datetime import datetime, timezone
+from typing import Any
+
+from airflow_handoff._airflow import accounts, apiserver
+from airflow_handoff._store import answers, variables
+from airflow_handoff.hitl import delegation, revocations
+from airflow_handoff.hitl.delegation import Delegated
+from airflow_handoff.hitl.people import MayAnswer, open_to
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.state import NOTIFY, Delegation, RequestState
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.services.answer import wake
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.respondents import eligibility_of, respondent, unknown_people
+from airflow_handoff.server.services.validation import refuse_if_closed
+
+log = logging.getLogger(__name__)
+
+#: The audit log event for a changed delegation, and for each request that it affects.
+AUDIT_EVENT = "handoff_delegation"
+#: The audit log event for revoked links.
+LINKS_ENDED = "handoff_links_ended"
+
+
+def listed() -> list[Delegated]:
+    """Return the current delegations."""
+    return _holding(variables.stored(delegation.VARIABLE))
+
+
+def _holding(stored: str | None) -> list[Delegated]:
+    now = datetime.now(timezone.utc)
+    return [one for one in delegation.read(stored) if one.until > now]
+
+
+def delegate(user: Any, giver: str | None, receiver: str, until: datetime) -> tuple[Delegated, int]:
+    """Let *receiver* answer on behalf of *giver*, which defaults to the caller.
+
+    :returns: The delegation, and the number of pending requests that were updated.
+    """
+    now, person = datetime.now(timezone.utc), respondent(user)
+    giver, giver_id = _giver(user, giver)
+    until = until.replace(tzinfo=timezone.utc) if until.tzinfo is None else until
+    if until <= now:
+        raise ApiError(400, f"until must be in the future, got {until.isoformat()}.")
+    to = Respondent.of(receiver)
+    if unknown_people([to]):
+        raise ApiError(400, f"Unknown user {receiver}. Check the username.")
+    if receiver in (giver, giver_id):
+        raise ApiError(400, f"{receiver} cannot delegate to themselves. Choose another user.")
+    if not _may_answer(user if giver_id else _account(Respondent.of(giver)), None):
+        raise ApiError(403, f"{giver} may not answer requests, and so cannot delegate.")
+    if not _may_answer(_account(to), None):
+        raise ApiError(400, f"{receiver} may not answer requests. Choose another user.")
+    made = Delegated(giver=giver, giver_id=giver_id, receiver=receiver, until=until, by=person.name, at=now)
+
+    def add(known: list[Delegated]) -> list[Delegated]:
+        kept = [one for one in known if (one.giver, one.receiver) != (giver, receiver)]
+        if len(kept) >= delegation.MOST:
+            raise ApiError(409, f"The limit of {len(kept)} delegations is reached. End one first.")
+        if sum(one.giver == giver for one in kept) >= delegation.MAX_PER_USER:
+            raise ApiError(
+                409, f"{giver} already has {delegation.MAX_PER_USER} delegates. End a delegation first."
+            )
+        return [*kept, made]
+
+    return made, _change(person, add, made.model_dump(mode="json", by_alias=True))
+
+
+def end(user: Any, giver: str | None, receiver: str) -> int:
+    """End a delegation, and return how many open requests it changed."""
+    giver, _ = _giver(user, giver)
+
+    def remove(known: list[Delegated]) -> list[Delegated]:
+        kept = [one for one in known if (one.giver, one.receiver) != (giver, receiver)]
+        if len(kept) == len(known):
+            raise ApiError(404, f"There is no delegation from {giver} to {receiver}.")
+        return kept
+
+    ended = {"from": giver, "to": receiver, "ended": datetime.now(timezone.utc).isoformat()}
+    return _change(respondent(user), remove, ended)
+
+
+def places(request: OpenRequest, user: Any) -> tuple[list[Respondent], list[Respondent]]:
+    """Return the assignments that *user* may reassign, as their own and those of other users.
+
+    Permission to edit the Dag run allows reassigning deactivated users. Permission to edit Variables allows
+    reassigning anyone, because it also allows creating any delegation.
+    """
+    state, dag_id = request.state, request.record.dag_id
+    if state is None or request.status is not RequestStatus.OPEN:
+        return [], []
+    people, person, found = state.question.assigned_users, respondent(user), eligibility_of(user, state)
+    mine, others = list[Respondent](), list[Respondent]()
+    if isinstance(found, MayAnswer) and apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id):
+        mine = [found.on_behalf_of] if found.on_behalf_of else [*filter(person.is_same_as, people)]
+    if variables.may_change(user, delegation.VARIABLE):
+        others += people
+    elif apiserver.may_access(user, "PUT", "RUN", dag_id):
+        others += unknown_people(people) or ()
+    return mine, [one for one in others if one not in mine]
+
+
+def hand_over(request: OpenRequest, user: Any, giver: str | None, receiver: str, note: str) -> Delegation:
+    """Reassign a request from *giver*, which defaults to the caller, to *receiver*.
+
+    This applies to all of the task's requests in this Dag run, until *giver* is reassigned again.
+    """
+    refuse_if_closed(request)
+    state, record, caller, new = request.state, request.record, respondent(user), Respondent.of(receiver)
+    if state is None or not state.question.assigned_users:
+        raise ApiError(
+            409, "This request has no assignees. Any user with permission on the Dag can answer it."
+        )
+    own, others = places(request, user)
+    found = [one for one in (*own, *others) if giver in one.known_by] if giver else own
+    if not found:
+        names = ", ".join(one.name for one in state.question.assigned_users)
+        raise ApiError(
+            403,
+            f"Assignees ({names}) can reassign only their own assignment. Reassigning a deactivated "
+            "user requires permission to edit the Dag run.",
+        )
+    place = found[0]
+    if objection := _against(state, record.dag_id, new):
+        raise ApiError(400, objection)
+    given = Delegation(giver=place.id, receiver=receiver, until=delegation.NO_EXPIRY)
+    handed = (*(one for one in state.handed if one.giver != place.id), given)
+    people = open_to(state.model_copy(update={"handed": handed}), datetime.now(timezone.utc))
+    kwargs = RequestState.amended(record.next_kwargs, handed=handed, admitted=[receiver])
+    said = f"{new.name} for {place.name}, reassigned by {caller.name}"
+    extra = json.dumps({"detail": said, "note": note, "from": place.id, "to": receiver})
+    if not answers.reassign(
+        record, kwargs, [one.model_dump() for one in people], delegation.HANDED_OVER, caller.name, extra
+    ):
+        raise ApiError(409, "This request has changed. Reload it and try again.")
+    _notify_assignees(state, record.ti_id)
+    return given
+
+
+def _notify_assignees(state: RequestState, ti_id: str) -> None:
+    """Resume the task to notify new assignees, if it has sent notifications before.
+
+    Notifiers are Dag code, so they must run in the task.
+    """
+    if state.told:
+        wake(ti_id, {"error": "The assignees have changed.", "error_type": "timeout", NOTIFY: True})
+
+
+def can_verify_user(name: str) -> bool:
+    """Return whether the auth manager supports checking that a user exists."""
+    return unknown_people([Respondent.of(name)]) is not None
+
+
+def _against(state: RequestState, dag_id: str, person: Respondent) -> str | None:
+    """Return why the request cannot be reassigned to *person*, or ``None``."""
+    if person.is_one_of(state.question.assigned_users):
+        return f"{person.name} is already assigned. Choose another user."
+    if unknown_people([person]):
+        return f"Unknown user {person.name}. Check the username."
+    if state.policy and (reason := state.policy.excludes(person)):
+        return reason
+    if not _may_answer(_account(person), dag_id):
+        return f"{person.name} may not answer requests of the Dag {dag_id}. Choose another user."
+    return None
+
+
+def _account(person: Respondent) -> Any:
+    try:
+        return accounts.account(person.id, person.name)
+    except accounts.NoAccount:
+        return None
+
+
+def _may_answer(account: Any, dag_id: str | None) -> bool:
+    """Return whether an account may answer requests of a Dag (or any Dag). True if it is unknown."""
+    return account is None or apiserver.may_access(account, "PUT", "HITL_DETAIL", dag_id)
+
+
+def _change(
+    who: Respondent, changed: Callable[[list[Delegated]], list[Delegated]], said: dict[str, Any]
+) -> int:
+    """Change the current delegations, and return how many open requests that changed."""
+    variables.change(delegation.VARIABLE, lambda stored: delegation.written(changed(_holding(stored))))
+    variables.audit(AUDIT_EVENT, who.name, json.dumps(said))
+    return _apply(who.name)
+
+
+def _giver(user: Any, giver: str | None) -> tuple[str, str | None]:
+    """Return the delegator's name, and their ID if the delegator is the caller."""
+    person = respondent(user)
+    if not giver or giver in person.known_by:
+        return (person.name if person.name in person.known_by else person.id), person.id
+    _check_variables(user, giver, delegation.VARIABLE, f"delegate for {giver}")
+    return giver, None
+
+
+def _check_variables(user: Any, person: str, name: str, what: str) -> None:
+    """Require that the caller is *person* or has permission to edit Variables."""
+    if person not in respondent(user).known_by and not variables.may_change(user, name):
+        raise ApiError(403, f"Only {person}, or a user with permission to edit Variables, can {what}.")
+
+
+def _apply(who: str) -> int:
+    """Write the current delegations to the open requests that they concern."""
+    now, known, written = datetime.now(timezone.utc), listed(), 0
+    for record in answers.parked():
+        state = OpenRequest.leniently(record).state
+        if state is None or not state.question.assigned_users:
+            continue
+        holding = delegation.concerning(known, state, now)
+        if set(holding) == set(state.delegations):
+            continue
+        people = open_to(state.model_copy(update={"delegations": holding}))
+        try:
+            receivers = [one.receiver for one in holding]
+            kwargs = RequestState.amended(record.next_kwargs, delegations=holding, admitted=receivers)
+            extra = json.dumps({"detail": _sentence(holding), "ti_id": record.ti_id})
+            if answers.reassign(
+                record, kwargs, [one.model_dump() for one in people], AUDIT_EVENT, who, extra
+            ):
+                written += 1
+                if receivers:
+                    _notify_assignees(state, record.ti_id)
+        except Exception:
+            log.exception("Could not update the delegations of %s, run %s", record.task_id, record.run_id)
+    return written
+
+
+def _sentence(holding: Any) -> str:
+    told = [f"{one.receiver} for {one.giver} until {one.until.isoformat()}" for one in holding]
+    return f"Active delegations: {', '.join(told)}." if told else "No active delegations."
+
+
+def end_links(user: Any, person: str) -> tuple[datetime, int]:
+    """Revoke all existing links of *person*, given by ID or name.
+
+    :returns: The revocation time, and the number of pending requests with signed links assigned to the user.
+    """
+    caller, now = respondent(user), datetime.now(timezone.utc)
+    _check_variables(user, person, revocations.VARIABLE, f"revoke the links of {person}")
+    variables.change(revocations.VARIABLE, lambda stored: revocations.add_revocation(stored, person, now))
+    variables.audit(LINKS_ENDED, caller.name, json.dumps({"person": person, "ended": now.isoformat()}))
+    called = Respondent(id=person, name=person)
+    states = [OpenRequest.leniently(record).state for record in answers.parked()]
+    asked = [state for state in states if state and state.signed_links and called.is_one_of(open_to(state))]
+    return now, len(asked)

@@ -1,0 +1,185 @@
+"""Proxy Airflow's HITL detail endpoints and add Handoff's fields."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime, timezone
+from typing import Any
+
+from starlette.concurrency import run_in_threadpool
+
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._store import records
+from airflow_handoff.compat.park import settle_time
+from airflow_handoff.compat.versions import HAS_ANSWER_HISTORY, HAS_REGIONS
+from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl.people import MayAnswer, open_to
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.votes import describe_vote, progress
+from airflow_handoff.server.client import AirflowClient
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.exchanges import BufferedResponse
+from airflow_handoff.server.models import HandoffFacts, Person, Requests, Vote
+from airflow_handoff.server.services import shown_question
+from airflow_handoff.server.services.request import Place
+from airflow_handoff.server.services.respondents import (
+    eligibility_of,
+    respondent,
+    unknown_people,
+    unknown_warning,
+)
+
+#: Filters of Airflow's list in all supported versions. Newer ones are passed on undocumented.
+_TEXT_FILTERS = ["dag_id_pattern", "task_id", "task_id_pattern", "subject_search", "body_search"]
+_TIME_FILTERS = ("created_at_gte", "created_at_gt", "created_at_lte", "created_at_lt")
+_LIST_FILTERS = ("state", "responded_by_user_id", "responded_by_user_name", "order_by")
+
+# Airflow passes larger numbers to the database, which fails.
+_MAX_DIGITS = 9
+
+
+def _filter(name: str, schema: Mapping[str, Any], text: str = "Same as in Airflow's API.") -> dict[str, Any]:
+    return {"name": name, "in": "query", "required": False, "schema": schema, "description": text}
+
+
+FILTERS = [
+    _filter("dag_id", {"type": "string"}, "Filter by Dag ID."),
+    _filter("run_id", {"type": "string"}, "Filter by run ID."),
+    _filter("limit", {"type": "integer", "default": 50, "minimum": 0}, "Airflow returns at most 100."),
+    _filter("offset", {"type": "integer", "default": 0, "minimum": 0}),
+    _filter("response_received", {"type": "boolean"}, "Use false for pending requests."),
+    _filter("map_index", {"type": "integer"}),
+    *(_filter(name, {"type": "string"}) for name in (*_TEXT_FILTERS, *_TIME_FILTERS)),
+    *(_filter(name, {"type": "array", "items": {"type": "string"}}) for name in _LIST_FILTERS),
+]
+
+
+async def listed(filters: Sequence[tuple[str, str]], user: Any, airflow: AirflowClient) -> Requests:
+    """List the requests that the caller may read."""
+    for name, value in filters:
+        if name in ("map_index", "limit", "offset") and len(value) > _MAX_DIGITS:
+            raise ApiError(400, f"{name} is out of range.")
+    ours = {name: value for name, value in filters if name in ("dag_id", "run_id")}
+    for name, value in ours.items():
+        # The value becomes part of a path, so a slash could reach another Airflow endpoint.
+        if "/" in value:
+            raise ApiError(400, f"{name} must not contain a slash.")
+    path = ("dags", ours.get("dag_id") or "~", "dagRuns", ours.get("run_id") or "~", "hitlDetails")
+    page = _content(await airflow.call(*path, query=[pair for pair in filters if pair[0] not in ours]))
+    await run_in_threadpool(_enrich, page["hitl_details"], user)
+    return Requests(hitl_details=page["hitl_details"], total_entries=page["total_entries"])
+
+
+async def shown(place: Place, try_number: int | None, user: Any, airflow: AirflowClient) -> dict[str, Any]:
+    """Return one request that the caller may read, or an earlier try of it."""
+    # Airflow's endpoint needs the region of a request in a loop.
+    known = await run_in_threadpool(records.read_request, *place) if HAS_REGIONS else None
+    if (
+        known is None
+        and place.iteration is not None
+        and apiserver.may_access(user, "GET", "HITL_DETAIL", place.dag_id)
+    ):
+        raise ApiError(404, f"There is no task instance {place}.")
+    tries = () if try_number is None or not HAS_ANSWER_HISTORY else ("tries", str(try_number))
+    found: dict[str, Any] = _content(
+        await airflow.call(
+            *("dags", place.dag_id, "dagRuns", place.run_id, "taskInstances", place.task_id),
+            *(str(place.map_index), "hitlDetails", *tries),
+            query=known.region.query if known and known.region else {},
+        )
+    )
+    is_latest = try_number in (None, (found.get("task_instance") or {}).get("try_number"))
+    if not is_latest and not HAS_ANSWER_HISTORY:
+        raise ApiError(404, "Viewing earlier tries requires Airflow 3.2 or later.")
+    if is_latest:
+        await run_in_threadpool(_enrich, [found], user)
+    return {"handoff": None, **found}
+
+
+def _content(reply: BufferedResponse) -> Any:
+    body = reply.json()
+    if reply.status == 200 and isinstance(body, dict):
+        return body
+    detail = body.get("detail") if isinstance(body, dict) else None
+    if reply.status >= 500 or detail is None:
+        raise ApiError(502, "Airflow's API returned an error. Check the API server log.")
+    text = detail if isinstance(detail, str) else "Airflow did not accept the request."
+    raise ApiError(reply.status, text, **({} if isinstance(detail, str) else {"reasons": detail}))
+
+
+def _enrich(items: list[dict[str, Any]], user: Any) -> None:
+    """Add the ``handoff`` and ``mine`` fields to Airflow's HITL details."""
+    places = [shown_question.place_of(item) for item in items]
+    known = records.read_kwargs([place for place in places if place is not None])
+    may: dict[str, bool] = {}
+    for place, item in zip(places, items, strict=True):
+        item.update(handoff=None, mine=False)
+        if place is None:
+            continue
+        kwargs, updated_at = known.get(place, (None, None))
+        if place[0] not in may:
+            may[place[0]] = apiserver.may_access(user, "PUT", "HITL_DETAIL", place[0])
+        if (state := _state(kwargs)) is None:
+            # Airflow itself compares ids only.
+            people = [person["id"] for person in item.get("assigned_users") or ()]
+            item["mine"] = may[place[0]] and (not people or apiserver.admits(user, people))
+            continue
+        facts = _facts(state, updated_at, user, may[place[0]])
+        item.update(handoff=facts.model_dump(mode="json"), mine=facts.mine)
+
+
+def _state(kwargs: Any) -> RequestState | None:
+    """Parse the state, returning ``None`` if it is invalid so that the list still loads."""
+    try:
+        return RequestState.from_kwargs(kwargs)
+    except (HandoffError, ValueError):
+        return None
+
+
+def _facts(state: RequestState, parked_at: datetime | None, user: Any, may_write: bool) -> HandoffFacts:
+    """Build the ``handoff`` field of a request for *user*."""
+    now = datetime.now(timezone.utc)
+    people = open_to(state, now)
+    found, decision = eligibility_of(user, state), progress(state, now)
+    unknown = unknown_people(people)
+    return HandoffFacts(
+        approval_key=state.approval_key,
+        kind=state.kind,
+        digest=state.digest or state.question.digest,
+        level=state.level,
+        asked_at=state.asked_at,
+        expires_at=state.deadline,
+        answerable_at=None if parked_at is None else parked_at + settle_time(),
+        mine=may_write and isinstance(found, MayAnswer),
+        assigned=_people(people),
+        assigned_checked=unknown is not None,
+        warnings=[unknown_warning(person) for person in unknown or ()],
+        votes=[
+            Vote(
+                by=vote.respondent.name if vote.respondent else None,
+                at=vote.responded_at,
+                options=list(vote.chosen_options),
+                comment=vote.comment,
+                for_whom=vote.on_behalf_of.name if vote.on_behalf_of else None,
+                level=vote.level,
+                channel=vote.channel,
+            )
+            for vote in state.votes
+        ],
+        progress=decision,
+        voted=describe_vote(state, respondent(user)),
+        refused=[
+            Vote(
+                by=refusal.respondent.name if refusal.respondent else None,
+                at=refusal.at,
+                options=list(refusal.chosen_options),
+                reasons=list(refusal.reasons),
+            )
+            for refusal in state.refused
+        ],
+    )
+
+
+def _people(people: Iterable[Respondent]) -> list[Person]:
+    return [Person(id=person.id, name=person.name) for person in people]

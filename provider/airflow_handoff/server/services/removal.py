@@ -1,0 +1,53 @@
+"""The ``handoff to-standard`` command."""
+
+from __future__ import annotations
+
+import click
+
+
+@click.command(
+    "to-standard",
+    epilog="""\b
+Examples:
+  handoff to-standard
+  handoff to-standard --now
+""",
+)
+@click.option("--now", is_flag=True, help="Migrate the requests. Without this flag, they are only listed.")
+def to_standard(now: bool) -> None:
+    """Migrate pending requests to the standard provider.
+
+    Run this before you switch imports back or uninstall Handoff, on a host with access to the metadata
+    database. Migrated requests resume with the standard operators. Exits with code 1 if any request cannot be
+    migrated.
+    """
+    from airflow_handoff.compat.versions import require_airflow
+    from airflow_handoff.output import own_output
+
+    require_airflow("handoff to-standard")
+    left = 0
+    with own_output() as out:
+        from airflow_handoff._store import answers
+        from airflow_handoff.hitl.policy import Rules
+        from airflow_handoff.hitl.state import RequestState
+        from airflow_handoff.server.services.request import OpenRequest
+
+        for request in map(OpenRequest.leniently, answers.parked()):
+            record, state = request.record, request.state
+            if state is None:
+                continue  # Created by another provider.
+            if state.policy is not None and state.policy.model_copy(update={"first": ()}) != Rules():
+                said = "not migrated: it has a policy. Answer it first, or clear it after the switch."
+            elif state.callback is not None or (record.operator or "").startswith("@"):
+                said = f"not migrated: the standard provider has no {record.operator}. Answer it first."
+            elif not now:
+                said = "can be migrated with --now"
+            elif answers.park_as_standard(
+                record, RequestState.removed(record.next_kwargs), state.defaults, state.deadline
+            ):
+                said = "migrated"
+            else:
+                said = "not migrated: the request has changed. Run the command again."
+            left += said.startswith("not migrated")
+            print(f"{request.place}: {said}", file=out)
+    raise SystemExit(bool(left))

@@ -1,0 +1,249 @@
+"""A request, loaded from Airflow's database rows and the state in its task's resume kwargs."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from enum import Enum
+from typing import NamedTuple
+
+from pydantic import ValidationError
+
+from airflow_handoff._store import answers, records
+from airflow_handoff._store.records import PARKED_STATES, RequestRecord
+from airflow_handoff.exceptions import HandoffError, UnknownStateVersion
+from airflow_handoff.hitl import people
+from airflow_handoff.hitl.question import COMMENT, Answer, FormField, Question, Respondent
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.verdict import Approved, Counted, Decision, Refused, Rejected, after, decide
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.services import approval_keys
+
+_OVER = frozenset({"success", "failed", "skipped", "upstream_failed", "removed"})
+#: The states that a suspended task passes through when it resumes.
+_RESUMING = frozenset({"scheduled", "queued", "running"})
+
+#: A scheduler with no heartbeat for this long is considered dead. Its replacement cannot fail the task.
+DEAD_AFTER = timedelta(seconds=30)
+#: A heartbeat counts if it is at most this long before the end of the resume delay.
+_EARLY = timedelta(seconds=1)
+#: Seconds between polls of the scheduler's heartbeat.
+HEARTBEAT_POLL = 0.5
+
+
+class Place(NamedTuple):
+    """Identifies a task instance. In a loop, *iteration* defaults to the latest."""
+
+    dag_id: str
+    run_id: str
+    task_id: str
+    map_index: int = -1
+    iteration: records.Iteration | None = None
+
+    def __str__(self) -> str:
+        mapped = f"/{self.map_index}" if self.map_index >= 0 else ""
+        looped = f"/iteration={self.iteration}" if isinstance(self.iteration, int) else ""
+        return f"{self.dag_id}/{self.run_id}/{self.task_id}{mapped}{looped}"
+
+
+class RequestStatus(Enum):
+    """Whether a request can be answered."""
+
+    OPEN = "open"
+    BUSY = "busy"
+    ANSWERED = "answered"
+    NOT_ASKED = "not asked"
+    OVER = "over"
+
+
+class UnreadableState(HandoffError):
+    """Raised when a Handoff task's resume kwargs are invalid."""
+
+
+@dataclass(frozen=True)
+class OpenRequest:
+    """A request's database record and Handoff state.
+
+    :param state: ``None`` for another provider's task, and until the task has suspended.
+    """
+
+    record: RequestRecord
+    state: RequestState | None
+
+    @classmethod
+    def at(cls, place: Place) -> OpenRequest:
+        """Read the request at *place*; blocks on the database."""
+        record = records.read_request(*place)
+        if record is None:
+            raise ApiError(404, f"There is no task instance {place}.")
+        return cls.of(record)
+
+    @classmethod
+    def of(cls, record: RequestRecord) -> OpenRequest:
+        """Parse the state in the resume kwargs.
+
+        :raises UnknownStateVersion: If a newer version of Handoff wrote it.
+        :raises UnreadableState: If it is invalid.
+        """
+        try:
+            return cls(record, RequestState.from_kwargs(record.next_kwargs))
+        except UnknownStateVersion:
+            raise
+        except ValueError as error:
+            raise UnreadableState(
+                f"The stored state of {record.task_id} cannot be read ({_places(error)}). Clear the "
+                "task to ask again."
+            ) from None
+
+    @classmethod
+    def leniently(cls, record: RequestRecord) -> OpenRequest:
+        """Like :meth:`of`, but ignore a state that is invalid or from a newer version."""
+        try:
+            return cls.of(record)
+        except HandoffError:
+            return cls(record, None)
+
+    @property
+    def place(self) -> Place:
+        """The task instance."""
+        return Place(*self.record.coordinates)
+
+    @property
+    def status(self) -> RequestStatus:
+        """The current status."""
+        record, row = self.record, self.record.row
+        if record.state in _OVER:
+            return RequestStatus.OVER
+        if row is None:
+            return RequestStatus.NOT_ASKED
+        is_parked = record.state in PARKED_STATES
+        is_resuming = record.next_kwargs is not None and record.state in _RESUMING
+        # An older row belongs to the previous attempt.
+        is_new = record.queued_at is None or row.created_at >= record.queued_at
+        if not (is_parked or is_resuming or (record.state == "running" and is_new)):
+            return RequestStatus.NOT_ASKED
+        if row.responded_at is not None:
+            return RequestStatus.ANSWERED
+        return RequestStatus.OPEN if is_parked else RequestStatus.BUSY
+
+    def settled_in(self, now: datetime, settle: timedelta) -> float:
+        """Return the seconds to wait before checking again, or 0 if it is safe to answer.
+
+        Up to Airflow 3.3, the scheduler fails a task that is queued again before it has seen the previous
+        process exit. The process exits within *settle* of suspending, and a scheduler loop must then run.
+        """
+        parked = self.record.updated_at
+        if parked is None or not settle:
+            return 0.0
+        young = (parked + settle - now).total_seconds()
+        if young > 0:
+            return young
+        seen = self.record.scheduler_seen_at
+        if seen is None or now - seen > DEAD_AFTER or seen >= parked + settle - min(settle / 8, _EARLY):
+            return 0.0
+        return HEARTBEAT_POLL
+
+    def same_question_as(self, other: OpenRequest) -> bool:
+        """Return whether both have the same attempt and question."""
+        if self.record.ti_id != other.record.ti_id:
+            return False
+        # While a task resumes, its kwargs may describe an earlier question than its row.
+        is_known = self.state and self.state.policy and other.status is not RequestStatus.BUSY
+        if is_known and self.state and other.state:
+            # Votes do not change the question, so a user who loaded it earlier can still vote.
+            return (self.digest, self.state.round) == (other.digest, other.state.round)
+        # Each upsert updates created_at. Suspending again after a timer does not.
+        mine, theirs = self.record.row, other.record.row
+        return (mine and mine.created_at) == (theirs and theirs.created_at)
+
+    @property
+    def vote_being_counted(self) -> Decision | None:
+        """The decision for the unprocessed vote in the HITL row, if the request will reopen after it.
+
+        The row holds only one answer, so other votes must wait until the task has counted it.
+        """
+        state, row = self.state, self.record.row
+        if state is None or state.policy is None or row is None or row.responded_at is None:
+            return None
+        if self.status is not RequestStatus.ANSWERED or row.responded_by is None:
+            return None
+        answer = Answer(
+            chosen_options=row.chosen_options,
+            params_input={k: v for k, v in row.params_input.items() if k in (COMMENT, *state.question.form)},
+            respondent=Respondent.of(row.responded_by),
+        )
+        decided = decide(state, answer, row.responded_at)
+        # Revised is a subclass of Rejected, and is followed by a different question.
+        goes_on = isinstance(decided, Refused | Counted) and not isinstance(decided, Approved | Rejected)
+        return decided if goes_on else None
+
+    def once_counted(self) -> OpenRequest:
+        """Return the request as it will be once the vote in its row is counted."""
+        decided, row, state = self.vote_being_counted, self.record.row, self.state
+        if decided is None or row is None or row.responded_at is None or state is None:
+            return self
+        if isinstance(decided, Counted):
+            state = after(state, decided, row.responded_at)
+        return OpenRequest(
+            replace(self.record, row=replace(row, responded_at=None, responded_by=None)), state
+        )
+
+    def may_name_others(self, at: datetime) -> bool:
+        """Return whether the task can run its resolver again now to find new assignees."""
+        return self.state is not None and people.may_name_others(self.state, at) and answers.can_wake()
+
+    @property
+    def deadline(self) -> datetime | None:
+        """The deadline. For another provider's task, this is its only timer."""
+        return self.state.deadline if self.state else self.record.times_out_at
+
+    @property
+    def digest(self) -> str:
+        """The digest of the open question."""
+        return (self.state.digest or self.state.question.digest) if self.state else self.question.digest
+
+    @property
+    def question(self) -> Question:
+        """The question, from the Handoff state or else from the HITL row."""
+        if self.state is not None:
+            return self.state.question
+        row = self.record.row
+        if row is None:
+            raise LookupError(f"{self.record.task_id} has not created a request yet")
+        return Question(
+            subject=row.subject,
+            body=row.body,
+            options=row.options,
+            multiple=row.multiple,
+            # Without schemas: Airflow checks them.
+            form={
+                name: FormField(
+                    name=name,
+                    schema={},
+                    has_default=True,
+                    value=stored.get("value") if isinstance(stored, dict) else stored,
+                )
+                for name, stored in row.params.items()
+            },
+            assigned_users=tuple(Respondent.of(person) for person in row.assignees),
+        )
+
+
+def _places(error: ValueError) -> str:
+    """List the invalid fields of a state. Values are omitted because they may be confidential."""
+    if not isinstance(error, ValidationError):
+        return type(error).__name__
+    found = error.errors(include_input=False, include_url=False, include_context=False)
+    return "; ".join(f"{'.'.join(map(str, item['loc'][:3]))}: {item['type']}" for item in found[:3])
+
+
+def is_ours(record: RequestRecord) -> bool:
+    """Return whether the answer service handles this request. May block on the database.
+
+    It handles Handoff operators, identified by the serialized Dag if the task is not suspended. It also
+    handles non-Python tasks, because Airflow would lose an early answer to them.
+    """
+    if record.foreign and record.row is not None:
+        return True
+    ours = OpenRequest.of(record).state is not None
+    return ours or record.task_id in approval_keys.of_dag(record.dag_id, record.dag_version_id)

@@ -1,0 +1,139 @@
+"""Tie an answer to the question that was displayed, so that a stale tab cannot answer a newer one.
+
+The Airflow UI builds the answer URL from the task instance in the HITL detail. Handoff appends Unicode spaces
+that identify the question to its map index. They are invisible, and the UI, Airflow and every version of
+Handoff still parse the index as a number. Each browser tab therefore has its own marker.
+
+A browser that does not identify the originating page gets a cookie scoped to the request's URL instead. Other
+clients send the marker in a header.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterable, Mapping
+from datetime import datetime
+from typing import Any
+from urllib.parse import urlsplit
+
+from airflow_handoff._store.records import Coordinates
+from airflow_handoff.hitl.question import SEEN
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+
+#: The hidden form field that carried the marker in 0.1, whose pages may still be open.
+FIELD = SEEN
+#: U+2000 to U+2007, one for each digit: Python, JavaScript and Airflow's validation strip them from a number.
+_BLANKS = [chr(code) for code in range(0x2000, 0x2008)]
+#: 33 bits.
+_DIGITS = 11
+#: Header for clients other than browsers.
+HEADER = "handoff-seen"
+#: Cookie for browsers that do not identify the originating page.
+COOKIE = "handoff-seen"
+#: The marker of a question that is no longer pending.
+NOTHING = "not open"
+_API = ("/api/", "/handoff/", "/execution/")
+
+
+def mark(request: OpenRequest) -> str:
+    """Identify the pending question by its attempt and, once the task is suspended, its digest.
+
+    A vote does not change the marker. A clear, a retry or a new question does.
+    """
+    row = request.record.row
+    if request.state is not None or row is None:
+        return f"{request.record.ti_id}:{request.digest if request.state is not None else ''}"
+    # A non-Python task may ask twice in one attempt, so the timestamp distinguishes its questions.
+    return f"{request.record.ti_id}:@{row.created_at.isoformat()}"
+
+
+def blanks(text: str) -> str:
+    """Encode a truncated hash of a marker as Unicode spaces."""
+    number = int.from_bytes(hashlib.sha256(text.encode()).digest()[:8], "big") % 8**_DIGITS
+    return "".join(_BLANKS[int(digit)] for digit in f"{number:0{_DIGITS}o}")
+
+
+def blanks_after(map_index: str) -> str | None:
+    """Return the marker spaces at the end of a map index, if any."""
+    return map_index[len(map_index.rstrip("".join(_BLANKS))) :] or None
+
+
+def shows(request: OpenRequest, found: str) -> bool:
+    """Return whether *found* marks the pending question, as read before or after suspension."""
+    record = request.record
+    asked = f"{record.ti_id}:@{record.row.created_at.isoformat()}" if record.row else ""
+    return found in (blanks(f"{record.ti_id}:{request.digest}"), blanks(asked))
+
+
+def answer_path(scope: Mapping[str, Any]) -> str:
+    """Return the answer endpoint's path as the browser sent it, or an empty string."""
+    path = scope.get("raw_path", b"").decode("latin-1").partition("?")[0]
+    root = scope.get("root_path", "")
+    whole = path if path.startswith(root) else root + path  # A proxy may have stripped the prefix.
+    one = path.endswith("/hitlDetails") and "/taskInstances/" in path
+    return re.sub("(%E2%80%8[0-7])+", "", whole, flags=re.IGNORECASE) if one else ""
+
+
+def expectation(text: object) -> dict[str, Any]:
+    """Parse a marker into the expected request attributes. An invalid marker matches nothing."""
+    ti_id, colon, digest = str(text).partition(":")
+    if digest.startswith("@"):
+        return {"ti_id": ti_id, "created_at": digest[1:]}
+    return {"ti_id": ti_id if colon else "", "digest": digest or None}
+
+
+def from_a_page(headers: Mapping[str, str]) -> bool:
+    """Check whether a page in a browser sent the request, rather than a program."""
+    if headers.get("sec-fetch-site") == "same-origin":
+        return True
+    try:
+        address = urlsplit(headers.get("referer", ""))
+    except ValueError:
+        return False
+    return bool(address.netloc) and not any(part in address.path for part in _API)
+
+
+def add(details: Iterable[Any], requests: Mapping[Coordinates, OpenRequest]) -> None:
+    """Add the markers of *requests* to *details*, which Airflow loaded earlier."""
+    for detail in details:
+        if (shown := _shown(detail, requests)) is None:
+            continue
+        task = detail["task_instance"]
+        if task["map_index"] < 0 and task.get("rendered_map_index") is None:
+            # Airflow 3.3 would show the index, as it is not -1 any more.
+            task["rendered_map_index"] = ""
+        task["map_index"] = f"{task['map_index']}{blanks(shown or NOTHING)}"
+
+
+def cookie(detail: Any, requests: Mapping[Coordinates, OpenRequest], path: str) -> str | None:
+    """Return the marker cookie for *path*, if *detail* is a pending Handoff request."""
+    shown = None if ";" in path else _shown(detail, requests)
+    return (
+        None if shown is None else f"{COOKIE}={shown or 'not-open:'}; Path={path}; HttpOnly; SameSite=Strict"
+    )
+
+
+def place_of(detail: Any) -> Coordinates | None:
+    """Return the task instance key in a HITL detail."""
+    task = detail.get("task_instance") if isinstance(detail, Mapping) else None
+    if not isinstance(task, Mapping):
+        return None
+    iteration = (task.get("loop_iteration") or {}).get("iteration")
+    return task["dag_id"], task["dag_run_id"], task["task_id"], task["map_index"], iteration
+
+
+def _shown(detail: Any, requests: Mapping[Coordinates, OpenRequest]) -> str | None:
+    """Return a pending request's marker, or an empty string if *detail* is already outdated."""
+    place = place_of(detail)
+    request = requests.get(place) if place else None
+    if request is None or detail.get("response_received"):
+        return None
+    if request.status not in (RequestStatus.OPEN, RequestStatus.BUSY):
+        return None
+    task, record = detail["task_instance"], request.record
+    # Airflow's endpoint for a specific try returns no ID.
+    same = str(task["id"]) == record.ti_id if "id" in task else task.get("try_number") == record.try_number
+    # Python 3.10 cannot parse the Z.
+    asked_at = datetime.fromisoformat(detail["created_at"].replace("Z", "+00:00"))
+    return mark(request) if same and record.row and asked_at == record.row.created_at else ""

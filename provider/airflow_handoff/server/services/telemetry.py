@@ -1,0 +1,119 @@
+"""Metrics for answers and pending requests. They contain only IDs and numbers."""
+
+from __future__ import annotations
+
+import functools
+import logging
+import threading
+from datetime import datetime, timezone
+
+from airflow_handoff._airflow import metrics
+from airflow_handoff._store import answers, inbox
+from airflow_handoff.compat import settings
+from airflow_handoff.hitl.question import APPROVE
+from airflow_handoff.hitl.state import Event, RequestState
+from airflow_handoff.hitl.verdict import Approved, Counted, Decision, Rejected, Revised
+from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.validation import Submission
+
+log = logging.getLogger(__name__)
+
+#: Counts accepted answers, by channel and outcome.
+ANSWERS = "handoff.answers"
+#: The time from the creation of a request to an accepted answer.
+WAITED = "handoff.waited"
+#: Counts invalid or denied answers, by error code.
+REFUSED = "handoff.refused"
+#: Counts answers that were delayed, by cause.
+HELD = "handoff.held"
+
+#: The number of pending requests, per Dag.
+PENDING = "handoff.pending"
+#: The age of the oldest of them in seconds, per Dag.
+OLDEST = "handoff.oldest_pending"
+#: The number of pending requests whose assignees are all deactivated, per Dag.
+ABANDONED = "handoff.abandoned"
+
+
+def taken(request: OpenRequest, given: Submission, decided: Decision | None) -> None:
+    """Count an answer that was written."""
+    outcome = _outcome(request, given.chosen_options, decided)
+    metrics.incr(ANSWERS, {"channel": given.channel, "outcome": outcome})
+    state, row = request.state, request.record.row
+    # Prefer asked_at, because each vote updates the row's created_at.
+    if asked_at := (state and state.asked_at) or (row and row.created_at):
+        waited = datetime.now(timezone.utc) - asked_at
+        metrics.timing(WAITED, waited, {"kind": state.kind if state else "foreign"})
+
+
+def refused(code: str) -> None:
+    """Count an invalid or denied answer by its error code."""
+    metrics.incr(REFUSED, {"reason": code})
+
+
+def held(why: str) -> None:
+    """Count a delayed answer."""
+    metrics.incr(HELD, {"why": why})
+
+
+def note_refusal(request: OpenRequest, code: str) -> None:
+    """Add an invalid or denied answer to the request's trace. Blocks on the row lock."""
+    record, kwargs = request.record, request.record.next_kwargs
+    event = Event(at=datetime.now(timezone.utc), name="refused", detail=code)
+    try:
+        # If the request has changed in between, only this event is lost.
+        answers.replace_kwargs(record.ti_id, kwargs, RequestState.amended(kwargs, event=event))
+    except Exception:
+        log.warning("Could not add the invalid answer to the trace of %s", record.task_id, exc_info=True)
+
+
+def _outcome(request: OpenRequest, chosen: tuple[str, ...], decided: Decision | None) -> str:
+    if isinstance(decided, Counted):
+        ends = {Approved: "approved", Rejected: "rejected", Revised: "revised"}
+        return ends.get(type(decided), "voted")
+    if request.state is not None and request.state.kind == "approval":
+        return "approved" if APPROVE in chosen else "rejected"
+    return "answered"
+
+
+@functools.cache
+def start_gauges() -> threading.Thread | None:
+    """Start the thread that sets the gauges, unless metrics or gauges are off."""
+    interval = settings.number("metrics_interval")
+    if interval <= 0 or not metrics.are_on():
+        return None
+    thread = threading.Thread(target=_gauge_for_ever, args=(interval,), name="handoff-gauges", daemon=True)
+    thread.start()
+    return thread
+
+
+def _gauge_for_ever(interval: float) -> None:
+    pause, known = threading.Event(), frozenset[str]()
+    while not pause.wait(interval):
+        try:
+            known = gauge(known)
+        except Exception:
+            log.warning("Could not update the pending request gauges", exc_info=True)
+
+
+def gauge(known: frozenset[str]) -> frozenset[str]:
+    """Set the gauges once. Blocks on the database.
+
+    :param known: The previous result. Dags that no longer have pending requests are reset to 0.
+    :returns: The Dags with pending requests.
+    """
+    now = datetime.now(timezone.utc)
+    found = inbox.waiting_by_dag()
+    ages = {dag_id: max((now - oldest).total_seconds(), 0.0) for dag_id, (_, oldest) in found.items()}
+    metrics.gauge(PENDING, sum(number for number, _ in found.values()), {})
+    metrics.gauge(OLDEST, max(ages.values(), default=0.0), {})
+    left = {
+        dag_id: number for dag_id, (number, _) in inbox.waiting_by_dag(inbox.abandoned(list(found))).items()
+    }
+    metrics.gauge(ABANDONED, sum(left.values()), {})
+    for dag_id in {*found, *known}:
+        tags = {"dag_id": dag_id}
+        metrics.gauge(PENDING, found[dag_id][0] if dag_id in found else 0, tags)
+        metrics.gauge(OLDEST, ages.get(dag_id, 0.0), tags)
+        metrics.gauge(ABANDONED, left.get(dag_id, 0), tags)
+    return frozenset(found)

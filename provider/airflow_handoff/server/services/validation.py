@@ -1,0 +1,242 @@
+"""Validate an answer against the current request, and explain why it is not accepted."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime, timezone
+from typing import Any
+from uuid import uuid4
+
+from airflow_handoff._airflow import apiserver
+from airflow_handoff.hitl.links import required_actions_url
+from airflow_handoff.hitl.people import open_to
+from airflow_handoff.hitl.question import Answer, FormField, Respondent
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.verdict import Decision, Refused, allowed, decide
+from airflow_handoff.hitl.votes import describe_vote
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.services import shown_question
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.respondents import (
+    SignedUser,
+    barred,
+    may_answer,
+    respondent,
+    with_exclusions,
+)
+
+#: The HTTP status for each validation failure.
+STATUS = {"answer": 400, "voted": 409, "excluded": 403, "not_assigned": 403, "person": 403}
+
+_ENDED = {"failed": "has failed", "success": "was marked a success", "skipped": "was skipped"}
+
+
+@dataclass(frozen=True)
+class Submission:
+    """A submitted answer.
+
+    :param user: The auth manager's user, or a :class:`SignedUser`.
+    :param channel: ``airflow`` for the Airflow UI and API, or the name of a Handoff endpoint.
+    :param expected: Identifies the question that the user saw: any of ``digest``, ``try_number``, ``ti_id``,
+        ``created_at``, ``blanks`` (see ``shown_question.py``) and ``asked_at`` (sent by Airflow 3.4 clients).
+    :param facts: Extra fields for the audit log entry. If set, the form values are not logged.
+    """
+
+    user: Any
+    chosen_options: tuple[str, ...]
+    params_input: Mapping[str, Any]
+    channel: str
+    expected: Mapping[str, Any] = field(default_factory=dict)
+    facts: Mapping[str, Any] = field(default_factory=dict)
+
+    @property
+    def person(self) -> Respondent:
+        """The user as a respondent."""
+        return respondent(self.user)
+
+    @property
+    def values(self) -> dict[str, Any]:
+        """The request body for Airflow's answer endpoint."""
+        return {"chosen_options": list(self.chosen_options), "params_input": dict(self.params_input)}
+
+
+def evaluate_answer(request: OpenRequest, given: Submission) -> Decision | None:
+    """Validate an answer and return the decision. Blocks on the database.
+
+    :returns: ``None`` for another provider's request, which Airflow validates on write.
+    :raises ApiError: If the answer is not accepted. The request is unchanged.
+    """
+    user = given.user
+    refuse_if_closed(request)
+    if request.record.dag_gone and request.status is RequestStatus.OPEN:
+        raise ApiError(
+            409,
+            f"Dag {request.record.dag_id} was not found, so the task cannot resume. The request stays "
+            "pending and can be answered when the Dag file is restored.",
+            code="dag_gone",
+        )
+    if not _was_read(request, given.expected):
+        raise asked_again(request)
+    # For logged-in users, Airflow's endpoint checks permissions on write.
+    if isinstance(user, SignedUser) and (reason := barred(user, request.record.dag_id)):
+        raise ApiError(403, reason, code="barred")
+    if request.state is None:
+        return None
+    state, now = with_exclusions(user, request.state), datetime.now(timezone.utc)
+    answer = Answer(
+        chosen_options=given.chosen_options,
+        params_input=dict(given.params_input),
+        respondent=given.person,
+        channel=given.channel,
+    )
+    decided = decide(state, answer, now, admitted=may_answer(user, open_to(state, now)))
+    if not isinstance(decided, Refused):
+        return decided
+    status, text = STATUS[decided.because], " ".join(decided.reasons)
+    if status == 400:
+        raise ApiError(400, text, reasons=list(decided.reasons), allowed=allowed(request.state.question))
+    raise ApiError(status, sentence(text) if decided.because == "voted" else text, code=decided.because)
+
+
+def sentence(text: str) -> str:
+    """Capitalize a reason."""
+    return f"{text[:1].upper()}{text[1:]}"
+
+
+def refuse_if_closed(request: OpenRequest) -> None:
+    """Raise if the request is no longer pending or does not exist yet."""
+    status, row = request.status, request.record.row
+    if status in (RequestStatus.ANSWERED, RequestStatus.OVER) and row is not None and row.responded_at:
+        by = (row.responded_by or {}).get("name") or "the system"
+        at = row.responded_at.astimezone(timezone.utc).isoformat(timespec="seconds").replace("+00:00", "Z")
+        said = f"This request has already been answered by {by} at {at}."
+        raise ApiError(409, said, code="answered", answered_by=by, answered_at=at)
+    if status is RequestStatus.OVER:
+        raise ApiError(409, over(request))
+    if status is RequestStatus.NOT_ASKED:
+        if row is None:
+            raise ApiError(404, f"Task {request.record.task_id} has not created a request yet.")
+        raise ApiError(
+            409, "This request is not open yet. Its task was cleared or retried and will ask again."
+        )
+
+
+def over(request: OpenRequest) -> str:
+    """Explain that a request's task finished without an answer."""
+    state = str(request.record.state)
+    return f"This request is no longer open: its task {_ENDED.get(state, f'is {state}')}."
+
+
+def asked_again(request: OpenRequest) -> ApiError:
+    """Return the error for an answer to an outdated question."""
+    try:
+        refuse_if_closed(request)
+    except ApiError as refused:
+        return refused
+    page = _page_of(request)
+    return ApiError(
+        409,
+        f"This request was asked again after you loaded it. Review the current version: {page}",
+        open=page,
+        code="asked_again",
+        try_number=request.record.try_number,
+        digest=request.digest,
+    )
+
+
+def _page_of(request: OpenRequest) -> str:
+    """Return the request's URL in the Airflow UI, or its path if there is no base URL."""
+    record = request.record
+    base = apiserver.base_url()
+    absolute = base.startswith(("http://", "https://"))
+    url = required_actions_url(
+        base if absolute else "http://airflow.invalid",
+        dag_id=record.dag_id,
+        run_id=record.run_id,
+        task_id=record.task_id,
+        map_index=record.map_index,
+        region=record.region.query if record.region and record.iteration else None,
+    )
+    return url if absolute else url.removeprefix("http://airflow.invalid")
+
+
+def _was_read(request: OpenRequest, expected: Mapping[str, Any]) -> bool:
+    """Return whether the markers sent by the client, if any, match the pending question."""
+    record, row = request.record, request.record.row
+    known = {
+        "digest": request.digest,
+        "try_number": record.try_number,
+        "ti_id": record.ti_id,
+        "created_at": row and row.created_at.isoformat(),
+    }
+    facts = {name: value for name, value in expected.items() if value is not None}
+    blanks, asked_at = facts.pop("blanks", None), facts.pop("asked_at", None)
+    return (
+        (blanks is None or shown_question.shows(request, blanks))
+        and (asked_at is None or _was_open_at(request, asked_at))
+        and all(known[name] == value for name, value in facts.items())
+    )
+
+
+def _was_open_at(request: OpenRequest, asked_at: datetime) -> bool:
+    """Return whether the current question was pending at *asked_at*. Votes update ``created_at``."""
+    row, state = request.record.row, request.state
+    if row is None or asked_at == row.created_at:
+        return row is not None
+    first = state.asked_at if state is not None and state.votes else None
+    return first is not None and first <= asked_at < row.created_at
+
+
+@dataclass(frozen=True)
+class Obstacle:
+    """The options that a user cannot choose, and the reason. Both are empty if there are none."""
+
+    why: str = ""
+    options: tuple[str, ...] = ()
+
+
+def obstacle(request: OpenRequest, user: Any) -> Obstacle:
+    """Find the options that *user* cannot choose with any form values. Blocks on the database."""
+    question, dag_id = request.question, request.record.dag_id
+    state = request.state and with_exclusions(user, request.state)
+    by_link, person, now = isinstance(user, SignedUser), respondent(user), datetime.now(timezone.utc)
+    if not by_link and not apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id):
+        text = f"You can view this request, but do not have permission to answer requests of Dag {dag_id}."
+        return Obstacle(text, question.options)
+    people = question.assigned_users if state is None else open_to(state, now)
+    is_excluded = state is not None and state.policy is not None and state.policy.excludes(person)
+    if not is_excluded and not may_answer(user, people):
+        names = ", ".join(person.name for person in people)
+        if by_link or not request.may_name_others(now):
+            return Obstacle(f"You cannot answer this request. It is assigned to {names}.", question.options)
+        return Obstacle(
+            f"This request is assigned to {names}. If you answer, your eligibility is checked again."
+        )
+    shut = {} if state is None else _denied_options(state, person, now)
+    why = next(iter(shut.values()), None) or (describe_vote(state, person) if state else None)
+    if why is None:
+        return Obstacle()
+    # Until it is decided, voters may change their vote.
+    more = "" if len(shut) == len(question.options) else " You may still change your mind."
+    more += "" if shut else " You may also approve other values in the form."
+    return Obstacle(f"{sentence(why)}{more}", tuple(shut))
+
+
+def _denied_options(state: RequestState, person: Respondent, now: datetime) -> dict[str, str]:
+    """Return the options that the policy denies to *person*, with the reasons."""
+    if state.policy is None:
+        return {}
+    # A voter may approve different values, so probe with a unique value in each editable field.
+    free = [name for name, field in state.question.form.items() if "const" not in field.schema]
+    form = {name: FormField(name=name, schema={}) for name in free}
+    question = state.question.model_copy(update={"form": form})
+    rules = state.policy.model_copy(update={"comment": None})
+    bare = state.model_copy(update={"question": question, "policy": rules})
+    other, found = dict.fromkeys(free, uuid4().hex), {}
+    for option in question.options:
+        answer = Answer(chosen_options=(option,), params_input=other, respondent=person)
+        decided = decide(bare, answer, now, admitted=True)
+        if isinstance(decided, Refused) and decided.because != "answer":
+            found[option] = " ".join(decided.reasons)
+    return found

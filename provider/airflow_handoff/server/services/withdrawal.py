@@ -1,0 +1,75 @@
+"""Let the requester withdraw a request, which fails its task using their Airflow permissions."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from starlette.concurrency import run_in_threadpool
+
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._store import records
+from airflow_handoff.hitl.state import WITHDRAWN
+from airflow_handoff.server.client import AirflowClient
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.services import audit
+from airflow_handoff.server.services.answer import wake
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.validation import asked_again, refuse_if_closed
+
+#: Event in Airflow's audit log.
+AUDIT_EVENT = "handoff_withdrawn"
+
+
+def may_withdraw(request: OpenRequest, user: Any) -> bool:
+    """Return whether *user* triggered the pending request's Dag run and may edit its tasks."""
+    record = request.record
+    mine = record.started_by is not None and record.started_by in apiserver.names(user)
+    return (
+        mine
+        and request.status is RequestStatus.OPEN
+        and apiserver.may_access(user, "PUT", "TASK_INSTANCE", record.dag_id)
+    )
+
+
+async def withdraw(request: OpenRequest, ti_id: str, note: str, user: Any, airflow: AirflowClient) -> None:
+    """Withdraw a request and fail its task.
+
+    If the task has sent notifications, it is resumed to announce the withdrawal, and then fails itself.
+
+    :param ti_id: The attempt whose request the caller saw.
+    :param note: A note for the audit log.
+    """
+    refuse_if_closed(request)
+    record = request.record
+    if record.ti_id != ti_id:
+        raise asked_again(request)
+    if said := await run_in_threadpool(withdrawn, request):
+        raise ApiError(409, said)
+    if not await run_in_threadpool(may_withdraw, request, user):
+        who = record.started_by or "unknown"
+        raise ApiError(403, f"Only the user who triggered this run ({who}) can withdraw its requests.")
+    name = str(user.get_name())
+    event = {"error": f"{name} has withdrawn it.", "error_type": WITHDRAWN, "by": name, "note": note}
+    told = request.state is not None and bool(request.state.told)
+    if not (told and await run_in_threadpool(wake, ti_id, event)):
+        reply = await airflow.call(
+            *("dags", record.dag_id, "dagRuns", record.run_id, "taskInstances", record.task_id),
+            str(record.map_index),
+            query=record.region.query if record.region else {},
+            patch={"new_state": "failed"},
+        )
+        if reply.status != 200:
+            raise ApiError(502, "Airflow could not stop the task. Check the API server log.")
+    said = json.dumps({"note": note, "ti_id": record.ti_id})
+    await run_in_threadpool(records.write_audit, AUDIT_EVENT, record, name, said)
+
+
+def withdrawn(request: OpenRequest) -> str | None:
+    """Describe who withdrew a request and why, if it was withdrawn. Blocks on the database."""
+    for line in audit.lines_of(request.place, AUDIT_EVENT, limit=100):
+        facts = audit.facts_of(line)
+        if facts.get("ti_id") == request.record.ti_id:
+            note = f" Note: {facts['note']}" if facts.get("note") else ""
+            return f"{line.who} withdrew this request on {line.when:%Y-%m-%d at %H:%M} UTC.{note}"
+    return None
