@@ -37,7 +37,6 @@ def compare(block: str) -> None:
             assert shown == wanted
 
 
-@pytest.mark.xfail(reason="The page still quotes the previous messages.")
 def test_the_session_is_as_it_is_shown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A block that names a file is that file; console blocks are run in turn."""
     monkeypatch.chdir(tmp_path)

@@ -1,4 +1,4 @@
-"""What a worker is options of a stub, out of the Dag as Airflow stores it."""
+"""Read the options of stub tasks from a serialized Dag."""
 
 from __future__ import annotations
 

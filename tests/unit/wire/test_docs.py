@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-import pytest
 from tests.unit.wire.vectors import VECTORS, read
 
 from airflow_handoff.wire.states import SUPERVISOR_TABLE, TASK_TABLE
@@ -13,7 +12,6 @@ from airflow_handoff.wire.states import SUPERVISOR_TABLE, TASK_TABLE
 PAGE = (Path(__file__).parents[3] / "docs" / "reference/wire-protocol.md").read_text()
 
 
-@pytest.mark.xfail(reason="The page still quotes the previous messages.")
 def test_the_examples_of_the_page_run() -> None:
     """Each block goes on where the one before ended."""
     names = {"startup_details": read(VECTORS / "StartupDetails.json")[0].decoded[1]}
