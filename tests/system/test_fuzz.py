@@ -185,11 +185,11 @@ def drop(*_: Any) -> Any:
 
 def test_no_input_harms_the_supervisor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each complete request has its reply, each violation ends the program once, and nothing is raised."""
-    from airflow_handoff.compat import coordinator
+    from airflow_handoff._airflow.supervisor import task
     from airflow_handoff.coordinators import run
 
     quiet = structlog.wrap_logger(structlog.ReturnLogger(), processors=[drop])
-    monkeypatch.setattr(coordinator, "_worker_log", quiet)
+    monkeypatch.setattr(task, "_worker_log", quiet)
     monkeypatch.setattr(run, "Host", Babbler)
     Babbler.inputs = Inputs(SEED)
     while Babbler.said < INPUTS:

@@ -6,9 +6,9 @@ import importlib.metadata
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
+from airflow_handoff._airflow.supervisor.config import HAS_COORDINATORS, configured
+from airflow_handoff._airflow.supervisor.limits import ignored_options
 from airflow_handoff.compat import settings
-from airflow_handoff.compat.foreign import HAS_COORDINATORS, configured
-from airflow_handoff.compat.limits import ignored_options
 from airflow_handoff.compat.queues import trouble
 from airflow_handoff.compat.secrets import link_keys
 from airflow_handoff.compat.versions import installed_airflow

@@ -39,7 +39,7 @@ def __getattr__(name: str) -> Any:
     found = getattr(importlib.import_module(f"{__name__}.base"), name)
     if "airflow.sdk.coordinators" not in sys.modules:
         return found
-    from airflow_handoff.compat.native import parser_of
+    from airflow_handoff._airflow.supervisor.native import parser_of
     from airflow_handoff.coordinators.parsing import parse_dag
 
     return parser_of(found, parse_dag)

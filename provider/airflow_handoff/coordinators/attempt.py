@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff.compat.coordinator import BadRequest, TaskSupervisor
-from airflow_handoff.compat.limits import ask_limit
+from airflow_handoff._airflow.supervisor.limits import ask_limit
+from airflow_handoff._airflow.supervisor.task import BadRequest, TaskSupervisor
 from airflow_handoff.coordinators.launch import Prepared, RunSettings, prepare_safely
 from airflow_handoff.coordinators.run import Run
 from airflow_handoff.coordinators.telemetry import ProgramRun

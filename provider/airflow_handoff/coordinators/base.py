@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from airflow_handoff.compat.foreign import (
+from airflow_handoff._airflow.supervisor.config import (
     HAS_COORDINATORS,
     BaseCoordinator,
     NoCoordinators,
@@ -21,7 +21,7 @@ from airflow_handoff.compat.foreign import (
     logging_environment,
     newest_schema_version,
 )
-from airflow_handoff.compat.native import is_native
+from airflow_handoff._airflow.supervisor.native import is_native
 from airflow_handoff.coordinators.arguments import check_accepts_arguments
 from airflow_handoff.coordinators.languages import (
     Executables,
@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from airflow_handoff.wire.requests import Terminal
 
 if HAS_COORDINATORS:  # Detect an incompatible Airflow at import time, before any task runs.
-    import airflow_handoff.compat.coordinator  # noqa: F401
+    import airflow_handoff._airflow.supervisor.task  # noqa: F401
 
 _INFO, _WARNING = 20, 30
 
@@ -217,7 +217,7 @@ class SubprocessCoordinator(Language, Coordinator):
         info, dag_file = kwargs.pop("bundle_info", None), kwargs.pop("dag_file", None)
         native = is_native(dag_file)  # the program that defines a Dag runs its tasks, too
         if native or self._needs_dag_bundle:
-            from airflow_handoff.compat.dagbundles import opened
+            from airflow_handoff._airflow.supervisor.dagbundles import opened
 
             bundle = held.enter_context(opened(info, None if native else self.dag_bundle_name))
             kwargs["roots"] = (bundle.path / dag_file if native else bundle.path,)

@@ -9,8 +9,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, NoReturn
 
-from airflow_handoff.compat.foreign import host_environment, logging_environment, newest_schema_version
-from airflow_handoff.compat.native import queue_of
+from airflow_handoff._airflow.supervisor.config import (
+    host_environment,
+    logging_environment,
+    newest_schema_version,
+)
+from airflow_handoff._airflow.supervisor.native import queue_of
 from airflow_handoff.exceptions import BundleError
 from airflow_handoff.process import allowed_environment
 

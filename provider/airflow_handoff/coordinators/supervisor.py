@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
-from airflow_handoff.compat.replies import BadRequest, Emit, Reply
+from airflow_handoff._airflow.supervisor.replies import BadRequest, Emit, Reply
 from airflow_handoff.coordinators.telemetry import ProgramRun
 from airflow_handoff.wire.messages import REQUESTS, InvalidMessage, parse_request, type_of
 from airflow_handoff.wire.requests import TERMINAL

@@ -11,9 +11,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from airflow_handoff._airflow.supervisor.config import known_schema_versions
 from airflow_handoff.bundles.index import Catalogue
 from airflow_handoff.compat import deployment
-from airflow_handoff.compat.foreign import known_schema_versions
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.coordinators.launch import SchemaRefused, apply_policy
 from airflow_handoff.doctor.finding import Finding

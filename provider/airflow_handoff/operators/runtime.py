@@ -20,15 +20,15 @@ from typing import TYPE_CHECKING, Any, ClassVar  # noqa: E402
 
 from airflow.sdk import BaseOperator  # noqa: E402
 
+from airflow_handoff._airflow.supervisor.config import configured  # noqa: E402
+from airflow_handoff._airflow.supervisor.replies import Reply  # noqa: E402
 from airflow_handoff.compat.errors import (  # noqa: E402
     AirflowException,
     AirflowFailException,
     AirflowRescheduleException,
     AirflowSkipException,
 )
-from airflow_handoff.compat.foreign import configured  # noqa: E402
 from airflow_handoff.compat.park import FAIL_METHOD, park, settle_time, wait_for  # noqa: E402
-from airflow_handoff.compat.replies import Reply  # noqa: E402
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory  # noqa: E402
 from airflow_handoff.coordinators.arguments import (  # noqa: E402
     InvalidArguments,
@@ -44,7 +44,7 @@ from airflow_handoff.suggestions import did_you_mean  # noqa: E402
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
-    from airflow_handoff.compat.bridge import TaskBridge
+    from airflow_handoff._airflow.supervisor.bridge import TaskBridge
     from airflow_handoff.coordinators.base import SubprocessCoordinator
     from airflow_handoff.coordinators.run import Ended, Run
 
@@ -144,7 +144,7 @@ class ExternalRuntimeOperator(BaseOperator):
         return self.arguments or {}
 
     def _run(self, context: Context, resumed: tuple[str, Mapping[str, Any]] | None) -> Any:
-        from airflow_handoff.compat.bridge import TaskBridge
+        from airflow_handoff._airflow.supervisor.bridge import TaskBridge
         from airflow_handoff.coordinators.run import Run
 
         ti: Any = context["ti"]
@@ -182,7 +182,7 @@ class ExternalRuntimeOperator(BaseOperator):
                 lambda: runtime.prepare(ti, bundle_info=bundle, arguments=tuple(arguments))
             )
             run.launch(runtime.settings, prepared, telemetry.launching)
-            from airflow_handoff.compat.bridge import startup_details  # while the program boots
+            from airflow_handoff._airflow.supervisor.bridge import startup_details  # while the program boots
             from airflow_handoff.coordinators.supervisor import AirflowSupervisor
 
             ended = run.serve(
@@ -196,7 +196,7 @@ class ExternalRuntimeOperator(BaseOperator):
 
     def _conclude(self, ended: Ended, airflow: _ResultCapture) -> Any:
         """Convert the program's outcome into the equivalent return value or Airflow exception."""
-        from airflow_handoff.compat.bridge import ending
+        from airflow_handoff._airflow.supervisor.bridge import ending
 
         report, body = ended.report, ended.body or {}
         if report is None:
@@ -219,7 +219,7 @@ class ExternalRuntimeOperator(BaseOperator):
         raise AirflowSkipException(f"The program reported {body.get('state')}.")
 
     def _suspend(self, kind: str, report: Any, body: Mapping[str, Any], bridge: Any) -> None:
-        from airflow_handoff.compat.bridge import revived
+        from airflow_handoff._airflow.supervisor.bridge import revived
 
         method = str(report.next_method)
         if kind == "DeferTask":

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow.inprocess import DagFileUnreadable
-from airflow_handoff.compat.native import is_native
+from airflow_handoff._airflow.supervisor.native import is_native
 from airflow_handoff.coordinators.base import ExecutableCoordinator
 from airflow_handoff.coordinators.launch import Launch
 from airflow_handoff.operators.runtime import RuntimeFunctionOperator, function_decorator

@@ -13,7 +13,7 @@ pytest.importorskip("airflow.providers.git", reason="programs in a Git bundle ne
 
 from airflow.dag_processing.bundles import manager
 
-from airflow_handoff.compat.dagbundles import opened
+from airflow_handoff._airflow.supervisor.dagbundles import opened
 
 
 def commit(repository: Path, word: str) -> str:

@@ -9,7 +9,7 @@ import pytest
 from airflow.sdk import DAG, Asset, task
 from airflow.serialization import serialized_objects
 
-from airflow_handoff.compat.limits import ignored_options
+from airflow_handoff._airflow.supervisor.limits import ignored_options
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 
 

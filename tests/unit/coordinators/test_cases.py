@@ -17,7 +17,7 @@ from typing import Any
 import psutil
 import pytest
 
-from airflow_handoff.compat.foreign import newest_schema_version
+from airflow_handoff._airflow.supervisor.config import newest_schema_version
 from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_TERMINATION_RECEIPT, HAS_TOLD_LIMIT
 from airflow_handoff.process import Host
 
@@ -726,7 +726,7 @@ def test_a_worker_without_a_process_left(stage: Any, monkeypatch: pytest.MonkeyP
 
 def test_a_log_that_cannot_be_written_ends_no_task() -> None:
     """A full disk loses the line and not the task."""
-    from airflow_handoff.compat import coordinator
+    from airflow_handoff._airflow.supervisor import task
 
     class Full:
         """A logger on a full disk."""
@@ -739,7 +739,7 @@ def test_a_log_that_cannot_be_written_ends_no_task() -> None:
             raise OSError(errno.ENOSPC, "No space left on device")
 
     logger = Full()
-    coordinator._emitter((logger,))(20, "a line", {"a": 1})
+    task._emitter((logger,))(20, "a line", {"a": 1})
     assert logger.tried == 2
 
 

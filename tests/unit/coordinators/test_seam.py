@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from airflow_handoff.compat.foreign import newest_schema_version
+from airflow_handoff._airflow.supervisor.config import newest_schema_version
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.exceptions import EnvironmentUnfit
 
@@ -47,7 +47,7 @@ def test_no_code_of_airflows_own_coordinators_runs(tmp_path: Path) -> None:
 @needs_33
 def test_a_moved_hook_is_said_in_a_sentence() -> None:
     """An Airflow that moved a hook is met with its name and what to do."""
-    from airflow_handoff.compat.coordinator import probe
+    from airflow_handoff._airflow.supervisor.task import probe
 
     class Moved:
         def _handle_request(self, msg: object) -> None: ...
@@ -150,7 +150,7 @@ def test_only_what_differs_is_translated() -> None:
     """Of what a program of an older schema sends and gets, most is the same in both."""
     from airflow.sdk.execution_time import comms
 
-    from airflow_handoff.compat.coordinator import _differs
+    from airflow_handoff._airflow.supervisor.task import _differs
 
     differs = {
         name

@@ -17,8 +17,8 @@ import jwt
 from starlette.requests import Request
 
 from airflow_handoff._airflow import accounts
+from airflow_handoff._airflow.supervisor import limits
 from airflow_handoff._store import notes, records
-from airflow_handoff.compat import limits
 from airflow_handoff.hitl.delegation import HANDED_OVER
 from airflow_handoff.hitl.question import COMMENT, SEEN, Respondent
 from airflow_handoff.hitl.revocations import LEFT_AMONG, people_of

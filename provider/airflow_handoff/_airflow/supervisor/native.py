@@ -51,7 +51,7 @@ def _parse_where_unsaid(ours: str) -> None:
     """
     from airflow.sdk.execution_time.coordinator import CoordinatorManager, InvalidCoordinatorError
 
-    from airflow_handoff.compat.foreign import configured
+    from airflow_handoff._airflow.supervisor.config import configured
 
     airflows = CoordinatorManager.get_dag_parsing_coordinator_key
 

@@ -23,7 +23,7 @@ from airflow.sdk.execution_time import task_runner as _runner
 from airflow.sdk.log import mask_secret
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
-from airflow_handoff.compat.replies import (
+from airflow_handoff._airflow.supervisor.replies import (
     Emit,
     Reply,
     completed,

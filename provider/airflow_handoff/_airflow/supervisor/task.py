@@ -15,13 +15,13 @@ from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime, timezone
 from typing import Any
 
-from airflow_handoff.compat.foreign import (
+from airflow_handoff._airflow.supervisor.config import (
     HAS_COORDINATORS,
     BaseCoordinator,
     NoCoordinators,
     newest_schema_version,
 )
-from airflow_handoff.compat.replies import (
+from airflow_handoff._airflow.supervisor.replies import (
     BadRequest,
     Emit,
     Reply,

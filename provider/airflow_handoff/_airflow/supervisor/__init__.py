@@ -1,0 +1,1 @@
+"""Adapters for the private parts of Airflow that supervise non-Python tasks."""
