@@ -33,8 +33,8 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from tests.system.stack import NEWEST, Stack  # noqa: E402
-from tests.system.standalone import Standalone  # noqa: E402
+from dev.stack import NEWEST, Stack  # noqa: E402
+from dev.standalone import Standalone  # noqa: E402
 
 RESULTS = ROOT / "benchmarks" / "results" / "answers.json"
 DAGS = ROOT / "tests" / "system" / "dags"

@@ -32,7 +32,7 @@ import psutil
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from tests.system.stack import NEWEST, Stack  # noqa: E402
+from dev.stack import NEWEST, Stack  # noqa: E402
 
 DAGS = Path(os.environ.get("HANDOFF_BENCH_DAGS", ROOT / "benchmarks" / "dags"))
 RESULTS = ROOT / "benchmarks" / "results" / "hitl.json"

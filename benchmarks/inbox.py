@@ -23,7 +23,7 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from tests.system.stack import NEWEST, VERSIONS, Stack  # noqa: E402
+from dev.stack import NEWEST, VERSIONS, Stack  # noqa: E402
 
 RESULTS = ROOT / "benchmarks" / "results" / "inbox.json"
 BAR, TIMES = 1.0, 10
@@ -31,7 +31,7 @@ BAR, TIMES = 1.0, 10
 SEED = """
 import sys
 sys.path.insert(0, {root!r})
-from tests.unit.server import rows
+from dev import rows
 from airflow_handoff.hitl.question import Respondent
 for number in range(20):
     rows.add_dag(f"dag_{{number:02d}}")

@@ -30,7 +30,7 @@ import msgspec
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from tests.system.stack import VERSIONS, Stack  # noqa: E402
+from dev.stack import VERSIONS, Stack  # noqa: E402
 
 RESULT = ROOT / "benchmarks" / "results" / "runtime.json"
 DAGS = ("runtime_bench", "runtime_bench_turned")

@@ -50,7 +50,7 @@ def without() -> Iterator[None]:
 def pairs(rounds: int) -> dict[str, float]:
     """Measure in this process and return seconds a request, medians."""
     from airflow.sdk import DAG
-    from tests.unit.operators.harness import supervised
+    from dev.harness import supervised
 
     from airflow_handoff.operators.hitl import ApprovalOperator
 

@@ -27,9 +27,9 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from tests.system.node import NODE  # noqa: E402
-from tests.system.rest import StackError  # noqa: E402
-from tests.system.stack import NEWEST, VERSIONS, Stack  # noqa: E402
+from dev.node import NODE  # noqa: E402
+from dev.rest import StackError  # noqa: E402
+from dev.stack import NEWEST, VERSIONS, Stack  # noqa: E402
 
 from airflow_handoff.hitl.links import answer_page_url, signed_link_url  # noqa: E402 - after the path is set
 from airflow_handoff.hitl.question import Respondent  # noqa: E402

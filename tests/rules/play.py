@@ -18,8 +18,8 @@ from typing import Any
 import pytest
 import yaml
 from airflow.sdk import DAG, Param
+from dev.harness import PARKED, TIMEOUT, Driver, Outcome
 from msgspec.structs import replace
-from tests.unit.operators.harness import PARKED, TIMEOUT, Driver, Outcome
 
 from airflow_handoff.hitl import verdict
 from airflow_handoff.hitl.policy import EscalationStep, Group

@@ -13,8 +13,7 @@ from types import TracebackType
 from typing import Any, TypeVar
 
 import httpx
-
-from tests.system.processes import Component, end, free_port
+from dev.processes import Component, end, free_port
 
 T = TypeVar("T")
 TAB, ENTER, SPACE, DOWN = "\ue004", "\ue007", " ", "\ue015"

@@ -36,14 +36,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from dev.rest import StackError, TaskKey
+from dev.services import has_tool
+from dev.stack import NEWEST, ROOT, VERSIONS, Stack
 
 from tests.collector import Collector, collecting
 from tests.system.foreign import FOREIGN_ENV, PROGRAMS, QUEUES
 from tests.system.keys import LINK_KEY
 from tests.system.languages import available
-from tests.system.rest import StackError, TaskKey
-from tests.system.services import has_tool
-from tests.system.stack import NEWEST, ROOT, VERSIONS, Stack
 from tests.system.together import Together, takes_part
 
 #: Runs programs and waits for people as 3.1 does; what else differs there the unit tests show.

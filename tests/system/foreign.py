@@ -9,8 +9,8 @@ import shutil
 import sys
 from pathlib import Path
 
-from tests.system.node import NODE
-from tests.system.stack import ROOT
+from dev.node import NODE
+from dev.stack import ROOT
 
 #: Where the tests of published SDKs build: inside the checkout, ignored by git, kept between runs.
 CACHE = ROOT / ".airflow" / "languages"

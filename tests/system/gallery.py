@@ -18,14 +18,15 @@ from typing import Any
 from urllib.parse import urlencode
 
 import uvicorn
+from dev import rows
+from dev.processes import free_port
 
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import FormField, Question, Respondent, Vote
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys
 from tests.system.keys import LINK_KEY
 from tests.system.pages import EVIL
-from tests.system.processes import free_port
-from tests.unit.server import conftest, rows
+from tests.unit.server import conftest
 
 RUN = "manual__2026-07-01T10:00:00+00:00"
 HOURS = timedelta(hours=3)

@@ -13,9 +13,9 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import pytest
+from dev.node import NODE
 
 from tests.system.foreign import CACHE, SOURCES
-from tests.system.node import NODE
 
 SCHEMA = "2026-06-16"
 GO_SDK = "github.com/apache/airflow/go-sdk"

@@ -15,12 +15,12 @@ from typing import Any
 from urllib.parse import urlencode
 
 import httpx
+from dev.stack import ROOT, Stack
 
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys
 from tests.system.browser import TAB, Browser
 from tests.system.keys import LINK_KEY
-from tests.system.stack import ROOT, Stack
 
 DESK, PHONE = 1400, 360
 SHOTS = Path(os.environ.get("HANDOFF_SHOTS", ROOT / ".shots"))

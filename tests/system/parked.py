@@ -15,9 +15,8 @@ from typing import Any
 
 import httpx
 import sqlalchemy
-
-from tests.system.services import Postgres
-from tests.system.stack import ROOT, Stack
+from dev.services import Postgres
+from dev.stack import ROOT, Stack
 
 PARKED = ROOT / "tests" / "parked"
 

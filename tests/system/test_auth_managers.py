@@ -18,11 +18,11 @@ from urllib.parse import urlencode
 
 import httpx
 import pytest
+from dev.stack import Stack
 
 from tests.collector import Collector, Span, collecting
 from tests.system.conftest import SETTLE
 from tests.system.keys import LINK_KEY
-from tests.system.stack import Stack
 
 pytestmark = pytest.mark.full
 HERE = Path(__file__).parent

@@ -12,11 +12,11 @@ from typing import Any
 from urllib.parse import urlsplit
 
 import pytest
+from dev.stack import ROOT
 
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.callback import Address
 from airflow_handoff.hitl.token import LinkKeys
-from tests.system.stack import ROOT
 
 DAG = "callbacks_flows"
 SCRIPT = next(

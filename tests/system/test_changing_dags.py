@@ -10,9 +10,9 @@ from typing import Any
 
 import httpx
 import pytest
+from dev.stack import Stack
 
 from tests.system.conftest import Run
-from tests.system.stack import Stack
 
 pytestmark = pytest.mark.since("3.3")
 

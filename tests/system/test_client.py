@@ -11,10 +11,10 @@ import sys
 from typing import Any
 
 import pytest
+from dev.stack import Stack
 
 from airflow_handoff.client import HandoffClient, RunInterrupted
 from airflow_handoff.client.errors import RunFailed
-from tests.system.stack import Stack
 
 HANDOFF = [sys.executable, "-m", "airflow_handoff.cli"]
 

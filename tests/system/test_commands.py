@@ -13,9 +13,9 @@ from pathlib import Path
 import httpx
 import pytest
 import yaml
+from dev.stack import ROOT, Stack
 
 from tests.system.conftest import SETTINGS
-from tests.system.stack import ROOT, Stack
 from tests.system.test_client import environment
 
 PRICES = ROOT / "example_dags" / "prices_runtime.py"

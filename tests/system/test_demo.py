@@ -15,8 +15,7 @@ from contextlib import contextmanager
 import httpx
 import psutil
 import pytest
-
-from tests.system.stack import ROOT
+from dev.stack import ROOT
 
 DEMO = [sys.executable, str(ROOT / "scripts" / "demo.py")]
 PATIENCE = 400.0

@@ -10,8 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-
-from tests.system.stack import ROOT, Stack
+from dev.stack import ROOT, Stack
 
 
 @pytest.mark.smoke

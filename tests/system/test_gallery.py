@@ -13,11 +13,11 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from dev.stack import ROOT
 
 from tests.system.browser import DOWN, ENTER, SPACE, Browser
 from tests.system.languages import available, run
 from tests.system.pages import EVIL, faults, keep, walk
-from tests.system.stack import ROOT
 
 pytestmark = pytest.mark.needs("chromium", "chromedriver")
 

@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from dev.stack import Stack
 
 from tests.system.parked import PARKED, answer_by_link, database
-from tests.system.stack import Stack
 
 KEY = "throwaway-key-of-the-parked-data"
 USERS = {"admin": "admin", "ada": "user", "grace": "user", "mira": "user"}

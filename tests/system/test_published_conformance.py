@@ -7,10 +7,11 @@ import os
 import re
 import shutil
 
+from dev.node import NODE
+
 from airflow_handoff.conformance.session import conform
 from tests.system.foreign import CACHE, ROOT, SOURCES
 from tests.system.languages import available, run
-from tests.system.node import NODE
 
 
 def build():

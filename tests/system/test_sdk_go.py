@@ -7,10 +7,10 @@ import shutil
 import subprocess
 
 import pytest
+from dev.stack import NEWEST, ROOT
 
 from tests.system.foreign import CACHE
 from tests.system.languages import available, run, tool
-from tests.system.stack import NEWEST, ROOT
 
 pytestmark = pytest.mark.since("3.3")
 

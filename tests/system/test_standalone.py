@@ -5,8 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-
-from tests.system.standalone import Standalone
+from dev.standalone import Standalone
 
 COUNT = 16
 

@@ -9,6 +9,7 @@ from typing import Any, get_args
 
 import httpx
 import pytest
+from dev.rest import StackError
 
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.callback import Address
@@ -16,7 +17,6 @@ from airflow_handoff.hitl.state import EventName
 from airflow_handoff.hitl.token import LinkKeys
 from tests.collector import Collector, Span
 from tests.system.keys import LINK_KEY
-from tests.system.rest import StackError
 
 MARKER = "MARKER"
 #: Where Airflow's audit log keeps what a person has answered, see docs/operations/observability.md.

@@ -7,11 +7,11 @@ from functools import partial
 
 import httpx
 import pytest
+from dev.stack import Stack
 
 from tests.parked.d1a843a.deployment import build_dags, deployment
 from tests.system.languages import available
 from tests.system.parked import answer_by_link, database
-from tests.system.stack import Stack
 
 RUN = ("upgrade", "may")
 

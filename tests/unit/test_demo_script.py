@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from dev.rest import StackError
 from scripts import demo
-from tests.system.rest import StackError
 
 
 class StackDouble:

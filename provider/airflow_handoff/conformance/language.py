@@ -205,12 +205,12 @@ from __future__ import annotations
 import shutil
 
 import pytest
+from dev.stack import ROOT
 
 from airflow_handoff.bundles.metadata import BundleMetadata, DagEntry, Sdk
 from airflow_handoff.bundles.readers import pack_executable
 from tests.system.foreign import CACHE
 from tests.system.languages import SCHEMA, available, run
-from tests.system.stack import ROOT
 
 pytestmark = pytest.mark.since("3.3")
 

@@ -7,8 +7,8 @@ import shutil
 import sys
 from pathlib import Path
 
+from dev.stack import ROOT, Stack
 from tests.system.languages import run, tool
-from tests.system.stack import ROOT, Stack
 
 HERE = Path(__file__).parent
 USERS = {"admin": "admin", "ada": "user", "grace": "user", "mira": "user", "olaf": "user"}

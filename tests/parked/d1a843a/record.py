@@ -10,7 +10,7 @@ import tempfile
 from pathlib import Path
 
 from deployment import HERE, build_dags, deployment
-from tests.system.stack import ROOT, Stack
+from dev.stack import ROOT, Stack
 
 RUN = "/handoff/v1/dags/upgrade/runs/may"
 #: Filled by ``airflow db migrate``.

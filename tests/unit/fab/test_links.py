@@ -10,12 +10,12 @@ from typing import Any
 import httpx
 import jwt
 import pytest
+from dev import rows
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import JSONResponse
 from starlette.routing import Route
 from tests.unit.fab import accounts
-from tests.unit.server import rows
 from tests.unit.server.conftest import Api
 from tests.unit.server.test_pages import form_of, send
 

@@ -9,7 +9,7 @@ from airflow.models.serialized_dag import SerializedDagModel
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, TaskGroup
 from airflow.serialization.serialized_objects import LazyDeserializedDAG
-from tests.unit.server import rows
+from dev import rows
 from tests.unit.server.conftest import Api
 
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT

@@ -14,8 +14,8 @@ import pytest
 from airflow.models.serialized_dag import SerializedDagModel
 from airflow.sdk import DAG
 from airflow.serialization.serialized_objects import LazyDeserializedDAG
+from dev import rows
 from tests.system.auth_managers.groups_auth_manager import GroupsAuthManager
-from tests.unit.server import rows
 from tests.unit.server.conftest import ROOT_PATH, Api
 from tests.unit.server.test_pages import form_of, send
 

@@ -18,9 +18,9 @@ import pytest
 pytest.importorskip("airflow.sdk", reason="needs Airflow")
 
 from airflow.sdk import DAG
+from dev.harness import TIMEOUT, event, supervised
 from tests.rules.play import aged, parked_with
 from tests.unit.notifications.receivers import mail_server, web_server
-from tests.unit.operators.harness import TIMEOUT, event, supervised
 
 from airflow_handoff.hitl.policy import EscalationStep
 from airflow_handoff.hitl.question import Question, Respondent

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from tests.unit.operators.harness import Driver, supervised
+from dev.harness import Driver, supervised
 
 
 @pytest.fixture

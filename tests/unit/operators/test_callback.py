@@ -9,7 +9,7 @@ from typing import Any
 import pydantic
 import pytest
 from airflow.sdk import DAG
-from tests.unit.operators.harness import PARKED, RUN_ID, Driver, event
+from dev.harness import PARKED, RUN_ID, Driver, event
 
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import callback

@@ -11,7 +11,7 @@ import airflow.providers.standard
 import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, BaseOperator, Param
-from tests.unit.operators.harness import ADA, PARKED, TIMEOUT, Driver, event
+from dev.harness import ADA, PARKED, TIMEOUT, Driver, event
 
 from airflow_handoff.operators import hitl as ours
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from airflow.sdk import DAG
-from tests.unit.operators.harness import ADA, PARKED, TIMEOUT, WHEN, Driver, Outcome, event
+from dev.harness import ADA, PARKED, TIMEOUT, WHEN, Driver, Outcome, event
 
 from airflow_handoff.hitl import callback
 from airflow_handoff.operators.callback import ExternalCallbackOperator

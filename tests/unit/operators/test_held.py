@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG
+from dev.harness import PARKED, TIMEOUT, Driver, Outcome, event
 from pydantic import BaseModel
-from tests.unit.operators.harness import PARKED, TIMEOUT, Driver, Outcome, event
 
 from airflow_handoff.hitl import callback
 from airflow_handoff.operators.callback import ExternalCallbackOperator

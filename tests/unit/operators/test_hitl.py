@@ -16,7 +16,7 @@ from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, BaseNotifier, BaseOperator, Param, TaskGroup
 from airflow.sdk.bases.xcom import BaseXCom
 from airflow.sdk.execution_time import task_runner, xcom
-from tests.unit.operators.harness import ADA, PARKED, TIMEOUT, WHEN, Driver, event
+from dev.harness import ADA, PARKED, TIMEOUT, WHEN, Driver, event
 
 from airflow_handoff.compat.errors import AirflowFailException, AirflowProviderDeprecationWarning
 from airflow_handoff.exceptions import InvalidQuestion

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from airflow.sdk import DAG, BaseOperator, TaskGroup
-from tests.unit.operators.harness import ADA, PARKED, TIMEOUT, Driver, Outcome, event
+from dev.harness import ADA, PARKED, TIMEOUT, Driver, Outcome, event
 
 from airflow_handoff._airflow import traces
 from airflow_handoff.decorators import Question

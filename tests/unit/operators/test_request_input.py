@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, Param, task
-from tests.unit.operators.harness import ADA, PARKED, TIMEOUT, WHEN, Driver, Outcome, event
+from dev.harness import ADA, PARKED, TIMEOUT, WHEN, Driver, Outcome, event
 
 from airflow_handoff.decorators import ask, once
 from airflow_handoff.operators import hitl as ours

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from dev.harness import Driver
 from tests.rules import play
-from tests.unit.operators.harness import Driver
 
 
 @pytest.mark.parametrize("case", play.cases())

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from airflow.sdk import DAG
 from airflow.sdk.execution_time import comms
-from tests.unit.operators.harness import PARKED, Driver, event
+from dev.harness import PARKED, Driver, event
 
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.operators.hitl import HITLOperator

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from airflow.sdk import DAG
-from tests.unit.operators.harness import Driver
+from dev.harness import Driver
 
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.operators.hitl import HITLOperator

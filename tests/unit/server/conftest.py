@@ -172,7 +172,7 @@ def create_app() -> tuple[Any, Any]:
 @pytest.fixture
 def dag_id(request: pytest.FixtureRequest, api: Api) -> str:
     """A Dag of this test's own with a run named ``run``."""
-    from tests.unit.server import rows
+    from dev import rows
 
     name = "".join(char if char.isalnum() else "_" for char in request.node.name)[:80] + secrets.token_hex(3)
     rows.add_dag(name)

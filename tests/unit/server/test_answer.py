@@ -9,7 +9,7 @@ import time
 from datetime import timedelta
 
 import pytest
-from tests.unit.server import rows
+from dev import rows
 from tests.unit.server.conftest import Api
 
 from airflow_handoff._store import records

@@ -11,7 +11,7 @@ import pytest
 
 pytest.importorskip("airflow.models.hitl", reason="needs Airflow")
 
-from tests.unit.server import rows
+from dev import rows
 from tests.unit.server.conftest import Api
 
 from airflow_handoff._store import records

@@ -11,11 +11,11 @@ from typing import Any
 
 import httpx
 import pytest
+from dev import rows
 from jinja2 import Template
 from sqlalchemy import event
 from sqlalchemy.engine import Engine
 from tests.forged import forged_posts
-from tests.unit.server import rows
 from tests.unit.server.conftest import ROOT_PATH, Api
 
 from airflow_handoff._store import records, variables

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 from airflow.sdk import DAG
-from tests.unit.operators.harness import supervised
-from tests.unit.server import rows
+from dev import rows
+from dev.harness import supervised
 
 from airflow_handoff._store import records, variables
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT

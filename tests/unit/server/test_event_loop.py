@@ -7,7 +7,7 @@ import contextvars
 import threading
 
 import pytest
-from tests.unit.server import rows
+from dev import rows
 
 from airflow_handoff.server.client import AirflowClient, run_apart
 from airflow_handoff.server.exchanges import BufferedResponse

@@ -16,7 +16,7 @@ from httpx import Response
 
 pytest.importorskip("airflow.models.hitl", reason="needs Airflow")
 
-from tests.unit.server import rows
+from dev import rows
 from tests.unit.server.conftest import ROOT_PATH, Api
 from tests.unit.server.test_pages import form_of, send
 

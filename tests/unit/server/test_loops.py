@@ -6,7 +6,7 @@ from datetime import timedelta
 from urllib.parse import urlencode
 
 import pytest
-from tests.unit.server import rows
+from dev import rows
 
 from airflow_handoff._store import records
 from airflow_handoff.compat.versions import HAS_REGIONS

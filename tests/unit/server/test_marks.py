@@ -9,13 +9,13 @@ import pytest
 pytest.importorskip("airflow.models.hitl", reason="needs Airflow")
 
 import httpx
+from dev import rows
 from starlette.applications import Starlette
 from starlette.concurrency import run_in_threadpool
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import JSONResponse
 from starlette.routing import Route
-from tests.unit.server import rows
 from tests.unit.server.conftest import Api
 
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware

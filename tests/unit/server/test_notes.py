@@ -8,7 +8,7 @@ from typing import Any
 
 import jwt
 import pytest
-from tests.unit.server import rows
+from dev import rows
 
 from airflow_handoff._store import notes, records
 from airflow_handoff.compat.versions import HAS_REGIONS

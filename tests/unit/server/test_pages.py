@@ -14,8 +14,8 @@ import pytest
 pytest.importorskip("airflow.models.hitl", reason="needs Airflow")
 
 import httpx
+from dev import rows
 from tests.forged import forged_tokens
-from tests.unit.server import rows
 from tests.unit.server.conftest import ROOT_PATH, Api
 
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 import pytest
-from tests.unit.server import rows
+from dev import rows
 
 from airflow_handoff.server.middleware import refresh
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware

@@ -8,8 +8,8 @@ import pytest
 from airflow.providers.standard.operators.hitl import ApprovalOperator as StandardApproval
 from airflow.sdk import DAG
 from click.testing import CliRunner
-from tests.unit.operators.harness import event, supervised
-from tests.unit.server import rows
+from dev import rows
+from dev.harness import event, supervised
 
 from airflow_handoff._store import records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from tests.unit.server import rows
+from dev import rows
 from tests.unit.server.test_answer import CHANNELS, give
 
 from airflow_handoff._store import records

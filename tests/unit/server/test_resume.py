@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-from tests.unit.server import rows
+from dev import rows
 
 from airflow_handoff._store import records
 from airflow_handoff._store.answers import resume

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 import pytest
-from tests.unit.server import rows
+from dev import rows
 
 pytestmark = pytest.mark.asyncio
 

@@ -6,9 +6,9 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
+from dev import rows
+from dev.harness import supervised
 from tests.rules import play
-from tests.unit.operators.harness import supervised
-from tests.unit.server import rows
 
 from airflow_handoff.hitl.verdict import Refused
 from airflow_handoff.server.errors import ApiError

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import httpx
 import pytest
-from tests.unit.server import rows
+from dev import rows
 from tests.unit.server.conftest import ROOT_PATH, Api
 
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT

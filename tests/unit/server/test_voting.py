@@ -12,10 +12,10 @@ import httpx
 import jwt
 import pytest
 from airflow.sdk import DAG
+from dev import rows
+from dev.harness import supervised
 from starlette.applications import Starlette
 from starlette.routing import Mount
-from tests.unit.operators.harness import supervised
-from tests.unit.server import rows
 
 from airflow_handoff._store import records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT

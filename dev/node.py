@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.system.stack import NEWEST, ROOT
+from dev.stack import NEWEST, ROOT
 
 #: Where the wheel is not installed, a path that says so.
 NODE = next(

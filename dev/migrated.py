@@ -11,9 +11,9 @@ import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from tests.system.services import Postgres
+from dev.services import Postgres
 
-KEPT = Path(__file__).resolve().parents[2] / ".airflow" / "migrated"
+KEPT = Path(__file__).resolve().parents[1] / ".airflow" / "migrated"
 
 
 def kept(venv: Path, kind: str) -> Path:

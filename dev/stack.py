@@ -25,12 +25,12 @@ from typing import Any
 import httpx
 from scripts.environment import SEVERAL
 
-from tests.system import dagfiles, fab, migrated
-from tests.system.processes import MARK, Component, end, free_port, undisturbed
-from tests.system.rest import RUN_FINISHED, TASK_MOVING, AirflowApi, Expected, StackError, TaskKey
-from tests.system.services import Postgres, Redis
+from dev import dagfiles, fab, migrated
+from dev.processes import MARK, Component, end, free_port, undisturbed
+from dev.rest import RUN_FINISHED, TASK_MOVING, AirflowApi, Expected, StackError, TaskKey
+from dev.services import Postgres, Redis
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[1]
 #: All supported Airflow versions, the newest last.
 VERSIONS = tuple(SEVERAL["all"])
 NEWEST = VERSIONS[-1]

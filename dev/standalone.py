@@ -11,9 +11,9 @@ from typing import Any
 
 import psutil
 
-from tests.system.processes import free_port
-from tests.system.rest import StackError
-from tests.system.stack import Stack
+from dev.processes import free_port
+from dev.rest import StackError
+from dev.stack import Stack
 
 
 class Standalone(Stack):

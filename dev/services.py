@@ -12,7 +12,7 @@ import time
 from pathlib import Path
 from types import TracebackType
 
-from tests.system.processes import Component, end, free_port
+from dev.processes import Component, end, free_port
 
 
 class ToolMissing(RuntimeError):

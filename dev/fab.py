@@ -8,7 +8,7 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[1]
 CLASSPATH = "airflow.providers.fab.auth_manager.fab_auth_manager.FabAuthManager"
 
 #: Runs in the environment's Python: one process for all users, as ``airflow users create`` would make each.
