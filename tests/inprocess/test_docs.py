@@ -64,7 +64,7 @@ def test_the_tests_of_the_page_pass(project: Path) -> None:
     done = run(project, "pytest", "-q", "-p", "no:cacheprovider")
     assert done.returncode == 0, done.stdout + done.stderr
     assert re.search(r"\b7 passed", done.stdout), done.stdout
-    assert "handoff: Airflow in this process, started in" in done.stdout
+    assert "handoff: Airflow started in" in done.stdout
 
 
 @pytest.mark.slow

@@ -1,9 +1,8 @@
-"""Run a Dag in this process on a database of its own, with the waits in the caller's hands.
+"""Run a Dag in this process and let the caller answer its requests.
 
-Built on ``DAG.test`` of each version: its scheduling decisions, its in-process supervisor and API, the real
-task runner. What ``DAG.test`` lacks is put in: 3.1 and 3.2 fail a task that waits for a person and make the
-API anew for each task, 3.3 waits for ever. So the API is made and started once, and before each round of the
-loop the caller is asked what becomes of the waiting tasks.
+This builds on ``DAG.test``, which fails a task that waits for human input on Airflow 3.1 and 3.2, and hangs
+on 3.3. The loop is patched to consult the caller when only waiting tasks remain. It also shares one execution
+API instance, because 3.1 and 3.2 would create one per task.
 """
 
 from __future__ import annotations
@@ -29,29 +28,28 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-#: Classes of triggers that wait for a person; all others are run in line.
+#: Triggers that wait for human input. All other triggers run inline.
 HUMAN_TRIGGERS = (
     "airflow_handoff.triggers.hitl.HITLTrigger",
     "airflow.providers.standard.triggers.hitl.HITLTrigger",
 )
 PARKED = "awaiting_input" if HAS_AWAITING_INPUT else "deferred"
-#: Seconds for which a trigger that waits for something else than a person may run.
+#: The timeout for an inline trigger, in seconds.
 TRIGGER_LIMIT = 60.0
 
 
 class RunStuck(HandoffError):
-    """No task of the run can go on and nothing is waited for."""
+    """The Dag run cannot make progress."""
 
 
 @dataclass(frozen=True)
 class Waiting:
-    """A task instance that waits for a person.
+    """A task instance that is waiting for human input.
 
-    :param iteration: of a loop, from 1 on.
-    :param row: the request as Airflow's row has it: subject, body, options, defaults, multiple, params,
-        assigned_users.
-    :param next_kwargs: what the task was parked with, as stored.
-    :param deadline: when the wait ends by itself; ``None`` means never.
+    :param iteration: The loop iteration, starting at 1.
+    :param row: The columns of its ``hitl_detail`` row.
+    :param next_kwargs: Its stored resume kwargs.
+    :param deadline: The time when it resumes without an answer, if any.
     """
 
     ti_id: str
@@ -66,9 +64,9 @@ class Waiting:
 
 @dataclass(frozen=True)
 class Response:
-    """What becomes of a waiting task.
+    """An answer or timeout for a waiting task.
 
-    :param chosen_options: ``None`` where nobody answers: then the time is up.
+    :param chosen_options: The selected options, or ``None`` for a timeout.
     :param respondent: ``{"id": ..., "name": ...}``.
     """
 
@@ -79,7 +77,7 @@ class Response:
 
 @dataclass
 class TaskEnd:
-    """How one task instance ended."""
+    """The final state of a task instance."""
 
     task_id: str
     map_index: int
@@ -91,9 +89,9 @@ class TaskEnd:
 
 @dataclass
 class RunEnd:
-    """How a run ended.
+    """The final state of a Dag run.
 
-    :param tasks: sorted, the latest iteration of a loop last.
+    :param tasks: Sorted by task ID, map index and iteration.
     """
 
     dag_id: str
@@ -102,9 +100,9 @@ class RunEnd:
     tasks: list[TaskEnd]
 
 
-#: Says what becomes of the tasks that wait: the one to go on with and how, or ``None`` to look again.
+#: Returns the waiting task to resume and its response, or ``None`` to poll again.
 Decide = Callable[[list[Waiting]], "tuple[Waiting, Response] | None"]
-#: Moves the clock to a time that nothing happens before.
+#: Advances the clock to the next event.
 MoveTo = Callable[[datetime], None]
 
 
@@ -118,15 +116,15 @@ def run_dag(
     instead: Mapping[str, Any] | None = None,
     started_by: str | None = None,
 ) -> RunEnd:
-    """Run *dag* once, to its end.
+    """Run *dag* to completion.
 
-    :param decide: is asked whenever nothing can go on without a person.
-    :param move_to: is called where only time has to pass, before a retry say.
-    :param now: the time by the caller's clock.
-    :param instead: tasks that are not run, with the value that each has instead.
-    :param started_by: the name of who starts the run; Airflow's own for such runs where left out.
-    :raises RunStuck: if nothing can go on any more.
-    :raises LookupError: if *instead* names no task, or a mapped one.
+    :param decide: Called when the run is blocked on human input.
+    :param move_to: Called when the run is waiting for a time, such as a retry delay.
+    :param now: Returns the time on the caller's clock.
+    :param instead: Return values by task ID, for tasks to mock.
+    :param started_by: The name of the triggering user. Defaults to Airflow's value for test runs.
+    :raises RunStuck: If the run cannot make progress.
+    :raises LookupError: If *instead* contains an unknown or mapped task.
     """
     _check_instead(dag, instead or {})
     write_dag(dag)
@@ -145,14 +143,14 @@ def _check_instead(dag: DAG, instead: Mapping[str, Any]) -> None:
     for name in instead:
         if name not in dag.task_dict:
             known = ", ".join(sorted(dag.task_dict))
-            raise LookupError(f"{name!r} is no task of {dag.dag_id!r}: these are {known}.")
+            raise LookupError(f"Task {name!r} was not found in {dag.dag_id!r}. Available tasks: {known}.")
         if dag.task_dict[name].is_mapped:
-            raise LookupError(f"{name!r} is mapped: only tasks that are not can be given a value instead.")
+            raise LookupError(f"Task {name!r} is mapped, so it cannot be mocked with `instead`.")
 
 
 @dataclass
 class _Loop:
-    """The parts of ``DAG.test`` that are put in its place for one run."""
+    """The patches that are applied to ``DAG.test`` for one run."""
 
     decide: Decide
     move_to: MoveTo
@@ -194,7 +192,7 @@ class _Loop:
             supervisor_module.in_process_api_server = made
 
     def _update(self, update: Callable[..., Any], run: Any, arguments: Any, named: Any) -> Any:
-        """Let Airflow look at the run until a task can go on or the run has ended."""
+        """Update the run's state until a task is ready or the run has finished."""
         session = named["session"]
         run.triggering_user_name = self.started_by or run.triggering_user_name
         before: Any = None
@@ -209,16 +207,13 @@ class _Loop:
             if states != before:  # trigger rules work through the Dag one level at a time
                 before = states
                 continue
-            if not self._go_on(tasks, session):
+            if not self._advance(tasks, session):
                 waiting = ", ".join(f"{name[0]}: {state}" for name, state in sorted(states.items()))
-                raise RunStuck(f"No task of {run.dag_id!r} can go on: {waiting}.")
+                raise RunStuck(f"Dag {run.dag_id!r} cannot make progress. Task states: {waiting}.")
             before = None
 
-    def _go_on(self, tasks: list[Any], session: Any) -> bool:
-        """Give one waiting task what it waits for.
-
-        :returns: whether anything is worth another look.
-        """
+    def _advance(self, tasks: list[Any], session: Any) -> bool:
+        """Unblock one waiting task, and return whether the run might now make progress."""
         parked = [ti for ti in tasks if str(ti.state) == "awaiting_input" or str(ti.state) == "deferred"]
         for ti in parked:
             if str(ti.state) == "deferred" and _trigger_class(ti, session) not in HUMAN_TRIGGERS:
@@ -226,7 +221,7 @@ class _Loop:
                 return True
         if parked:
             places = read_instances(parked[0].dag_id, parked[0].run_id)
-            # Tasks that could go on at the same time have parked in no particular order.
+            # Parallel tasks are suspended in arbitrary order, so sort them for reproducible tests.
             parked.sort(key=lambda ti: (ti.task_id, places[str(ti.id)]))
             chosen = self.decide([_waiting(ti, places[str(ti.id)], session) for ti in parked])
             if chosen is not None:
@@ -257,7 +252,7 @@ class _Loop:
 
 
 def _due(ti: Any, session: Any) -> datetime | None:
-    """Return when a task that waits for a time may go on."""
+    """Return the time of a task's next retry or reschedule."""
     if str(ti.state) == "up_for_retry":
         at: datetime = ti.next_retry_datetime()
         return at
@@ -275,7 +270,7 @@ def _row_of(ti: Any, session: Any) -> Any:
 
     row = session.get(HITLDetail, ti.id)
     if row is None:
-        raise RunStuck(f"{ti.task_id!r} waits for a person, but has asked nothing.")
+        raise RunStuck(f"Task {ti.task_id!r} is waiting for input but has not created a request.")
     return row
 
 
@@ -316,15 +311,15 @@ def _trigger_deadline(ti: Any, session: Any) -> datetime | None:
 
 
 def _respond(ti: Any, response: Response, now: datetime, session: Any) -> None:
-    """Write the response and resume the task, as the api-server does; or let its time be up.
+    """Store a response and resume the task, as the API server does.
 
-    The timeout is what the scheduler's sweep (3.3) and the trigger (before) do.
+    For a timeout, this simulates the scheduler (Airflow 3.3 and later) or the trigger.
     """
     row = _row_of(ti, session)
     timedout = response.chosen_options is None
     chosen = row.defaults if timedout else list(response.chosen_options or ())
     if chosen is None:
-        error = "The response timeout has passed and nobody has answered."
+        error = "The response timeout expired without an answer."
         return _submit(ti, {"error": error, "error_type": "timeout"}, session)
     values = {name: _default(value) for name, value in (row.params or {}).items()} if timedout else {}
     row.chosen_options = list(chosen)
@@ -356,7 +351,7 @@ def _submit(ti: Any, payload: dict[str, Any], session: Any) -> None:
 
 
 def _run_trigger(ti: Any, session: Any) -> None:
-    """Run a trigger that waits for something else than a person, as ``DAG.test`` does, for a limited time."""
+    """Run a non-HITL trigger inline, as ``DAG.test`` does, but with a timeout."""
     import asyncio
 
     from airflow.models.trigger import Trigger
@@ -374,7 +369,7 @@ def _run_trigger(ti: Any, session: Any) -> None:
                 yield await asyncio.wait_for(anext(events), TRIGGER_LIMIT)
             except asyncio.TimeoutError:
                 raise RunStuck(
-                    f"The trigger {name} of {task_id!r} fired not once in {TRIGGER_LIMIT:.0f} s."
+                    f"The trigger {name} of {task_id!r} did not fire within {TRIGGER_LIMIT:.0f} seconds."
                 ) from None
             except StopAsyncIteration:
                 return
@@ -386,10 +381,10 @@ def _run_trigger(ti: Any, session: Any) -> None:
     _submit(ti, event.payload, session)
 
 
-def look_again(one: Waiting) -> Response | None:
-    """Return the response that somebody else has written to the row meanwhile, an api-server say.
+def stored_response(one: Waiting) -> Response | None:
+    """Return a response that the API server has stored.
 
-    :returns: ``None`` where there is none yet, or where the api-server has resumed the task itself.
+    :returns: ``None`` if there is no response yet, or if the API server has already resumed the task.
     """
     from airflow.models.hitl import HITLDetail
     from airflow.models.taskinstance import TaskInstance as TI
@@ -405,8 +400,8 @@ def look_again(one: Waiting) -> Response | None:
         return Response(list(row.chosen_options or ()), row.params_input or {}, row.responded_by)
 
 
-def still_parked(one: Waiting) -> bool:
-    """Say whether a task still waits."""
+def is_waiting(one: Waiting) -> bool:
+    """Return whether a task is still waiting."""
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
 
@@ -418,9 +413,9 @@ def still_parked(one: Waiting) -> bool:
 
 
 def read_xcom(run: RunEnd, task_id: str, key: str, map_index: int, iteration: int | None = None) -> Any:
-    """Return one XCom of a run, its serialization undone; ``None`` where there is none.
+    """Return a deserialized XCom value, or ``None`` if it does not exist.
 
-    :param iteration: of a loop; the latest where it is left out.
+    :param iteration: The loop iteration. Defaults to the latest.
     """
     from airflow.sdk.execution_time.xcom import XCom
 

@@ -1,4 +1,4 @@
-"""Airflow in this process: a private database, its execution API, and Dags out of files or memory."""
+"""Set up an in-process Airflow with a temporary database and an execution API."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ BUNDLE = "handoff-tests"
 
 
 class DagFileUnreadable(HandoffError):
-    """A Dag file cannot be imported, or holds no Dag of that name."""
+    """A Dag file cannot be imported or does not define the requested Dag."""
 
 
 def use_private_database(folder: Path) -> None:
-    """Let Airflow in this process use a fresh SQLite database below *folder*, and no Dags but the caller's.
+    """Switch this process to a new SQLite database and an empty Dags folder under *folder*.
 
-    For the rest of the process: nothing of the deployment's own database is read or written.
+    The change is permanent, so the deployment's database is never accessed afterwards.
     """
     from airflow import settings
 
@@ -40,14 +40,14 @@ def use_private_database(folder: Path) -> None:
     os.environ.update(
         {
             "AIRFLOW__DATABASE__SQL_ALCHEMY_CONN": f"sqlite:///{folder / 'airflow.db'}",
-            # At the end of the process nobody could close what a pool of Airflow 3.4 keeps open.
+            # Airflow 3.4 cannot close pooled connections at interpreter exit.
             "AIRFLOW__DATABASE__SQL_ALCHEMY_POOL_ENABLED": "False",
             "AIRFLOW__CORE__LOAD_EXAMPLES": "False",
             "AIRFLOW__CORE__DAGS_FOLDER": str(dags),
             "AIRFLOW__DAG_PROCESSOR__DAG_BUNDLE_CONFIG_LIST": json.dumps(bundles),
-            # Else a second Dag of the same id is taken for the first.
+            # Otherwise, a second Dag with the same ID would not replace the first.
             "AIRFLOW__CORE__MIN_SERIALIZED_DAG_UPDATE_INTERVAL": "0",
-            # Nothing but this process resumes tasks: no scheduler can be taken by surprise.
+            # The resume delay is unnecessary without a scheduler.
             "AIRFLOW__HANDOFF__SETTLE_SECONDS": "0",
         }
     )
@@ -72,7 +72,7 @@ def _make_tables() -> None:
 
 @functools.cache
 def in_process_api() -> Any:
-    """Make the execution API once, and wait until it has started."""
+    """Create the execution API once, and wait until it has started."""
     import asyncio
 
     import httpx
@@ -80,7 +80,7 @@ def in_process_api() -> Any:
     from airflow.api_fastapi.execution_api.app import InProcessExecutionAPI
 
     api = InProcessExecutionAPI()
-    if HAS_AWAITING_INPUT:  # 3.3 waits by itself
+    if HAS_AWAITING_INPUT:  # Airflow 3.3 and later wait for startup.
         return api
     middleware = ASGIMiddleware(api.app)
     started = contextlib.AsyncExitStack()
@@ -89,21 +89,21 @@ def in_process_api() -> Any:
     )
     begun.result(timeout=60)
     transport = httpx.WSGITransport(app=middleware)  # type: ignore[arg-type]
-    # What has started stays so only while somebody holds it.
+    # Keep a reference to the exit stack, or the lifespan ends when it is garbage collected.
     return SimpleNamespace(app=api.app, transport=transport, started=started)
 
 
 def load_dags(path: Path) -> dict[str, DAG]:
     """Import a Dag file and return its Dags by id.
 
-    :raises DagFileUnreadable: if it cannot be imported, with the reason.
+    :raises DagFileUnreadable: If the import fails or defines no Dag.
     """
     try:
         from airflow.dag_processing.dagbag import DagBag
     except ImportError:  # Airflow 3.1
         from airflow.models.dagbag import DagBag  # type: ignore[no-redef]
     if not path.is_file():
-        raise DagFileUnreadable(f"{path} is no file: give the path of a Dag file.")
+        raise DagFileUnreadable(f"{path} is not a file. Pass the path of a Dag file.")
     bag = DagBag(dag_folder=path, collect_dags=False)
     bag.process_file(str(path.resolve()), only_if_updated=False, safe_mode=False)  # type: ignore[no-untyped-call]
     for reason in bag.import_errors.values():
@@ -115,7 +115,7 @@ def load_dags(path: Path) -> dict[str, DAG]:
 
 
 def write_dag(dag: DAG) -> None:
-    """Let the database know *dag*, as the dag-processor would have written it."""
+    """Serialize *dag* to the database, as the Dag processor does."""
     from airflow.dag_processing.collection import update_dag_parsing_results_in_db
     from airflow.utils.session import create_session
 
@@ -137,9 +137,9 @@ def write_dag(dag: DAG) -> None:
 
 
 def serve_api(port: int) -> subprocess.Popen[bytes]:
-    """Start an api-server on the private database, on loopback, where everybody is an admin.
+    """Start a loopback API server on the temporary database, with every user as an admin.
 
-    It ends with this process only if the caller ends it.
+    The caller must terminate the process.
     """
     environment = {
         **os.environ,
@@ -150,7 +150,7 @@ def serve_api(port: int) -> subprocess.Popen[bytes]:
         "AIRFLOW__API__BASE_URL": f"http://127.0.0.1:{port}",
     }
     command = [sys.executable, "-m", "airflow", "api-server", "--host", "127.0.0.1", "--port", str(port)]
-    return subprocess.Popen(  # noqa: S603 - our own interpreter, and a number
+    return subprocess.Popen(  # noqa: S603 - a fixed command with a numeric port
         command, env=environment, stdin=subprocess.DEVNULL, stdout=2, stderr=2
     )
 

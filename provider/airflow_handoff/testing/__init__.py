@@ -1,4 +1,4 @@
-"""Tests for Dags with people in them: a pytest plugin with the fixture ``human``.
+"""A pytest plugin for testing human-in-the-loop Dags.
 
-The plugin is found by its entry point. See :class:`airflow_handoff.testing.human.Human`.
+It provides the ``human`` fixture; see :class:`airflow_handoff.testing.human.Human`.
 """

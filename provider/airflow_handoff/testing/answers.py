@@ -1,4 +1,4 @@
-"""Answers out of a file, for ``handoff test``."""
+"""Read the answers file of ``handoff test``."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from airflow_handoff.textfile import read_yaml
 
 
 class AnswersUnreadable(HandoffError):
-    """A file of answers cannot be used; the message names the file, the place and the reason."""
+    """The answers file is unreadable or invalid."""
 
 
 def _seconds(value: Any) -> Any:
@@ -22,7 +22,7 @@ def _seconds(value: Any) -> Any:
 
 
 class _Item(BaseModel):
-    """One answer of the file."""
+    """An entry in the answers file."""
 
     model_config = ConfigDict(extra="forbid")
 
@@ -40,14 +40,14 @@ class _Item(BaseModel):
 
     @property
     def calls_back(self) -> bool:
-        """Whether another system answers."""
+        """Whether the entry is an external callback."""
         return bool({"call_back", "status"} & self.model_fields_set)
 
     @model_validator(mode="after")
-    def _one_of_two(self) -> _Item:
+    def _exactly_one_action(self) -> _Item:
         if [self.time_out, bool(self.choose), self.calls_back].count(True) != 1:
             raise ValueError(
-                "give one of choose (an option, or a list of them), call_back (a payload) and time_out: true"
+                "specify exactly one of choose (an option or a list), call_back (a payload) or time_out: true"
             )
         return self
 
@@ -72,7 +72,7 @@ class _Item(BaseModel):
 def read_answers(path: Path) -> list[ScriptedAnswer]:
     """Read a YAML or JSON list of answers.
 
-    :raises AnswersUnreadable: if the file cannot be read or an item is none.
+    :raises AnswersUnreadable: If the file cannot be read or an entry is invalid.
     """
     try:
         items = read_yaml(path)

@@ -27,7 +27,7 @@ FAILED, NO_ANSWER = 1, 3
 
 
 class Unusable(HandoffError):
-    """What was given cannot be run."""
+    """The command's arguments are invalid."""
 
 
 @click.command(
@@ -47,11 +47,11 @@ An answers file is a YAML list; each answer is used once, for the next request o
 Exit codes:
   0   the run succeeded
   1   the run failed
-  2   the command line, the Dag file or the answers cannot be used
-  3   a request had no answer, an answer was refused, or was never asked for"""
+  2   the arguments, Dag file or answers file are invalid
+  3   an answer was missing, invalid or unused"""
 )
 @click.argument("dag")
-@click.option("--dag-id", help="Which Dag of the file; needed only where it has several.")
+@click.option("--dag-id", help="Dag ID. Required if the file defines several Dags.")
 @click.option("--conf", default=None, help="The run's configuration, a JSON object.")
 @click.option(
     "--answers",
@@ -59,12 +59,10 @@ Exit codes:
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
     help="A YAML or JSON file of answers.",
 )
-@click.option("--interactive", is_flag=True, help="Ask in this terminal for answers that the file lacks.")
-@click.option(
-    "--serve", is_flag=True, help="Start an api-server on loopback and wait for answers from there."
-)
-@click.option("--quiet", is_flag=True, help="Leave out Airflow's log, which goes to stderr.")
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON object when the run has ended.")
+@click.option("--interactive", is_flag=True, help="Prompt for answers that are not in the file.")
+@click.option("--serve", is_flag=True, help="Start a local API server and wait for answers.")
+@click.option("--quiet", is_flag=True, help="Suppress Airflow's log output on stderr.")
+@click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
 def test(
     *,
     dag: str,
@@ -76,13 +74,13 @@ def test(
     quiet: bool,
     as_json: bool,
 ) -> None:
-    """Run DAG, a Dag file or the id of a Dag in the Dags folder, here and now.
+    """Run a Dag locally. DAG is a file path or the ID of a Dag in the Dags folder.
 
-    The run has a database of its own, in a temporary folder: nothing of the deployment's is read or written.
-    Timeouts, reminders and retries take no time: the clock jumps (not with --serve).
+    The run uses a temporary database and does not affect your deployment. Unless you use --serve, the clock
+    jumps forward to timeouts, reminders and retries.
     """
     if interactive and serve:
-        raise Unusable("--interactive and --serve are two ways to answer: choose one.")
+        raise Unusable("--interactive and --serve cannot be combined.")
     configuration = _conf(conf)
     script = Script()
     if answers_file is not None:
@@ -90,12 +88,12 @@ def test(
 
         script.answers += read_answers(answers_file)
     with own_output(quiet) as out, tempfile.TemporaryDirectory(prefix="handoff-test-") as folder:
-        say = Reporter(out, as_json)
+        report = Reporter(out, as_json)
         try:
-            outcome = _run(dag, dag_id, configuration, script, interactive, serve, Path(folder), say)
+            outcome = _run(dag, dag_id, configuration, script, interactive, serve, Path(folder), report)
         except UnansweredRequest as error:
             click.echo(
-                f"handoff: there is no answer for this request:\n  {error.request}\n"
+                f"handoff: There is no answer for this request:\n  {error.request}\n"
                 "Add one to --answers, or run with --interactive or --serve.",
                 err=True,
             )
@@ -103,7 +101,7 @@ def test(
         except (UnexpectedRequest, AnswerNotAccepted, UnusedAnswers) as error:
             click.echo(f"handoff: {error}", err=True)
             sys.exit(NO_ANSWER)
-        say.finished(outcome)
+        report.finished(outcome)
     if outcome.state != "success":
         sys.exit(FAILED)
 
@@ -114,26 +112,26 @@ def _conf(text: str | None) -> dict[str, Any] | None:
     try:
         value = json.loads(text)
     except ValueError as error:
-        raise Unusable(f"--conf is no JSON: {error}") from None
+        raise Unusable(f"--conf must be valid JSON: {error}") from None
     if not isinstance(value, dict):
-        raise Unusable(f"--conf has to be a JSON object, not {text}.")
+        raise Unusable(f"--conf must be a JSON object, got {text}.")
     return value
 
 
 class Reporter:
-    """Tells what happens, as it happens; with ``--json`` only the end."""
+    """Prints progress and the result, or only the result with ``--json``."""
 
     def __init__(self, out: TextIO, as_json: bool) -> None:
         self.out = out
         self.as_json = as_json
 
     def line(self, text: str) -> None:
-        """Print one line for people."""
+        """Print a line unless the output is JSON."""
         if not self.as_json:
             print(text, file=self.out, flush=True)
 
     def finished(self, run: Any) -> None:
-        """Print how the run ended."""
+        """Print the result of the run."""
         states = {_name(key): state for key, state in run.states.items()}
         if self.as_json:
             document = {
@@ -172,15 +170,15 @@ def _run(
     interactive: bool,
     serve: bool,
     folder: Path,
-    say: Reporter,
+    report: Reporter,
 ) -> Any:
     from airflow_handoff.compat.versions import require_airflow
 
     require_airflow("handoff test")
     from airflow_handoff._airflow import inprocess
-    from airflow_handoff.testing.human import RealClock, VirtualClock, dag_of, play
-    from airflow_handoff.testing.serving import Visitors, served
-    from airflow_handoff.testing.terminal import Told, Typist
+    from airflow_handoff.testing.human import RealClock, VirtualClock, dag_of, run_scripted
+    from airflow_handoff.testing.serving import HttpResponder, served
+    from airflow_handoff.testing.terminal import PrintingResponder, PromptingResponder
 
     folder_of_dags = inprocess.configured_dags_folder()
     inprocess.use_private_database(folder)
@@ -189,10 +187,10 @@ def _run(
         path, dag_id = _file_of(dag, folder_of_dags), dag
     found = dag_of(path, dag_id)
     if serve:
-        with served(folder, say.line) as address:
-            return play(found, conf, Visitors(script, say.line, address), RealClock())
-    people = (Typist if interactive else Told)(script, say.line)
-    run = play(found, conf, people, VirtualClock())
+        with served(folder, report.line) as address:
+            return run_scripted(found, conf, HttpResponder(script, report.line, address), RealClock())
+    responder = (PromptingResponder if interactive else PrintingResponder)(script, report.line)
+    run = run_scripted(found, conf, responder, VirtualClock())
     script.check_used()
     return run
 
@@ -200,18 +198,18 @@ def _run(
 def _file_of(dag_id: str, folder: Path) -> Path:
     """Return the Dag file that defines a Dag.
 
-    :raises Unusable: if there is none, with what was looked through.
+    :raises Unusable: If no file defines it.
     """
     from airflow_handoff._airflow.inprocess import DagFileUnreadable, load_dags
 
-    looked = 0
+    searched = 0
     for path in sorted(folder.rglob("*.py")):
-        looked += 1
+        searched += 1
         if dag_id not in path.read_text(encoding="utf-8", errors="replace"):
             continue
         with contextlib.suppress(DagFileUnreadable):
             if dag_id in load_dags(path):
                 return path
     raise Unusable(
-        f"{dag_id} is neither a file nor a Dag in the {looked} files of {folder}: give a Dag file's path."
+        f"{dag_id} is neither a file nor a Dag in {folder} ({searched} files searched). Pass a file path."
     )

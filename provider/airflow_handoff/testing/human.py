@@ -1,4 +1,4 @@
-"""Runs Dags in a test, with scripted people."""
+"""Run Dags in a test, with scripted answers."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from airflow_handoff.hitl.verdict import Refused, decide
 from airflow_handoff.testing.native import defines_dags, native_dags
 from airflow_handoff.testing.programs import host_stubs
 from airflow_handoff.testing.script import (
-    SOMEBODY,
+    DEFAULT_USER,
     AnswerNotAccepted,
     AskedRequest,
     Script,
@@ -34,19 +34,19 @@ TaskKey = str | tuple[str, int]
 
 
 class VirtualClock:
-    """The time of this process: goes on as it does, and jumps where only time has to pass."""
+    """A process-wide clock that runs normally but can jump forward."""
 
     def __init__(self) -> None:
         self._jumped: Any = None
 
     @contextlib.contextmanager
     def running(self) -> Iterator[VirtualClock]:
-        """Let the clock jump in this context; afterwards the real time is back."""
+        """Activate the clock, and restore real time on exit."""
         try:
             import time_machine
         except ImportError:
             raise EnvironmentUnfit(
-                "airflow_handoff.testing needs time-machine: run `pip install time-machine`."
+                "airflow_handoff.testing requires time-machine. Run `pip install time-machine`."
             ) from None
         with contextlib.ExitStack() as stack:
             self._jumped = stack.enter_context(time_machine.travel(self.now(), tick=True))
@@ -57,7 +57,7 @@ class VirtualClock:
 
     @staticmethod
     def now() -> datetime:
-        """Return the time by this clock, in UTC."""
+        """Return the current time in UTC."""
         return datetime.now(timezone.utc)
 
     def move_to(self, when: datetime) -> None:
@@ -67,11 +67,11 @@ class VirtualClock:
 
 
 class RealClock(VirtualClock):
-    """The real time, for runs that others take part in."""
+    """A real-time clock, for runs that involve other processes."""
 
     @contextlib.contextmanager
     def running(self) -> Iterator[VirtualClock]:
-        """Change nothing."""
+        """Yield the clock without patching time."""
         yield self
 
     def move_to(self, when: datetime) -> None:
@@ -81,7 +81,7 @@ class RealClock(VirtualClock):
 
 @dataclass
 class FinishedRun:
-    """A run that has ended: what was asked, the states, the XComs, the errors."""
+    """The requests, task states, XComs and errors of a finished Dag run."""
 
     end: dagtest.RunEnd
     asked: list[AskedRequest] = field(default_factory=list)
@@ -93,51 +93,51 @@ class FinishedRun:
 
     @property
     def run_id(self) -> str:
-        """The run's id."""
+        """The run ID."""
         return self.end.run_id
 
     @property
     def states(self) -> dict[TaskKey, str | None]:
-        """The state of each task instance: by task id, mapped ones by task id and index.
+        """The task states, keyed by task ID or, for mapped tasks, by ``(task_id, map_index)``.
 
-        Of a loop that of the latest iteration.
+        In a loop, the latest iteration is reported.
         """
         return {_key(task): task.state for task in self.end.tasks}
 
     @property
     def errors(self) -> dict[TaskKey, BaseException]:
-        """What failed tasks have raised, by the same keys."""
+        """The exceptions of failed tasks, with the same keys as :attr:`states`."""
         return {_key(task): task.error for task in self.end.tasks if task.error is not None}
 
     def tries(self, task_id: str, map_index: int = -1) -> int:
-        """Return how many times a task was tried."""
+        """Return the number of attempts of a task."""
         found = [task for task in self.end.tasks if (task.task_id, task.map_index) == (task_id, map_index)]
         if not found:
             raise KeyError(
-                f"the run has no task {task_id!r} at map index {map_index}: {sorted(map(str, self.states))}"
+                f"No task {task_id!r} with map index {map_index}. Tasks: {sorted(map(str, self.states))}"
             )
         return found[-1].try_number
 
     def xcom(
         self, task_id: str, key: str = "return_value", map_index: int = -1, iteration: int | None = None
     ) -> Any:
-        """Return what a task has pushed; ``None`` where it has pushed nothing under that key.
+        """Return an XCom value, or ``None`` if it does not exist.
 
-        :param iteration: of a loop; the latest where it is left out.
+        :param iteration: The loop iteration. Defaults to the latest.
         """
         return dagtest.read_xcom(self.end, task_id, key, map_index, iteration)
 
     def asked_by(self, task: str, map_index: int | None = None) -> list[AskedRequest]:
-        """Return what a task has asked, in order.
+        """Return the requests of a task, in order.
 
-        :param task: its id, or the approval key.
+        :param task: A task ID or approval key.
         """
         wanted = ScriptedAnswer(task, map_index=map_index)
         return [request for request in self.asked if request.is_for(wanted)]
 
     @property
     def order(self) -> list[str]:
-        """The ids of the tasks that asked, in the order of asking."""
+        """The task ID of each request, in the order in which the requests opened."""
         return [request.task_id for request in self.asked]
 
 
@@ -146,7 +146,7 @@ def _key(task: dagtest.TaskEnd) -> TaskKey:
 
 
 class Human:
-    """The people of a test.
+    """Declares answers and runs Dags. The ``human`` fixture returns an instance.
 
     ::
 
@@ -170,19 +170,19 @@ class Human:
         after: timedelta = timedelta(0),
         refused: bool = False,
     ) -> ScriptedAnswer:
-        """Let a person answer the next request of a task; said again, the one after it.
+        """Declare the answer to a task's next request. Call it again for each further request.
 
-        :param task: the task's id, or the approval key.
-        :param options: what is chosen.
-        :param by: the id of who answers; the first assignee, else ``somebody``, where left out.
-        :param form: values of the form's fields; those that are left out keep their defaults.
-        :param comment: free text beside the form.
-        :param map_index: of a mapped task.
-        :param after: how long after the request was asked; reminders and escalations before it take place.
-        :param refused: the answer has to be refused, and the request stays open for the next one.
+        :param task: A task ID or approval key.
+        :param options: The options to select.
+        :param by: The respondent's user ID. Defaults to the first assignee, or ``"somebody"``.
+        :param form: The form values. Omitted fields keep their defaults.
+        :param comment: A comment to submit with the answer.
+        :param map_index: Restricts the answer to one mapped task instance.
+        :param after: The delay after the request opens. Earlier reminders and escalations happen first.
+        :param refused: Asserts that the answer is not accepted and the request stays open.
         """
         if not options:
-            raise ValueError(f"say what is chosen at {task!r}, or use will_time_out({task!r})")
+            raise ValueError(f"Specify an option for {task!r}, or use will_time_out({task!r}).")
         answer = ScriptedAnswer(task, options, by, dict(form or {}), comment, map_index, after, refused)
         self._script.answers.append(answer)
         return answer
@@ -197,28 +197,27 @@ class Human:
         after: timedelta = timedelta(0),
         refused: bool = False,
     ) -> ScriptedAnswer:
-        """Let another system post to an ``ExternalCallbackOperator``.
+        """Declare a callback for an ``ExternalCallbackOperator``.
 
-        :param payload: any JSON value.
+        :param payload: Any JSON value.
         :param status: ``success`` or ``fatal``.
-        :param refused: the payload has to break the schema.
+        :param refused: Asserts that the payload does not match the schema.
         """
         answer = called_back(task, payload, status=status, map_index=map_index, after=after, refused=refused)
         self._script.answers.append(answer)
         return answer
 
     def will_time_out(self, task: str, *, map_index: int | None = None) -> None:
-        """Let nobody answer the next request of a task: the clock jumps to its deadline.
+        """Let a task's next request time out, after any reminders and escalations.
 
-        Reminders and escalations take place on the way. Where the test has more for the same request, that
-        comes after the first of them.
+        If another answer is declared for the request, time advances only to the next reminder or escalation.
         """
         self._script.answers.append(ScriptedAnswer(task, map_index=map_index))
 
     def will_answer_in_order(self, answers: Sequence[ScriptedAnswer | tuple[Any, ...]]) -> None:
-        """Let requests come in this order only.
+        """Declare answers and assert that their requests open in this order.
 
-        :param answers: each ``(task, option)``, ``(task, option, form)``, or an :meth:`answer`.
+        :param answers: Items of the form ``(task, option)``, ``(task, option, form)`` or :meth:`answer`.
         """
         for item in answers:
             if not isinstance(item, ScriptedAnswer):
@@ -235,7 +234,7 @@ class Human:
         comment: str | None = None,
         map_index: int | None = None,
     ) -> ScriptedAnswer:
-        """Return an answer for :meth:`will_answer_in_order`; without options nobody answers."""
+        """Create an item for :meth:`will_answer_in_order`. Without options, the request times out."""
         return ScriptedAnswer(task, options, by, dict(form or {}), comment, map_index)
 
     def run(
@@ -247,30 +246,29 @@ class Human:
         instead: Mapping[str, Any] | None = None,
         started_by: str | None = None,
     ) -> FinishedRun:
-        """Run a Dag to its end, with these people.
+        """Run a Dag to completion with the declared answers.
 
-        :param dag: a Dag, a function decorated with ``@dag``, or the path of a Dag file.
-        :param conf: the run's configuration.
-        :param dag_id: which Dag of the file; needed only if it has several.
-        :param instead: tasks that are not to run here, with the value that each has instead: the call of a
-            service, or a ``@task.stub`` in another language.
-        :param started_by: who starts the run, as for ``allow_self_approval=False``.
-        :raises UnansweredRequest: if a request has no answer, with the question.
-        :raises AnswerNotAccepted: if an answer breaks the rules of its question, with the reasons.
+        :param dag: A Dag, a function decorated with ``@dag``, or the path of a Dag file.
+        :param conf: The Dag run configuration.
+        :param dag_id: Required if the file defines several Dags.
+        :param instead: Return values by task ID, for tasks to mock instead of running.
+        :param started_by: The user who triggers the run, for testing ``allow_self_approval=False``.
+        :raises UnansweredRequest: If a request has no declared answer.
+        :raises AnswerNotAccepted: If an answer is invalid or denied.
         """
-        people = People(self._script)
-        return play(dag_of(dag, dag_id), conf, people, VirtualClock(), instead, started_by)
+        responder = Responder(self._script)
+        return run_scripted(dag_of(dag, dag_id), conf, responder, VirtualClock(), instead, started_by)
 
     def check_all_asked(self) -> None:
-        """Check that every answer was asked for; the fixture does so when the test has passed.
+        """Assert that every declared answer was used. The fixture calls this after a passing test.
 
-        :raises UnusedAnswers: with those that were not.
+        :raises UnusedAnswers: If any answer was not used.
         """
         self._script.check_used()
 
 
 def dag_of(dag: Any, dag_id: str | None) -> DAG:
-    """Return the Dag that *dag* stands for."""
+    """Resolve a Dag, a ``@dag`` function or a file path to a Dag."""
     if isinstance(dag, (str, Path)):
         path = Path(dag)
         found = native_dags(path) if path.is_file() and defines_dags(path) else inprocess.load_dags(path)
@@ -278,38 +276,38 @@ def dag_of(dag: Any, dag_id: str | None) -> DAG:
             return next(iter(found.values()))
         if dag_id in found:
             return found[dag_id]
-        asked_for = "say which with dag_id" if dag_id is None else f"none is called {dag_id!r}"
-        raise inprocess.DagFileUnreadable(f"{dag} has the Dags {', '.join(sorted(found))}: {asked_for}.")
+        problem = "Specify a dag_id" if dag_id is None else f"Dag {dag_id!r} was not found"
+        raise inprocess.DagFileUnreadable(f"{problem}. {dag} defines {', '.join(sorted(found))}.")
     made: DAG = dag() if callable(dag) and not hasattr(dag, "task_dict") else dag
     return made
 
 
-def play(
+def run_scripted(
     dag: DAG,
     conf: Mapping[str, Any] | None,
-    people: People,
+    responder: Responder,
     clock: VirtualClock,
     instead: Mapping[str, Any] | None = None,
     started_by: str | None = None,
 ) -> FinishedRun:
-    """Run *dag* once, with *people* and by *clock*; see :meth:`Human.run`."""
+    """Run *dag* with the given responder and clock; see :meth:`Human.run`."""
     host_stubs(dag)
     with clock.running():
-        people.clock = clock
+        responder.clock = clock
         end = dagtest.run_dag(
             dag,
             conf=conf,
-            decide=people.decide,
+            decide=responder.decide,
             move_to=clock.move_to,
             now=clock.now,
             instead=instead,
             started_by=started_by,
         )
-    return FinishedRun(end, people.asked)
+    return FinishedRun(end, responder.asked)
 
 
-class People:
-    """Decides what becomes of waiting tasks, by a script."""
+class Responder:
+    """Answers pending requests from a script."""
 
     def __init__(self, script: Script) -> None:
         self.script = script
@@ -319,7 +317,7 @@ class People:
         self._began: dict[str, datetime] = {}
 
     def decide(self, waiting: list[dagtest.Waiting]) -> tuple[dagtest.Waiting, dagtest.Response] | None:
-        """Take the next answer of the script; see :data:`airflow_handoff._airflow.dagtest.Decide`."""
+        """Return the next scripted response; see :data:`airflow_handoff._airflow.dagtest.Decide`."""
         requests = [self.request(one) for one in waiting]
         request, answer = self.script.next_for(requests)
         one = waiting[requests.index(request)]
@@ -332,9 +330,9 @@ class People:
             self.clock.move_to(due)
         response, refused = response_of(one, request, answer)
         if bool(refused) is not answer.refused:
-            what = "was to be refused and is accepted: leave out refused=True."
+            what = "was accepted, but the test declared it with refused=True."
             if refused:
-                what = f"was refused: {' '.join(refused)} What fits is {request.example}."
+                what = f"was not accepted: {' '.join(refused)} Example of a valid answer: {request.example}."
             raise AnswerNotAccepted(f"The answer {answer} {what}\n  {request}")
         self.script.use(answer)
         return None if refused else (one, response)
@@ -344,8 +342,8 @@ class People:
     ) -> tuple[dagtest.Waiting, dagtest.Response]:
         if one.deadline is None:
             raise AnswerNotAccepted(
-                "Nobody is to answer, but the request has no response_timeout and waits for ever: give it "
-                f"one, or let somebody answer with {request.example}.\n  {request}"
+                "The request cannot time out because it has no response_timeout. "
+                f"Set one, or answer with {request.example}.\n  {request}"
             )
         self.clock.move_to(one.deadline)
         state = state_of(one)
@@ -355,7 +353,7 @@ class People:
         return one, dagtest.Response(None)
 
     def request(self, one: dagtest.Waiting) -> AskedRequest:
-        """Return the request as its reader sees it, and note it the first time."""
+        """Return a task's current request, and record it if it is new."""
         state = state_of(one)
         known = self._seen.get(one.ti_id)
         mark = (one.row["created_at"], one.try_number, state.digest if state else None, str(one.next_kwargs))
@@ -366,20 +364,20 @@ class People:
         self._seen[one.ti_id] = (mark, request)
         self._began.setdefault(one.ti_id, self.clock.now())
         self.asked.append(request)
-        self.noticed(request)
+        self.on_request(request)
         return request
 
-    def noticed(self, request: AskedRequest) -> None:
-        """See a request for the first time; for those who tell of it."""
+    def on_request(self, request: AskedRequest) -> None:
+        """Handle a new request. Subclasses override this to print it."""
 
 
 def state_of(one: dagtest.Waiting) -> RequestState | None:
-    """Return what one of our operators parked with; ``None`` for others."""
+    """Return the stored request state, or ``None`` for another provider's operator."""
     return RequestState.from_kwargs(one.next_kwargs)
 
 
 def asked_request(one: dagtest.Waiting, state: RequestState | None, rounds: int) -> AskedRequest:
-    """Read a request: of the resume kwargs, else as Airflow's row has it."""
+    """Build a request from Handoff's state or, if there is none, from Airflow's row."""
     row = one.row
     if state is not None:
         question = state.question
@@ -429,7 +427,7 @@ def asked_request(one: dagtest.Waiting, state: RequestState | None, rounds: int)
 
 
 def _answers_next(state: RequestState) -> str | None:
-    """Return who may answer now and has not."""
+    """Return an eligible user who has not voted yet."""
     able = turns(state, datetime.now(timezone.utc))
     return next((one.id for one, giver in able.items() if state.vote_of(giver or one) is None), None)
 
@@ -437,11 +435,11 @@ def _answers_next(state: RequestState) -> str | None:
 def response_of(
     one: dagtest.Waiting, request: AskedRequest, answer: ScriptedAnswer
 ) -> tuple[dagtest.Response, tuple[str, ...]]:
-    """Return what is written to the row, and what the answer service has against it."""
+    """Return the response to store and its validation errors."""
     if isinstance(answer.by, Mapping):
         person = Respondent.of(answer.by)
     else:
-        person = Respondent.of(answer.by or next(iter(request.assigned_users), SOMEBODY))
+        person = Respondent.of(answer.by or next(iter(request.assigned_users), DEFAULT_USER))
     defaults = {name: item["default"] for name, item in request.form.items() if "default" in item}
     values = {**defaults, **answer.form, **({COMMENT: answer.comment} if answer.comment else {})}
     response = dagtest.Response(answer.options, values, person.model_dump())
@@ -450,6 +448,6 @@ def response_of(
         return response, ()
     given = Answer(chosen_options=answer.options, params_input=values, respondent=person)
     now = datetime.now(timezone.utc)
-    people = open_to(state, now)
-    verdict = decide(state, given, now, admitted=not people or person.is_one_of(people))
+    eligible = open_to(state, now)
+    verdict = decide(state, given, now, admitted=not eligible or person.is_one_of(eligible))
     return response, verdict.reasons if isinstance(verdict, Refused) else ()

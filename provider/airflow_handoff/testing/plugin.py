@@ -1,7 +1,6 @@
-"""The pytest plugin: fixtures for Dags with people in them.
+"""The pytest fixtures.
 
-Loaded by every pytest in the environment, so it imports nothing but pytest; Airflow's in-process part starts
-when a test first asks for a fixture.
+pytest loads this module in every session, so Airflow is imported only when a test uses a fixture.
 """
 
 from __future__ import annotations
@@ -20,9 +19,9 @@ _STARTED = pytest.StashKey[float]()
 
 @pytest.fixture(scope="session")
 def handoff_airflow(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> str:
-    """Airflow in this process, on a private SQLite database: starts once in a session.
+    """Start Airflow in this process with a temporary SQLite database.
 
-    :returns: the folder of the database.
+    :returns: The directory of the database.
     """
     from airflow_handoff._airflow import inprocess
 
@@ -35,21 +34,21 @@ def handoff_airflow(request: pytest.FixtureRequest, tmp_path_factory: pytest.Tem
 
 @pytest.fixture
 def human(handoff_airflow: str, request: pytest.FixtureRequest) -> Iterator[Human]:
-    """The people of this test; see :class:`airflow_handoff.testing.human.Human`.
+    """Declare answers and run Dags; see :class:`airflow_handoff.testing.human.Human`.
 
-    When the test has passed, every answer that it announced must have been asked for.
+    The test fails if a declared answer is not used.
     """
     from airflow_handoff.testing.human import Human
 
-    people = Human()
+    responder = Human()
     failed_before = request.session.testsfailed
-    yield people
+    yield responder
     if request.session.testsfailed == failed_before:
-        people.check_all_asked()
+        responder.check_all_asked()
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
-    """Say what starting Airflow has cost, apart from the tests."""
+    """Report Airflow's startup time."""
     seconds = config.stash.get(_STARTED, None)
     if seconds is not None:
-        terminalreporter.write_line(f"handoff: Airflow in this process, started in {seconds:.1f} s")
+        terminalreporter.write_line(f"handoff: Airflow started in {seconds:.1f} s")

@@ -1,4 +1,4 @@
-"""Stub tasks in a test: the program of each runs as under the coordinator that its queue leads to."""
+"""Run the programs of stub tasks in tests, using the coordinator configured for each queue."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ class _Program(ExternalRuntimeOperator):
     """Does the work of a stub task."""
 
     def _arguments(self, context: Context) -> Mapping[str, Any]:
-        """Return those of the stub's call where this Airflow hands them on."""
-        stub: Any = context["task"]  # a copy, whose values are rendered
+        """Return the stub's arguments if this Airflow version would pass them."""
+        stub: Any = context["task"]  # A copy with rendered templates.
         handed = newest_schema_version() >= SCHEMA_WITH_ARGUMENTS
         return RuntimeFunctionOperator._arguments(stub, context) if handed else {}
 
 
 def host_stubs(dag: DAG) -> None:
-    """Let the stub tasks of a Dag run their programs from here, where Airflow asks no coordinator."""
+    """Patch stub tasks to run their programs, because ``DAG.test`` does not use coordinators."""
     for task in dag.tasks:
         mapped: Any = task if task.is_mapped else None
         kind = mapped.operator_class if mapped else type(task)
@@ -39,7 +39,7 @@ def host_stubs(dag: DAG) -> None:
 
 
 def _unmapped(unmap: Callable[..., Any], *given: Any, **named: Any) -> Any:
-    """Return one instance of a mapped stub, which is made as it runs."""
+    """Patch an instance of a mapped stub, which is created at run time."""
     return _host(unmap(*given, **named))
 
 

@@ -1,4 +1,4 @@
-"""What the people of a test will do: scripted answers, each used once, in the order they were given."""
+"""Scripted answers. Each is used once, in the order of declaration."""
 
 from __future__ import annotations
 
@@ -11,19 +11,19 @@ from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import callback, typed
 from airflow_handoff.hitl.markdown import as_text
 
-#: Who answers where a test does not say it and the request names nobody.
-SOMEBODY = "somebody"
+#: The default respondent for a request without assignees.
+DEFAULT_USER = "somebody"
 
 
 class UnansweredRequest(HandoffError, AssertionError):
-    """A request was asked for which the test has no answer.
+    """The test declared no answer for a request.
 
-    :param request: what was asked.
-    :param left: the answers that the test still has: one of them may have a misspelt name.
+    :param request: The unanswered request.
+    :param left: The unused answers, which can reveal a misspelled task ID.
     """
 
     def __init__(self, request: AskedRequest, left: Sequence[ScriptedAnswer] = ()) -> None:
-        others = f" What it has is for {', '.join(map(str, left))}." if left else ""
+        others = f" Unused answers: {', '.join(map(str, left))}." if left else ""
         super().__init__(
             f"The test has no answer for this request:\n  {request}\n"
             f"Add, for example, {request.example}.{others}"
@@ -32,29 +32,22 @@ class UnansweredRequest(HandoffError, AssertionError):
 
 
 class UnexpectedRequest(HandoffError, AssertionError):
-    """Another request was asked than the one that is next in the order of the test."""
+    """A request opened out of the declared order."""
 
 
 class UnusedAnswers(HandoffError, AssertionError):
-    """The test has answers for requests that were never asked."""
+    """The test declared answers that were never used."""
 
 
 class AnswerNotAccepted(HandoffError, AssertionError):
-    """A scripted answer was refused, or one that was to be refused was accepted."""
+    """An answer was not accepted, or was accepted despite ``refused=True``."""
 
 
 @dataclass(frozen=True)
 class ScriptedAnswer:
-    """What a person will do when a request is asked.
+    """A declared answer. See :meth:`airflow_handoff.testing.human.Human.will` for the fields.
 
-    :param task: the task's id, or the request's approval key.
-    :param options: what will be chosen; empty where nobody answers.
-    :param by: the id of who answers; a mapping with ``id`` and ``name`` for both.
-    :param form: values of the form's fields.
-    :param comment: free text beside the form.
-    :param map_index: only for this instance of a mapped task; ``None`` for any.
-    :param after: how long after the request was first asked the answer comes.
-    :param refused: whether the answer service has to refuse it; the request then stays open.
+    Empty *options* mean a timeout. *by* can also be a mapping with ``id`` and ``name``.
     """
 
     task: str
@@ -68,7 +61,7 @@ class ScriptedAnswer:
 
     @property
     def times_out(self) -> bool:
-        """Whether nobody answers."""
+        """Whether this represents a timeout."""
         return not self.options
 
     def __str__(self) -> str:
@@ -77,21 +70,21 @@ class ScriptedAnswer:
 
 
 def called_back(task: str, payload: Any, *, status: str = "success", **rest: Any) -> ScriptedAnswer:
-    """Return the answer that another system's post is."""
+    """Return an external callback as a scripted answer."""
     form = {callback.STATUS: status, callback.PAYLOAD: payload}
     return ScriptedAnswer(task, (callback.RECEIVED,), by=callback.SYSTEM.id, form=form, **rest)
 
 
 @dataclass(frozen=True)
 class AskedRequest:
-    """A request as it was asked.
+    """A request that opened during a test.
 
-    :param approval_key: the stable name of the gate; the task's id for other operators.
-    :param form: the fields to fill in: for each its JSON schema, description and, if it has one, default.
-    :param assigned_users: the ids of who may answer; empty means everybody.
-    :param round: how many times this task instance had asked before, from 0.
-    :param iteration: of a loop, from 1 on; ``None`` outside of loops.
-    :param answers_next: the id of somebody who may answer now and has not.
+    :param approval_key: The approval key, or the task ID for another provider's operator.
+    :param form: The JSON schema, description and optional default of each field.
+    :param assigned_users: The IDs of the assignees. If empty, any user can answer.
+    :param round: The number of earlier requests from this task instance.
+    :param iteration: The loop iteration, starting at 1, or ``None`` outside a loop.
+    :param answers_next: The ID of an eligible user who has not voted yet.
     """
 
     task_id: str
@@ -109,21 +102,21 @@ class AskedRequest:
 
     @property
     def example(self) -> str:
-        """The line of a test that answers it."""
+        """Example test code that answers this request."""
         if self.options == (callback.RECEIVED,):
             return f"human.will_call_back({self.task_id!r}, {{}})"
-        said = [repr(self.task_id), repr(self.options[0] if self.options else "...")]
+        arguments = [repr(self.task_id), repr(self.options[0] if self.options else "...")]
         if self.answers_next not in (None, *self.assigned_users[:1]):
-            said.append(f"by={self.answers_next!r}")
+            arguments.append(f"by={self.answers_next!r}")
         missing = {
             name: item.get("schema") or {} for name, item in self.form.items() if "default" not in item
         }
         if missing:
-            said.append(f"form={ {name: _sample(schema) for name, schema in missing.items()} }")
-        return f"human.will({', '.join(said)})"
+            arguments.append(f"form={ {name: _sample(schema) for name, schema in missing.items()} }")
+        return f"human.will({', '.join(arguments)})"
 
     def is_for(self, answer: ScriptedAnswer) -> bool:
-        """Say whether *answer* is meant for this request."""
+        """Return whether *answer* applies to this request."""
         named = answer.task in (self.task_id, self.approval_key)
         return named and answer.map_index in (None, self.map_index)
 
@@ -135,12 +128,12 @@ class AskedRequest:
         for name, field_ in self.form.items():
             lines.append(f"field {name}: {typed.taken(field_.get('schema'), field_.get('default'))}")
         if self.assigned_users:
-            lines.append(f"may answer: {', '.join(self.assigned_users)}")
+            lines.append(f"assignees: {', '.join(self.assigned_users)}")
         return "\n  ".join(lines)
 
 
 def _sample(schema: Mapping[str, Any]) -> Any:
-    """Return a value of the kind that *schema* describes; a rule for texts is the author's to fulfil."""
+    """Return a sample value for *schema*, ignoring string constraints."""
     for known in ("enum", "examples"):
         if schema.get(known):
             return schema[known][0]
@@ -151,18 +144,18 @@ def _sample(schema: Mapping[str, Any]) -> Any:
 
 
 class Script:
-    """The answers that are still to come."""
+    """The answers that have not been used yet."""
 
     def __init__(self) -> None:
         self.answers: list[ScriptedAnswer] = []
-        #: Answers whose requests have to come in this order.
+        #: Answers whose requests must open in this order.
         self.in_order: list[ScriptedAnswer] = []
 
     def next_for(self, open_requests: Sequence[AskedRequest]) -> tuple[AskedRequest, ScriptedAnswer]:
-        """Return one of the open requests and what becomes of it, the earliest answer first.
+        """Return the pending request with the earliest answer, and that answer.
 
-        :raises UnexpectedRequest: if the order says that another request comes now.
-        :raises UnansweredRequest: if there is no answer for one of them.
+        :raises UnexpectedRequest: If the requests do not match the declared order.
+        :raises UnansweredRequest: If a request has no answer.
         """
         if self.in_order:
             answer = self.in_order[0]
@@ -171,15 +164,15 @@ class Script:
                     return request, answer
             if not self._pairs(open_requests):
                 asked = "\n".join(map(str, open_requests))
-                raise UnexpectedRequest(f"The next answer is for {answer}, but what was asked is\n{asked}")
+                raise UnexpectedRequest(f"The next answer is for {answer}, but the request is:\n{asked}")
         pairs = self._pairs(open_requests)
-        lonely = [request for request in open_requests if not any(request is one for one, _ in pairs)]
-        if not pairs or (lonely and not self.in_order):
-            raise UnansweredRequest(lonely[0], self.answers)
+        unanswered = [request for request in open_requests if not any(request is one for one, _ in pairs)]
+        if not pairs or (unanswered and not self.in_order):
+            raise UnansweredRequest(unanswered[0], self.answers)
         return min(pairs, key=lambda pair: (pair[1].after, self.answers.index(pair[1])))
 
     def _pairs(self, open_requests: Sequence[AskedRequest]) -> list[tuple[AskedRequest, ScriptedAnswer]]:
-        """Return for each request its first answer."""
+        """Pair each request with its earliest answer."""
         found = []
         for request in open_requests:
             mine = [answer for answer in self.answers if request.is_for(answer)]
@@ -188,11 +181,11 @@ class Script:
         return found
 
     def has_more(self, request: AskedRequest) -> bool:
-        """Say whether more than one answer is left for *request*."""
+        """Return whether more than one answer remains for *request*."""
         return sum(request.is_for(answer) for answer in (*self.in_order, *self.answers)) > 1
 
     def use(self, answer: ScriptedAnswer) -> None:
-        """Take *answer* off the list: it was given."""
+        """Remove an answer that has been used."""
         for answers in (self.in_order, self.answers):
             for position, one in enumerate(answers):
                 if one is answer:
@@ -200,11 +193,11 @@ class Script:
                     return
 
     def check_used(self) -> None:
-        """Check that every answer was given.
+        """Assert that every answer was used.
 
-        :raises UnusedAnswers: with those that were not.
+        :raises UnusedAnswers: If any answer remains.
         """
         left = [*self.in_order, *self.answers]
         if left:
             listed = ", ".join(map(str, left))
-            raise UnusedAnswers(f"Nobody was asked for these answers: {listed}.")
+            raise UnusedAnswers(f"These answers were never used: {listed}.")

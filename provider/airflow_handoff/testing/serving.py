@@ -1,4 +1,4 @@
-"""A run that waits for answers from outside: an api-server on loopback beside it."""
+"""Receive answers through a local API server, for ``handoff test --serve``."""
 
 from __future__ import annotations
 
@@ -17,24 +17,24 @@ import yaml
 
 from airflow_handoff._airflow import dagtest, inprocess
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.testing.human import People
+from airflow_handoff.testing.human import Responder
 from airflow_handoff.testing.script import AskedRequest, Script
 
-#: Seconds between two looks for an answer.
-LOOK_EVERY = 0.5
-#: Seconds that the api-server may take to start, and to stop.
+#: Seconds between polls for an answer.
+POLL_INTERVAL = 0.5
+#: Timeouts in seconds for starting and stopping the API server.
 START_LIMIT, STOP_LIMIT = 120.0, 15.0
 
 
 class NotServed(HandoffError):
-    """The api-server did not start."""
+    """The API server did not start."""
 
 
 @contextlib.contextmanager
-def served(folder: Path, say: Callable[[str], None]) -> Iterator[str]:
-    """Start an api-server for the private database; it ends with this context.
+def served(folder: Path, report: Callable[[str], None]) -> Iterator[str]:
+    """Run an API server on the temporary database, and yield its URL.
 
-    :raises NotServed: if it does not answer in time.
+    :raises NotServed: If it does not start in time.
     """
     port = _free_port()
     address = f"http://127.0.0.1:{port}"
@@ -44,8 +44,8 @@ def served(folder: Path, say: Callable[[str], None]) -> Iterator[str]:
         profiles = folder / "profiles.yaml"
         profiles.touch(mode=0o600)
         profiles.write_text(yaml.safe_dump({"default": {"url": address, "token": _token(address)}}))
-        say(f"waiting for answers at {address}/required_actions")
-        say(f"or: export HANDOFF_PROFILES={shlex.quote(str(profiles))}; handoff pending")
+        report(f"Waiting for answers at {address}/required_actions")
+        report(f"To use the CLI: export HANDOFF_PROFILES={shlex.quote(str(profiles))}; handoff pending")
         yield address
     finally:
         process.terminate()
@@ -69,39 +69,39 @@ def _wait(process: subprocess.Popen[bytes], address: str) -> None:
         with contextlib.suppress(OSError), urllib.request.urlopen(f"{address}/api/v2/version", timeout=5):  # noqa: S310
             return
         time.sleep(0.3)
-    raise NotServed("The api-server did not start: its log above says why.")
+    raise NotServed("The API server did not start. See its log output above.")
 
 
 def _token(address: str) -> str:
-    # Where everybody is an admin, anybody gets a token.
+    # With simple_auth_manager_all_admins, a token needs no credentials.
     with urllib.request.urlopen(f"{address}/auth/token", timeout=30) as response:  # noqa: S310
         token: str = json.load(response)["access_token"]
         return token
 
 
-class Visitors(People):
-    """Waits for what comes in through the api-server."""
+class HttpResponder(Responder):
+    """Waits for answers from the API server."""
 
-    def __init__(self, script: Script, say: Callable[[str], None], address: str) -> None:
+    def __init__(self, script: Script, report: Callable[[str], None], address: str) -> None:
         super().__init__(script)
-        self.say, self.address = say, address
+        self.report, self.address = report, address
 
-    def noticed(self, request: AskedRequest) -> None:
+    def on_request(self, request: AskedRequest) -> None:
         """Print the request."""
-        self.say(str(request))
+        self.report(str(request))
 
     def decide(self, waiting: list[dagtest.Waiting]) -> tuple[dagtest.Waiting, dagtest.Response] | None:
-        """Take scripted answers first; then wait until one of the requests is answered or its time is up."""
+        """Use a scripted answer if there is one. Otherwise, wait for an answer or a timeout."""
         requests = [self.request(one) for one in waiting]
         if any(request.is_for(answer) for answer in self.script.answers for request in requests):
             return super().decide(waiting)
         while True:
             for one in waiting:
-                if not dagtest.still_parked(one):
+                if not dagtest.is_waiting(one):
                     return None
-                response = dagtest.look_again(one)
+                response = dagtest.stored_response(one)
                 if response is not None:
                     return one, response
                 if one.deadline is not None and one.deadline <= self.clock.now():
                     return one, dagtest.Response(None)
-            time.sleep(LOOK_EVERY)
+            time.sleep(POLL_INTERVAL)

@@ -1,4 +1,4 @@
-"""People in a terminal: told what happens, and asked where the script has no answer."""
+"""Print requests and prompt for answers in a terminal."""
 
 from __future__ import annotations
 
@@ -9,38 +9,38 @@ import click
 
 from airflow_handoff._airflow import dagtest
 from airflow_handoff.hitl import typed
-from airflow_handoff.testing.human import People, response_of
+from airflow_handoff.testing.human import Responder, response_of
 from airflow_handoff.testing.script import AskedRequest, Script, ScriptedAnswer, UnansweredRequest
 
 
-class Told(People):
-    """Tells of each request and what became of it."""
+class PrintingResponder(Responder):
+    """Prints each request and its answer."""
 
-    def __init__(self, script: Script, say: Callable[[str], None]) -> None:
+    def __init__(self, script: Script, report: Callable[[str], None]) -> None:
         super().__init__(script)
-        self.say = say
+        self.report = report
 
-    def noticed(self, request: AskedRequest) -> None:
+    def on_request(self, request: AskedRequest) -> None:
         """Print the request."""
-        self.say(str(request))
+        self.report(str(request))
 
     def decide(self, waiting: list[dagtest.Waiting]) -> tuple[dagtest.Waiting, dagtest.Response] | None:
-        """Decide, and say what was decided."""
+        """Print and return the next response."""
         decided = super().decide(waiting)
         if decided is not None:
             one, response = decided
             who = (response.respondent or {}).get("name")
             chosen = response.chosen_options
-            what = "the time is up" if chosen is None else f"{who} answers {' | '.join(chosen)}"
-            self.say(f"{one.task_id}: {what}")
+            what = "timed out" if chosen is None else f"{who} answered {' | '.join(chosen)}"
+            self.report(f"{one.task_id}: {what}")
         return decided
 
 
-class Typist(Told):
-    """Asks in the terminal where the script has no answer."""
+class PromptingResponder(PrintingResponder):
+    """Prompts for answers that are not in the script."""
 
     def decide(self, waiting: list[dagtest.Waiting]) -> tuple[dagtest.Waiting, dagtest.Response] | None:
-        """Take the script's answer, else a typed one."""
+        """Use a scripted answer if there is one. Otherwise, prompt for it."""
         try:
             return super().decide(waiting)
         except UnansweredRequest:
@@ -62,7 +62,7 @@ def _choose(request: AskedRequest) -> str:
             return str(text)
         if text.isdecimal() and 0 < int(text) <= len(request.options):
             return request.options[int(text) - 1]
-        click.echo(f"{text!r} is none of them: type an option or its number.", err=True)
+        click.echo(f"Invalid choice {text!r}: type an option or its number.", err=True)
 
 
 def _fill_in(request: AskedRequest) -> dict[str, Any]:
