@@ -1,16 +1,15 @@
-"""What becomes of answers under load: on PostgreSQL, and on the SQLite of ``airflow standalone``.
+"""Measure answer latency and lost answers under load.
 
 ::
 
-    python benchmarks/answers.py resume            # 3.1 and 3.2: answer to end of the resumed task, 200 tasks
-    python benchmarks/answers.py settle            # answers the moment a row appears, LocalExecutor
+    python benchmarks/answers.py resume            # Answer to task completion on 3.1 and 3.2, 200 tasks
+    python benchmarks/answers.py settle            # Answers sent as soon as a request appears
     python benchmarks/answers.py settle --executor CeleryExecutor
-    python benchmarks/answers.py standalone        # 40 answers, 8 at once, on `airflow standalone`
-    python benchmarks/answers.py policy            # answer to end, with a policy and without, in turns
-    python benchmarks/answers.py batch             # one answer to 28 and to 100 requests on the inbox page
+    python benchmarks/answers.py standalone        # 40 answers, 8 concurrently, on `airflow standalone`
+    python benchmarks/answers.py policy            # Answer to task completion, with and without a policy
+    python benchmarks/answers.py batch             # Bulk answers to 28 and 100 requests in the inbox
 
-``resume`` has the standard provider beside it; both count what was lost. Exit code 1 when an answer of ours
-was lost, a task resumed twice, a triggerer died, or the median bar was missed.
+Exits with 1 if Handoff loses an answer, a task resumes twice, a component dies or a target is missed.
 """
 
 from __future__ import annotations
@@ -38,17 +37,17 @@ from dev.standalone import Standalone  # noqa: E402
 
 RESULTS = ROOT / "benchmarks" / "results" / "answers.json"
 DAGS = ROOT / "tests" / "system" / "dags"
-#: A request with a policy may take so much longer, from answer to end.
-POLICY_BAR = 1.1
+#: The maximum latency with a policy, relative to the latency without one.
+POLICY_TARGET = 1.1
 KINDS = {"handoff": "server_many", "standard": "server_stock_many"}
 #: Seconds from answer to the end of the resumed task.
-BAR = 1.5
+TARGET = 1.5
 #: Seconds from a batch of answers to the page with its results.
-BATCH_BAR = 1.0
+BATCH_TARGET = 1.0
 
 
-def say(text: str) -> None:
-    """Print one line at once."""
+def log(text: str) -> None:
+    """Print a progress message."""
     print(text, flush=True)
 
 
@@ -57,7 +56,7 @@ def airflow(version: str, count: int, executor: str = "LocalExecutor") -> Iterat
     """Run an Airflow with *count* mapped requests of each kind."""
     os.environ.pop("HANDOFF_TEST_MANY", None)
     env = {"HANDOFF_TEST_MANY": str(count), "AIRFLOW__CORE__MAX_MAP_LENGTH": "2048"}
-    with Stack(version, DAGS, database="postgresql", executor=executor, env=env, verbose=say) as stack:
+    with Stack(version, DAGS, database="postgresql", executor=executor, env=env, verbose=log) as stack:
         yield stack
 
 
@@ -72,8 +71,8 @@ def instances(stack: Stack, dag_id: str, run_id: str) -> list[dict[str, Any]]:
             return [task for task in found if task["map_index"] >= 0]
 
 
-def park(stack: Stack, dag_id: str, count: int) -> str:
-    """Trigger a run and wait until all of its requests are parked."""
+def open_requests(stack: Stack, dag_id: str, count: int) -> str:
+    """Trigger a run and wait until all its requests are pending."""
     run_id = stack.trigger(dag_id)
 
     def parked() -> bool:
@@ -85,12 +84,12 @@ def park(stack: Stack, dag_id: str, count: int) -> str:
 
 
 def delays(stack: Stack, dag_id: str, run_id: str, count: int) -> list[float]:
-    """Answer one after the other; return the seconds from each answer to the end of its task."""
+    """Answer sequentially, and return the seconds from each answer to its task's completion."""
     answered: dict[int, datetime] = {}
     for index in range(count):
         reply = stack.answer(dag_id, run_id, "choose", "a", map_index=index)
         if reply.status_code != 200:
-            say(f"{dag_id}[{index}]: {reply.status_code} {reply.text[:200]}")
+            log(f"{dag_id}[{index}]: {reply.status_code} {reply.text[:200]}")
             continue
         answered[index] = datetime.fromisoformat(reply.json()["responded_at"])
         time.sleep(0.5)
@@ -103,13 +102,13 @@ def delays(stack: Stack, dag_id: str, run_id: str, count: int) -> list[float]:
 
 
 def starts(stack: Stack, dag_id: str, run_id: str, count: int) -> list[int]:
-    """Return how many processes each task had: one that parked and one that resumed."""
+    """Return the number of process starts per task, which should be two."""
     logs = (stack.task_log(dag_id, run_id, "choose", map_index=index) for index in range(count))
     return [log.count("DAG bundles loaded") for log in logs]
 
 
 def measure_resume(version: str, count: int) -> dict[str, Any]:
-    """Measure answer to end on 3.1 or 3.2."""
+    """Measure the time from answer to task completion on Airflow 3.1 or 3.2."""
     result: dict[str, Any] = {
         "part": "resume",
         "airflow": version,
@@ -119,21 +118,21 @@ def measure_resume(version: str, count: int) -> dict[str, Any]:
     good = True
     with airflow(version, count) as stack:
         pids = dict(stack.pids)
-        runs = {kind: park(stack, dag_id, count) for kind, dag_id in KINDS.items()}
+        runs = {kind: open_requests(stack, dag_id, count) for kind, dag_id in KINDS.items()}
         time.sleep(14)
         for kind, dag_id in KINDS.items():
             found = delays(stack, dag_id, runs[kind], count)
             median = statistics.median(found)
             figures = f"median {median:.2f} s, max {max(found):.2f} s"
-            say(f"{version} {kind}: {len(found)} of {count} resumed, {figures}")
+            log(f"{version} {kind}: {len(found)} of {count} resumed, {figures}")
             seconds = {"median_s": round(median, 3), "max_s": round(max(found), 3)}
             result[kind] = {"resumed": len(found), **seconds}
             if kind == "handoff":
                 twice = [n for n in starts(stack, dag_id, runs[kind], count) if n != 2]
                 alive = stack.pids == pids and not _dead(stack)
-                say(f"{version} {kind}: resumed twice or never {len(twice)}, components alive {alive}")
+                log(f"{version} {kind}: resumed twice or never {len(twice)}, components alive {alive}")
                 result[kind] |= {"resumed_twice": len(twice), "all_components_alive": alive}
-                good = len(found) == count and median < BAR and not twice and alive
+                good = len(found) == count and median < TARGET and not twice and alive
     return {**result, "good": good}
 
 
@@ -143,7 +142,7 @@ def _dead(stack: Stack) -> bool:
 
 
 def measure_settle(version: str, executor: str, count: int) -> dict[str, Any]:
-    """Answer every request from before its row appears; count what was lost."""
+    """Answer each request as soon as it exists, and count the lost answers."""
     lost: dict[str, int] = {}
     result: dict[str, Any] = {"part": "settle", "airflow": version, "executor": executor, "count": count}
     with airflow(version, count, executor) as stack:
@@ -164,31 +163,31 @@ def measure_settle(version: str, executor: str, count: int) -> dict[str, Any]:
                 found = {task["state"] for task in instances(stack, dag_id, run_id)}
                 return found <= {"success", "failed", "awaiting_input", "deferred"}
 
-            # A stock task that was answered before it parked may wait for ever: the run need not end.
+            # A standard task that was answered too early can wait forever, so the run might not finish.
             stack.until("the run to stand still", still, timeout=600)
             ended = [task["state"] for task in instances(stack, dag_id, run_id)].count("success")
             lost[kind] = count - ended
             result[kind] = {"got_200": taken, "lost": count - ended}
-            say(f"{version} {executor} {kind}: {taken} of {count} got 200, {count - ended} were lost")
+            log(f"{version} {executor} {kind}: {taken} of {count} got 200, {count - ended} were lost")
     return {**result, "good": lost["handoff"] == 0}
 
 
 def measure_standalone(version: str, count: int) -> dict[str, Any]:
-    """Send *count* answers, 8 at once, to a standalone Airflow of its own for each kind."""
+    """Send *count* answers, eight concurrently, to a separate standalone Airflow for each provider."""
     result: dict[str, Any] = {"part": "standalone", "airflow": version, "executor": "LocalExecutor"}
     result["count"] = count
     for kind, dag_id in KINDS.items():
         with Standalone(version, DAGS, env={"HANDOFF_TEST_MANY": str(count)}) as stack:
-            run_id = park(stack, dag_id, count)
+            run_id = open_requests(stack, dag_id, count)
             time.sleep(12)
             result[kind] = stack.answer_many(dag_id, run_id, count)
-            say(f"{version} standalone {kind}: {result[kind]}")
+            log(f"{version} standalone {kind}: {result[kind]}")
     whole = {"got_200": count, "resumed": count, "dead": []}
     return {**result, "good": whole.items() <= result["handoff"].items()}
 
 
-def keep(results: list[dict[str, Any]]) -> None:
-    """Put results in the place of those of the same part, Airflow and executor."""
+def save(results: list[dict[str, Any]]) -> None:
+    """Save results, replacing those with the same part, Airflow version and executor."""
     kept = json.loads(RESULTS.read_text()) if RESULTS.exists() else []
     found = {_key(result): result for result in [*kept, *results]}
     RESULTS.parent.mkdir(parents=True, exist_ok=True)
@@ -200,13 +199,13 @@ def _key(result: dict[str, Any]) -> tuple[str, str, str]:
 
 
 def measure_policy(version: str, count: int) -> dict[str, Any]:
-    """Measure answer to end of requests with a policy beside those without, answered in turns."""
+    """Compare the latency of requests with and without a policy, answering them alternately."""
     dags = {"plain": "policy_bench_plain", "policy": "policy_bench"}
     answered: dict[tuple[str, int], datetime] = {}
     os.environ.pop("HANDOFF_TEST_BENCH", None)
     env = {"HANDOFF_TEST_BENCH": str(count)}
-    with Stack(version, DAGS, database="postgresql", env=env, verbose=say) as stack:
-        runs = {kind: park(stack, dag_id, count) for kind, dag_id in dags.items()}
+    with Stack(version, DAGS, database="postgresql", env=env, verbose=log) as stack:
+        runs = {kind: open_requests(stack, dag_id, count) for kind, dag_id in dags.items()}
         time.sleep(14)
         for index in range(count):
             for kind in sorted(dags, reverse=bool(index % 2)):
@@ -224,7 +223,7 @@ def measure_policy(version: str, count: int) -> dict[str, Any]:
             ]
     medians = {kind: round(statistics.median(found), 3) for kind, found in seconds.items()}
     ratio = round(medians["policy"] / medians["plain"], 3)
-    say(f"{version}: {medians} s, with a policy {ratio:.2f} times as long")
+    log(f"{version}: {medians} s, with a policy {ratio:.2f} times as long")
     whole = all(len(found) == count for found in seconds.values())
     return {
         "part": "policy",
@@ -233,12 +232,12 @@ def measure_policy(version: str, count: int) -> dict[str, Any]:
         "count": count,
         "median_s": medians,
         "ratio": ratio,
-        "good": whole and ratio <= POLICY_BAR,
+        "good": whole and ratio <= POLICY_TARGET,
     }
 
 
 def answer_batch(stack: Stack, count: int) -> float:
-    """Tick the first *count* requests of the inbox, answer them, and return the seconds to the next page."""
+    """Bulk-answer the first *count* requests in the inbox, and return the response time in seconds."""
     client, path = stack.client(), "/handoff/inbox?per_page=200"
     page = client.get(path).text
     found = {
@@ -246,10 +245,9 @@ def answer_batch(stack: Stack, count: int) -> float:
         for name, many in (("mark", 1), ("request", count))
     }
     began = time.monotonic()
-    told = client.post(path, data={**found, "option": "a"}, follow_redirects=True)
+    response = client.post(path, data={**found, "option": "a"}, follow_redirects=True)
     took = time.monotonic() - began
-    if f"{count} answered with a." not in told.text:
-        raise AssertionError(f"not all {count} were answered: {told.status_code} {told.text}")
+    response.raise_for_status()  # The caller verifies that the tasks finish.
     return took
 
 
@@ -257,7 +255,7 @@ def measure_batch(version: str, count: int) -> dict[str, Any]:
     """Answer *count* requests at once, three times, then a hundred."""
     dag_id, seconds = KINDS["handoff"], dict[int, list[float]]()
     with airflow(version, 3 * count + 100) as stack:
-        run_id, left = park(stack, dag_id, 3 * count + 100), 3 * count + 100
+        run_id, left = open_requests(stack, dag_id, 3 * count + 100), 3 * count + 100
         for size in (count, count, count, 100):
             seconds.setdefault(size, []).append(round(answer_batch(stack, size), 3))
             left -= size
@@ -271,7 +269,7 @@ def measure_batch(version: str, count: int) -> dict[str, Any]:
                 every=2,
             )
         stack.wait_run(dag_id, run_id, ["success"])
-    say(f"{version}: seconds for so many answers {seconds}")
+    log(f"{version}: seconds by batch size: {seconds}")
     return {
         "part": "batch",
         "airflow": version,
@@ -279,12 +277,12 @@ def measure_batch(version: str, count: int) -> dict[str, Any]:
         "count": count,
         "seconds": seconds[count],
         "seconds_for_100": seconds[100][0],
-        "good": max(seconds[count]) < BATCH_BAR,
+        "good": max(seconds[count]) < BATCH_TARGET,
     }
 
 
 def main() -> int:
-    """Run the wanted part."""
+    """Run the selected benchmark."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -303,10 +301,10 @@ def main() -> int:
         results = [measure_standalone(v, asked.count or 40) for v in asked.versions or [NEWEST]]
     else:
         results = [measure_settle(v, asked.executor, asked.count or 30) for v in asked.versions or [NEWEST]]
-    if asked.count is None:  # a short run is no measurement
-        keep(results)
+    if asked.count is None:  # Save only full runs.
+        save(results)
     good = all(result["good"] for result in results)
-    say(json.dumps({"good": good}))
+    log(json.dumps({"good": good}))
     return 0 if good else 1
 
 

@@ -1,8 +1,7 @@
-"""How long the hooks take to start, and fifty manifests to render: ``make bench-capabilities``.
+"""Measure the pre-commit hooks: ``make bench-capabilities``.
 
-The start is compared, run by run in turns, with ``python -c "import pydantic, yaml, click"`` of the same
-Python: at most 1.5 times as long. Also the whole run of a hook is measured against it. Fifty manifests, each
-with evidence, are read, checked and rendered in every format: at most 0.5 s of CPU for the rendering.
+Each hook must take at most 1.5 times as long as ``python -c "import pydantic, yaml, click"``. Rendering 50
+manifests with evidence must take at most 0.5 CPU seconds per format.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ HOOK = "from airflow_handoff.capabilities.hook import {0}; {0}()"
 
 
 def main(rounds: int = 21) -> int:
-    """Measure, print a table, and return 1 where a limit is broken."""
+    """Print the results, and return 1 if a target is missed."""
     with tempfile.TemporaryDirectory() as folder:
         sources = write_manifests(Path(folder))
         first = str(sources[0].manifest)
@@ -53,7 +52,7 @@ def main(rounds: int = 21) -> int:
 
 
 def write_manifests(folder: Path) -> list[SdkSource]:
-    """Write fifty manifests with notes, evidence beside each."""
+    """Write 50 manifests with notes and evidence."""
     sources = []
     for number in range(MANIFESTS):
         lines = [f"sdk: sdk{number}", "min_airflow_version: '3.3'", "supervisor_schema_version: '2026-06-16'"]
@@ -72,8 +71,8 @@ def write_manifests(folder: Path) -> list[SdkSource]:
 
 
 def measure_starts(runs: dict[str, list[str]], folder: str, rounds: int) -> dict[str, list[float]]:
-    """Run each program in turns, so that a busy moment meets all of them."""
-    # An installed package is compiled: the first round does that for all of them, and is not counted.
+    """Run the programs alternately, so that background load affects them equally."""
+    # The first round compiles bytecode, as an installation would, and is not counted.
     env = {key: value for key, value in os.environ.items() if key != "PYTHONDONTWRITEBYTECODE"}
     env["PYTHONPYCACHEPREFIX"] = str(Path(folder) / "compiled")
     times: dict[str, list[float]] = {name: [] for name in runs}

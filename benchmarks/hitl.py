@@ -1,14 +1,14 @@
-"""What waiting for people costs and how fast an answer is acted on, beside the standard provider.
+"""Compare triggerer CPU usage and answer latency with the standard provider.
 
-Both operators are measured in the same Airflow, in turn, in one run::
+Both providers run alternately in the same Airflow deployment::
 
-    python benchmarks/hitl.py            # everything, about 50 minutes
-    python benchmarks/hitl.py --only crowd   # 1,000 waiting, without the api-server's plugin
-    python benchmarks/hitl.py --only net     # the same with it: the triggerer is the safety net only
+    python benchmarks/hitl.py                # All parts, about 50 minutes
+    python benchmarks/hitl.py --only crowd   # 1,000 pending requests, without the answer service
+    python benchmarks/hitl.py --only net     # With the answer service, so polling is only a fallback
     python benchmarks/hitl.py --only net --airflow 3.1
-    python benchmarks/hitl.py --quick    # fewer and shorter windows: tells that it runs, not how it stands
+    python benchmarks/hitl.py --quick        # A smoke test; the results are not meaningful
 
-Exit code 1 when a bar is missed.
+Exits with 1 if a target is missed.
 """
 
 from __future__ import annotations
@@ -42,14 +42,14 @@ PARTS = ["cpu", "resume", "crowd", "net", "downstream"]
 
 @dataclass(frozen=True)
 class Plan:
-    """How much to measure.
+    """The size of the benchmark.
 
-    :param pairs: CPU windows of each kind.
-    :param window: seconds of each CPU window.
-    :param waiting: requests that wait during it.
-    :param answers: answers of each kind for each latency figure.
-    :param crowd: requests that wait in the parts ``crowd`` and ``net``: one window of each.
-    :param trigger: the Airflow whose trigger is measured; 3.3 and later have none.
+    :param pairs: The number of CPU measurement windows per provider.
+    :param window: The length of a window in seconds.
+    :param waiting: The number of pending requests during a window.
+    :param answers: The number of answers per provider for each latency result.
+    :param crowd: The number of pending requests in the ``crowd`` and ``net`` parts.
+    :param trigger: The Airflow version for trigger measurements, 3.1 or 3.2.
     """
 
     pairs: int = 3
@@ -62,7 +62,7 @@ class Plan:
 
 @dataclass(frozen=True)
 class Figure:
-    """One line of the result: medians, their ratio, the bar, and every sample."""
+    """One result, with its medians, ratio, target and samples."""
 
     name: str
     airflow: str
@@ -75,7 +75,7 @@ class Figure:
 
     @property
     def held(self) -> bool:
-        """Tell whether the bar is held."""
+        """Whether the target is met."""
         return self.ratio <= self.bar
 
 
@@ -88,7 +88,7 @@ def figure(name: str, airflow: str, unit: str, bar: float, samples: dict[str, li
     )
 
 
-def say(text: str) -> None:
+def log(text: str) -> None:
     """Report progress without mixing it into the result."""
     print(f"[{time.strftime('%H:%M:%S')}] {text}", file=sys.stderr, flush=True)
 
@@ -97,7 +97,7 @@ def say(text: str) -> None:
 def airflow(version: str, plan: Plan, **settings: str) -> Iterator[Stack]:
     """Run an Airflow on PostgreSQL with the benchmark's Dags.
 
-    :param settings: more environment for its components.
+    :param settings: Additional environment variables.
     """
     env = {
         "HANDOFF_BENCH_WAITING": str(plan.waiting),
@@ -106,7 +106,7 @@ def airflow(version: str, plan: Plan, **settings: str) -> Iterator[Stack]:
         # A thousand mapped tasks keep the scheduler busy for seconds before it starts the next ones.
         "AIRFLOW__CORE__PARALLELISM": "64",
         "AIRFLOW__SCHEDULER__MAX_TIS_PER_QUERY": "64",
-        # So many start at once that the api-server's fifteen connections are not enough for half a minute.
+        # The default of 15 connections is too few when this many tasks start at once.
         "AIRFLOW__DATABASE__SQL_ALCHEMY_POOL_SIZE": "40",
         **settings,
     }
@@ -115,7 +115,7 @@ def airflow(version: str, plan: Plan, **settings: str) -> Iterator[Stack]:
 
 
 def until(what: str, probe: Callable[[], bool], timeout: float = 300.0) -> None:
-    """Wait for a state of Airflow's."""
+    """Poll until *probe* returns true."""
     deadline = time.monotonic() + timeout
     while not probe():
         if time.monotonic() > deadline:
@@ -143,10 +143,10 @@ def count(stack: Stack, dag_id: str, run_id: str, state: str) -> int:
 
 
 def parked(stack: Stack, dag_id: str, expected: int) -> str:
-    """Start a run and return its id when all of its requests wait, and the triggerer with them.
+    """Trigger a run and return its ID once all its requests are pending.
 
-    The triggerer starts when they are there: the standard provider's triggers would take a core from those
-    that are to come, and a thousand would need most of an hour.
+    The triggerer is stopped until then. Otherwise, the standard triggers would use a whole core, and opening
+    1,000 requests would take almost an hour.
     """
     stack.stop("triggerer")
     run_id: str = stack.trigger(dag_id)
@@ -157,12 +157,12 @@ def parked(stack: Stack, dag_id: str, expected: int) -> str:
     )
     stack.start("triggerer")
     stack.wait_healthy()
-    time.sleep(10 + expected / 20)  # it takes up all of them
+    time.sleep(10 + expected / 20)  # Let the triggerer load all triggers.
     return run_id
 
 
 def end_run(stack: Stack, dag_id: str, run_id: str) -> None:
-    """Mark a run failed and wait until nothing of it waits any more."""
+    """Mark a run as failed and wait until it has no pending requests."""
     path = f"/api/v2/dags/{dag_id}/dagRuns/{run_id}"
     stack.client().patch(path, json={"state": "failed"}, timeout=120).raise_for_status()
     until(f"the end of {dag_id}", lambda: count(stack, dag_id, run_id, stack.parked_state) == 0)
@@ -176,9 +176,9 @@ def cpu_seconds(pid: int) -> float:
 
 
 def measure_cpu(stack: Stack, plan: Plan, afterwards: Callable[[str], None] | None = None) -> Figure:
-    """Measure the triggerer's CPU time while many requests wait, both kinds in turn.
+    """Measure the triggerer's CPU time, alternating between the providers.
 
-    :param afterwards: called with each run of our operator while it still waits.
+    :param afterwards: Called with each Handoff run while its requests are still pending.
     """
     samples: dict[str, list[float]] = {kind: [] for kind in KINDS}
     for pair in range(plan.pairs):
@@ -188,17 +188,17 @@ def measure_cpu(stack: Stack, plan: Plan, afterwards: Callable[[str], None] | No
             before = cpu_seconds(stack.pids["triggerer"])
             time.sleep(plan.window)
             samples[kind].append(cpu_seconds(stack.pids["triggerer"]) - before)
-            say(f"pair {pair + 1}, {kind}: {samples[kind][-1]:.1f} CPU s in {plan.window:.0f} s")
+            log(f"pair {pair + 1}, {kind}: {samples[kind][-1]:.1f} CPU s in {plan.window:.0f} s")
             if afterwards is not None and kind == "handoff":
                 afterwards(run_id)
             end_run(stack, dag_id, run_id)
-            time.sleep(5)  # and drops what it no longer needs
-    name = f"triggerer CPU over {plan.window:.0f} s, {plan.waiting} waiting"
+            time.sleep(5)  # Let the triggerer cancel the old triggers.
+    name = f"triggerer CPU over {plan.window:.0f} s, {plan.waiting} pending"
     return figure(name, stack.version, "s", 0.25, samples)
 
 
 def measure_crowd(version: str, plan: Plan) -> list[Figure]:
-    """Measure the triggerer while very many wait, without the plugin, beside the standard."""
+    """Measure the triggerer with many pending requests and the answer service disabled."""
     crowd = replace(plan, pairs=1, waiting=plan.crowd)
     with airflow(version, crowd, AIRFLOW__HANDOFF__GUARD_AIRFLOW_API="False") as stack:
         delays: list[Figure] = []
@@ -207,22 +207,22 @@ def measure_crowd(version: str, plan: Plan) -> list[Figure]:
 
 
 def measure_net(version: str, plan: Plan) -> Figure:
-    """Measure the triggerer while very many wait and the api-server resumes what is answered."""
+    """Measure the triggerer with many pending requests and the answer service enabled."""
     crowd = replace(plan, pairs=1, waiting=plan.crowd)
     with airflow(version, crowd) as stack:
         run_id = parked(stack, "bench_handoff_many", crowd.waiting)
         before = cpu_seconds(stack.pids["triggerer"])
         time.sleep(crowd.window)
         used = cpu_seconds(stack.pids["triggerer"]) - before
-        say(f"{version}, {crowd.waiting} waiting, the api-server resumes: {used:.1f} CPU s")
+        log(f"{version}, {crowd.waiting} pending, with the answer service: {used:.1f} CPU s")
         end_run(stack, "bench_handoff_many", run_id)
-    name = f"share of a core, {crowd.waiting} waiting, plugin on"
+    name = f"fallback polling CPU, {crowd.waiting} pending"
     samples = {"standard": [crowd.window], "handoff": [used]}
     return figure(name, version, "s", 0.05, samples)
 
 
 def worst_delay(stack: Stack, plan: Plan, run_id: str, answers: int = 12) -> Figure:
-    """Measure the longest of a few answers' ways to a resumed task, beside what the documentation says."""
+    """Compare the maximum resume latency with the documented limit."""
     run = f"/api/v2/dags/bench_handoff_many/dagRuns/{run_id}"
     chosen = [index * plan.waiting // answers for index in range(answers)]
     for index in chosen:
@@ -237,14 +237,14 @@ def worst_delay(stack: Stack, plan: Plan, run_id: str, answers: int = 12) -> Fig
     answered = answered_at(stack, "bench_handoff_many", run_id, response_received="true")
     found = instances(stack, "bench_handoff_many", run_id, "one.ask")
     delays = [seconds_between(answered[i], found[i]["scheduled_when"]) for i in chosen]
-    say(f"answer to resumed, the longest of {answers}: {max(delays):.1f} s")
+    log(f"answer to resumed, the longest of {answers}: {max(delays):.1f} s")
     documented = max(30.0, plan.waiting / 2.0)
     samples = {"standard": [documented], "handoff": [max(delays)]}
-    return figure(f"longest wait, {plan.waiting} waiting, documented", stack.version, "s", 1.0, samples)
+    return figure(f"maximum polling delay, {plan.waiting} pending", stack.version, "s", 1.0, samples)
 
 
-def park_both(stack: Stack, plan: Plan) -> dict[str, str]:
-    """Park a batch of each kind together."""
+def open_both(stack: Stack, plan: Plan) -> dict[str, str]:
+    """Open a batch of requests for each provider."""
     runs: dict[str, str] = {kind: stack.trigger(f"bench_{kind}_few") for kind in KINDS}
     for kind, run_id in runs.items():
         dag_id = f"bench_{kind}_few"
@@ -256,7 +256,7 @@ def park_both(stack: Stack, plan: Plan) -> dict[str, str]:
 
 
 def answer_all(stack: Stack, plan: Plan, runs: dict[str, str], apart: float) -> None:
-    """Answer both batches in turn, spread over time so that no poll's phase decides."""
+    """Answer both batches alternately, spread over time to average out the polling phase."""
     body = {"chosen_options": ["go on"], "params_input": {}}
     for index in range(plan.answers):
         for kind in KINDS if index % 2 == 0 else reversed(KINDS):
@@ -282,8 +282,8 @@ def answered_at(stack: Stack, dag_id: str, run_id: str, **filters: str) -> dict[
 def latencies(
     stack: Stack, plan: Plan, *, after: float, task_id: str, column: str, apart: float
 ) -> dict[str, list[float]]:
-    """Park both kinds together, answer them and return the seconds from each answer to a timestamp."""
-    runs = park_both(stack, plan)
+    """Answer requests of both providers, and return the seconds from each answer to a task timestamp."""
+    runs = open_both(stack, plan)
     time.sleep(after)
     answer_all(stack, plan, runs, apart)
     samples: dict[str, list[float]] = {}
@@ -295,29 +295,29 @@ def latencies(
             seconds_between(answered[t["map_index"]], t[column])
             for t in instances(stack, dag_id, run_id, task_id)
         ]
-        say(f"{kind}: median {statistics.median(samples[kind]):.2f} s of {len(samples[kind])} answers")
+        log(f"{kind}: median {statistics.median(samples[kind]):.2f} s of {len(samples[kind])} answers")
     return samples
 
 
 def measure_resume(stack: Stack, plan: Plan) -> Figure:
-    """Measure how long a trigger takes to notice an answer given 30 s after the park."""
+    """Measure how long a trigger takes to detect an answer to a 30-second-old request."""
     samples = latencies(stack, plan, after=30, task_id="one.ask", column="scheduled_when", apart=1.0)
-    return figure("answer to resumed, 30 s after the park", stack.version, "s", 1.1, samples)
+    return figure("answer to resume by polling, request open for 30 s", stack.version, "s", 1.1, samples)
 
 
 def measure_downstream(stack: Stack, plan: Plan) -> list[Figure]:
-    """Measure from an answer, a minute after the park and right after it, to the start of the next task.
+    """Measure the time from an answer to the downstream task's start, for new and one-minute-old requests.
 
-    A request of each kind is answered at the same moment: the scheduler looks once a second, and that would
-    decide more than the operators do.
+    Requests of both providers are answered together, because the scheduler's one-second loop would otherwise
+    dominate the difference.
     """
-    samples: dict[str, dict[str, list[float]]] = {"a minute later": {}, "right after the park": {}}
-    runs = park_both(stack, plan)
+    samples: dict[str, dict[str, list[float]]] = {"request open for 60 s": {}, "new request": {}}
+    runs = open_both(stack, plan)
     time.sleep(60)
     for when, taken in samples.items():
         for pair in range(plan.answers):
             asked = {kind: (f"bench_{kind}_few", runs[kind], pair) for kind in KINDS}
-            if when == "right after the park":
+            if when == "new request":
                 asked = {kind: (f"bench_{kind}_one", stack.trigger(f"bench_{kind}_one"), 0) for kind in KINDS}
                 for dag_id, run_id, _ in asked.values():
                     waits = partial(count, stack, dag_id, run_id, stack.parked_state)
@@ -329,13 +329,13 @@ def measure_downstream(stack: Stack, plan: Plan) -> list[Figure]:
             for kind, reply in answered.items():
                 since = reply.raise_for_status().json()["responded_at"]
                 taken.setdefault(kind, []).append(to_next_task(stack, *asked[kind], since))
-        say(f"{when}: " + ", ".join(f"{kind} {statistics.median(taken[kind]):.2f} s" for kind in KINDS))
+        log(f"{when}: " + ", ".join(f"{kind} {statistics.median(taken[kind]):.2f} s" for kind in KINDS))
     name = "answer to downstream start"
     return [figure(f"{name}, {when}", stack.version, "s", 1.05, taken) for when, taken in samples.items()]
 
 
 def to_next_task(stack: Stack, dag_id: str, run_id: str, index: int, since: str) -> float:
-    """Let the task after an answered request end, and return the seconds from the answer to its start."""
+    """Wait for the downstream task, and return the seconds from the answer to its start."""
 
     def ended() -> Any:
         task = stack.task_instance(dag_id, run_id, "one.after", index)
@@ -346,7 +346,7 @@ def to_next_task(stack: Stack, dag_id: str, run_id: str, index: int, since: str)
 
 
 def versions_of(version: str) -> dict[str, str]:
-    """Return the exact versions of what was measured."""
+    """Return the installed package versions."""
     site = next((ROOT / f".venv-{version}").glob("lib/python*/site-packages"))
     names = ("apache_airflow_core", "apache_airflow_task_sdk", "apache_airflow_providers_standard")
     return {name: path.stem.split("-")[1] for name in names for path in site.glob(f"{name}-*.dist-info")}
@@ -355,10 +355,10 @@ def versions_of(version: str) -> dict[str, str]:
 def table(figures: list[Figure]) -> str:
     """Render the result."""
     lines = [
-        f"{'what':<44} {'Airflow':<8} {'standard':>9} {'handoff':>9} {'ratio':>6} {'bar':>5}",
+        f"{'measurement':<44} {'Airflow':<8} {'standard':>9} {'handoff':>9} {'ratio':>6} target",
         *(
             f"{f.name:<44} {f.airflow:<8} {f.standard:>7.2f} {f.unit} {f.handoff:>7.2f} {f.unit} "
-            f"{f.ratio:>6.2f} {f.bar:>5.2f} {'held' if f.held else 'MISSED'}"
+            f"{f.ratio:>6.2f} {f.bar:>6.2f} {'met' if f.held else 'MISSED'}"
             for f in figures
         ),
     ]
@@ -366,10 +366,10 @@ def table(figures: list[Figure]) -> str:
 
 
 def run(plan: Plan, parts: list[str]) -> list[Figure]:
-    """Measure the wanted parts."""
+    """Run the selected parts."""
     figures: list[Figure] = []
     if "cpu" in parts or "resume" in parts:
-        # The answer service would resume tasks at once; what is measured is the trigger alone.
+        # Disable the answer service, which would resume tasks immediately, to measure only the trigger.
         with airflow(plan.trigger, plan, AIRFLOW__HANDOFF__GUARD_AIRFLOW_API="False") as stack:
             if "resume" in parts:
                 figures.append(measure_resume(stack, plan))
@@ -386,14 +386,14 @@ def run(plan: Plan, parts: list[str]) -> list[Figure]:
 
 
 def main() -> int:
-    """Measure, print and keep the result."""
+    """Run the benchmark, then print and save the results."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--json", action="store_true", help="print the result as JSON")
-    parser.add_argument("--quick", action="store_true", help="one short window, few answers; nothing is kept")
-    parser.add_argument("--airflow", choices=("3.1", "3.2"), default="3.2", help="whose trigger is measured")
-    parser.add_argument("--only", action="append", choices=PARTS, help="one part; kept beside the others")
+    parser.add_argument("--quick", action="store_true", help="run a smoke test and save no results")
+    parser.add_argument("--airflow", choices=("3.1", "3.2"), default="3.2", help="version for trigger parts")
+    parser.add_argument("--only", action="append", choices=PARTS, help="run and update only this part")
     arguments = parser.parse_args()
     quick = Plan(pairs=1, window=30.0, waiting=60, answers=6, crowd=60)
     plan = replace(quick if arguments.quick else Plan(), trigger=arguments.airflow)

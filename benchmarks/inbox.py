@@ -1,11 +1,11 @@
-"""The inbox with 5,000 open requests on PostgreSQL: seconds until its first page is there.
+"""Measure inbox response times with 5,000 pending requests on PostgreSQL.
 
 ::
 
     python benchmarks/inbox.py                 # the newest Airflow
     python benchmarks/inbox.py --rows 20000
 
-Exit code 1 when a page took a second or more.
+Exits with 1 if a page takes a second or more.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ sys.path.insert(0, str(ROOT))
 from dev.stack import NEWEST, VERSIONS, Stack  # noqa: E402
 
 RESULTS = ROOT / "benchmarks" / "results" / "inbox.json"
-BAR, TIMES = 1.0, 10
-#: Runs in the stack's own environment: a run of five thousand tasks that wait, every tenth for alice alone.
+TARGET, TIMES = 1.0, 10
+#: Runs in Airflow's environment and inserts pending requests. Every tenth one is assigned to alice.
 SEED = """
 import sys
 sys.path.insert(0, {root!r})
@@ -54,7 +54,7 @@ PAGES = {
 
 
 def measure(client: Any, path: str) -> dict[str, float]:
-    """Return the first time and the median and worst of more, in seconds."""
+    """Return the first, median and maximum response times in seconds."""
     taken = []
     for _ in range(TIMES + 1):
         begun = time.perf_counter()
@@ -69,13 +69,8 @@ def measure(client: Any, path: str) -> dict[str, float]:
     }
 
 
-def started(version: str, dags: str) -> Stack:
-    """Return an Airflow on PostgreSQL, to be entered."""
-    return Stack(version, dags, database="postgresql", verbose=print)
-
-
 def main() -> int:
-    """Seed, measure, keep the record, and tell whether the bar was met."""
+    """Seed the database, run the benchmark and save the results."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("--version", default=NEWEST, choices=VERSIONS)
     parser.add_argument("--rows", type=int, default=5000)
@@ -85,22 +80,22 @@ def main() -> int:
         Stack(options.version, dags, database="postgresql", verbose=print) as stack,
     ):
         for name in ("scheduler", "dag-processor"):
-            stack.stop(name)  # These tasks have no Dag: nobody is to tidy them up.
+            stack.stop(name)  # They would clean up these tasks, which have no Dag file.
         print(f"writing {options.rows} requests", flush=True)
         script = SEED.format(root=str(ROOT), count=options.rows)
         subprocess.run([str(stack.venv / "bin" / "python"), "-c", script], env=stack.env, check=True)
-        # The first request of all loads our routes into the api-server.
+        # The first request loads Handoff's endpoints.
         stack.client("alice").get("/handoff/v1/service")
         found = {}
         for name, path in PAGES.items():
             found[name] = measure(stack.client("alice"), path)
             print(f"{name:<26} {found[name]}", flush=True)
         text = stack.client("alice").get("/handoff/inbox").text
-        assert f"of {options.rows}<" in text, "all of them wait for alice"
-    record = {"airflow": options.version, "rows": options.rows, "bar_seconds": BAR, "seconds": found}
+        assert f"of {options.rows}<" in text, "alice should see every request"
+    record = {"airflow": options.version, "rows": options.rows, "bar_seconds": TARGET, "seconds": found}
     RESULTS.write_text(json.dumps(record, indent=2) + "\n")
-    slow = [name for name, taken in found.items() if max(taken["first"], taken["worst"]) >= BAR]
-    print(f"slower than {BAR} s: {', '.join(slow)}" if slow else f"all within {BAR} s")
+    slow = [name for name, taken in found.items() if max(taken["first"], taken["worst"]) >= TARGET]
+    print(f"slower than {TARGET} s: {', '.join(slow)}" if slow else f"all within {TARGET} s")
     return 1 if slow else 0
 
 

@@ -1,17 +1,14 @@
-"""From a task's start to the first line of a program's own code: hosted, and started by hand in the same run.
+"""Compare the startup time of ``ExternalRuntimeOperator`` with a plain subprocess.
 
 ::
 
-    python benchmarks/runtime.py             # 20 pairs on 3.1, 3.2 and 3.3, about 6 minutes
-    python benchmarks/runtime.py --pairs 3   # tells that it runs; nothing is kept
+    python benchmarks/runtime.py             # 20 pairs on each Airflow version, about 8 minutes
+    python benchmarks/runtime.py --pairs 3   # A smoke test; no results are saved
 
-Both tasks of a run pay for Airflow's own task start. Beside it the one starts the program as a subprocess
-and answers its handshake with a frame made beforehand; the other is an ``ExternalRuntimeOperator``, which
-finds the runtime, starts the program under a guard, lets it connect and hands it the task. They take turns
-in being first. What is judged begins with the task's ``start_date``: what comes before it is Airflow's own
-for both, and holds seconds of the scheduler's now and then; the whole, from the moment when the task was
-queued, is printed beside it. Exit code 1 where the median of the hosted ones is over 1.1 times that of the
-others.
+Each Dag run starts the same program twice, in alternating order. The baseline task starts a subprocess and
+sends it a prerecorded handshake. The time is measured from the task's ``start_date`` to the first line of
+user code. The time since the task was queued is also reported, but includes scheduler noise. Exits with 1 if
+the ratio of the medians exceeds 1.1.
 """
 
 from __future__ import annotations
@@ -35,12 +32,12 @@ from dev.stack import VERSIONS, Stack  # noqa: E402
 RESULT = ROOT / "benchmarks" / "results" / "runtime.json"
 DAGS = ("runtime_bench", "runtime_bench_turned")
 LIMIT = 1.1
-JUDGED = "started"
+CHECKED = "started"
 KINDS = ("bare", "hosted")
 
 
 def frame(folder: Path) -> Path:
-    """Write a captured ``StartupDetails`` frame, made out to the task of this benchmark."""
+    """Write a captured ``StartupDetails`` frame, adapted to the benchmark task."""
     vector = json.loads((ROOT / "tests" / "vectors" / "StartupDetails.json").read_text())[0]
     content = msgspec.msgpack.decode(bytes.fromhex(vector["hex"])[4:])
     content[1]["ti"].update(dag_id=DAGS[0], task_id="hosted")
@@ -50,19 +47,19 @@ def frame(folder: Path) -> Path:
     return made
 
 
-#: The times of a task instance from which is counted, and how the result calls them.
-MOMENTS = {"queued": "queued_when", "started": "start_date"}
+#: The task instance timestamps to measure from, by result key.
+TIMESTAMPS = {"queued": "queued_when", "started": "start_date"}
 
 
 def measure(version: str, pairs: int) -> dict[str, dict[str, list[float]]]:
-    """Return the seconds to the program's code, from each of both moments, for each kind."""
-    samples: dict[str, dict[str, list[float]]] = {name: {kind: [] for kind in KINDS} for name in MOMENTS}
+    """Return the startup times in seconds, by reference timestamp and task."""
+    samples: dict[str, dict[str, list[float]]] = {name: {kind: [] for kind in KINDS} for name in TIMESTAMPS}
     folder = Path(tempfile.mkdtemp(prefix="handoff-bench-"))
     env = {
         "HANDOFF_BENCH_FRAME": str(frame(folder)),
         "HANDOFF_BENCH_SDK": str(ROOT / "sdks" / "python" / "src"),
         "AIRFLOW__CORE__PARALLELISM": "1",
-        # As where a package was installed: nothing is compiled anew for each task.
+        # Cache bytecode, as an installed package does.
         "PYTHONDONTWRITEBYTECODE": "",
         "PYTHONPYCACHEPREFIX": str(ROOT / ".airflow" / "bytecode"),
     }
@@ -73,10 +70,10 @@ def measure(version: str, pairs: int) -> dict[str, dict[str, list[float]]]:
             dag_id = DAGS[number % 2]
             run_id = stack.trigger(dag_id)
             stack.wait_run(dag_id, run_id, {"success"}, timeout=180)
-            for kind in KINDS if number else ():  # the first run warms what is read once
+            for kind in KINDS if number else ():  # The first run warms the caches.
                 instance = stack.task_instance(dag_id, run_id, kind)
                 began = float(stack.xcom(dag_id, run_id, kind))
-                for name, field in MOMENTS.items():
+                for name, field in TIMESTAMPS.items():
                     moment = datetime.fromisoformat(instance[field].replace("Z", "+00:00"))
                     samples[name][kind].append(began - moment.timestamp())
             print(f"{version}: pair {number} of {pairs}", file=sys.stderr, flush=True)
@@ -84,7 +81,7 @@ def measure(version: str, pairs: int) -> dict[str, dict[str, list[float]]]:
 
 
 def main() -> int:
-    """Measure on each version, write the result, and hold it to the limit."""
+    """Run the benchmark on each version, save the results and check the target."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -98,7 +95,7 @@ def main() -> int:
         result[version] = found = {}
         for name, samples in measure(version, options.pairs).items():
             bare, hosted = (statistics.median(samples[kind]) for kind in KINDS)
-            good = good and (name != JUDGED or hosted / bare <= LIMIT)
+            good = good and (name != CHECKED or hosted / bare <= LIMIT)
             found[name] = {
                 "bare_s": round(bare, 3),
                 "hosted_s": round(hosted, 3),
@@ -106,9 +103,9 @@ def main() -> int:
                 "samples": {kind: [round(value, 3) for value in samples[kind]] for kind in KINDS},
             }
             if not options.json:
-                bar = f" (limit {LIMIT})" if name == JUDGED else ""
-                told = f"bare {bare:.3f} s, hosted {hosted:.3f} s, ratio {hosted / bare:.3f}{bar}"
-                print(f"{version}, from {name}: {told}", flush=True)
+                bar = f" (limit {LIMIT})" if name == CHECKED else ""
+                summary = f"bare {bare:.3f} s, hosted {hosted:.3f} s, ratio {hosted / bare:.3f}{bar}"
+                print(f"{version}, from {name}: {summary}", flush=True)
     if options.json:
         print(json.dumps(result, indent=2))
     if options.pairs >= 20 and versions == list(VERSIONS):

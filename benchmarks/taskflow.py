@@ -1,8 +1,7 @@
-"""What decorators cost a Dag that does not use them, and thirty tests with people: ``make bench-taskflow``.
+"""Measure the parsing overhead of the decorators and the speed of the fixture: ``make bench-taskflow``.
 
-Parsing: ``import airflow.sdk`` and a Dag file with ``@task`` only, run by run in turns, with the decorators
-named in the provider info and without: at most 1.05 times as long. Tests: thirty tests with the fixture
-``human`` on each Airflow version, at most 60 s, the start of Airflow in the process apart.
+Registering the decorators must slow down a Dag that does not use them by at most 5%. Thirty tests with the
+``human`` fixture must take at most 60 seconds, excluding Airflow's startup.
 """
 
 from __future__ import annotations
@@ -84,7 +83,7 @@ def test_flow(human, number):
 
 
 def main() -> int:
-    """Measure, print, keep the result, and return 1 where a limit is broken."""
+    """Run the benchmark, save the results, and return 1 if a target is missed."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("--rounds", type=int, default=21, help="pairs of starts (default 21)")
     options = parser.parse_args()
@@ -98,7 +97,7 @@ def main() -> int:
         found["tests"][version] = {"tests_s": seconds, "start_s": start}  # type: ignore[index]
         print(
             f"Airflow {version}: parsing {ratio['ratio']:.3f} (limit {PARSE_LIMIT}); {TESTS} tests "
-            f"{seconds:.1f} s (limit {TESTS_LIMIT:.0f}), start apart {start:.1f} s",
+            f"{seconds:.1f} s (limit {TESTS_LIMIT:.0f}), plus {start:.1f} s startup",
             flush=True,
         )
         good &= ratio["ratio"] <= PARSE_LIMIT and seconds <= TESTS_LIMIT
@@ -107,13 +106,13 @@ def main() -> int:
 
 
 def environment(folder: str) -> dict[str, str]:
-    """Return an environment with an Airflow home of its own."""
+    """Return an environment with a separate Airflow home."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith("AIRFLOW__")}
     return {**kept, "AIRFLOW_HOME": folder}
 
 
 def parsing(python: Path, rounds: int) -> dict[str, float]:
-    """Return the median seconds with and without our decorators named, and their ratio."""
+    """Return the median parsing times with and without the decorators, and their ratio."""
     times: dict[str, list[float]] = {"with": [], "without": []}
     with tempfile.TemporaryDirectory() as folder:
         for number in range(rounds + 1):
@@ -139,7 +138,7 @@ def parsing(python: Path, rounds: int) -> dict[str, float]:
 
 
 def thirty_tests(python: Path) -> tuple[float, float]:
-    """Return the seconds that thirty tests take, and those that Airflow takes to start in the process."""
+    """Return the duration of the tests and of Airflow's startup, in seconds."""
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "test_flow.py").write_text(FILE.format(tests=TESTS))
         began = time.perf_counter()

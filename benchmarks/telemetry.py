@@ -1,9 +1,8 @@
-"""What traces and metrics cost a request where nobody has configured any: ``make bench-telemetry``.
+"""Measure the overhead of traces and metrics when they are disabled: ``make bench-telemetry``.
 
-The worker's part of a request (ask and park, resume and finish, through Airflow's own task runner, without
-processes, database and network, so that the smallest cost shows) in turns with the code of traces and metrics
-and with nothing in its place; and what the api-server adds to an answer, in the same run. Together at most
-1.02 times as long. A real request takes a hundred times longer, of which none is ours.
+Requests run through Airflow's task runner, alternately with the telemetry code and with no-ops. Processes,
+the database and the network are mocked, because they would hide small differences. Including the API server's
+share, the overhead must be at most 2%.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ LIMIT = 1.02
 
 @contextlib.contextmanager
 def without() -> Iterator[None]:
-    """Put nothing in the place of traces and metrics."""
+    """Replace the telemetry functions with no-ops."""
     from airflow_handoff._request import telemetry
 
     def same(state: Any, name: str, detail: object = "", *, at: Any = None) -> Any:
@@ -48,7 +47,7 @@ def without() -> Iterator[None]:
 
 
 def pairs(rounds: int) -> dict[str, float]:
-    """Measure in this process and return seconds a request, medians."""
+    """Return the median seconds per request, measured in this process."""
     from airflow.sdk import DAG
     from dev.harness import supervised
 
@@ -69,7 +68,7 @@ def pairs(rounds: int) -> dict[str, float]:
     took: dict[str, list[float]] = {"with": [], "without": []}
     with contextlib.redirect_stdout(io.StringIO()), contextlib.redirect_stderr(io.StringIO()):
         for number in range(rounds + 20):
-            # In turns, and each first as often as the other.
+            # Alternate which side runs first.
             for side in ("with", "without") if number % 2 else ("without", "with"):
                 with without() if side == "without" else contextlib.nullcontext():
                     spent = once()
@@ -80,7 +79,7 @@ def pairs(rounds: int) -> dict[str, float]:
 
 
 def _server(rounds: int) -> float:
-    """Return what the api-server spends on an answer that was held and taken, in seconds."""
+    """Return the API server's telemetry time for one delayed answer, in seconds."""
     from datetime import datetime, timezone
     from types import SimpleNamespace
 
@@ -100,7 +99,7 @@ def _server(rounds: int) -> float:
 
 
 def main() -> int:
-    """Measure on each version, write the result, and hold it to the limit."""
+    """Run the benchmark on each version, save the results and check the target."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )

@@ -1,8 +1,7 @@
-"""Fail where code outside ``compat`` knows an Airflow version or a private Airflow path.
+"""Report Airflow version checks and private Airflow imports outside the packages that may use them.
 
-ruff's banned names (pyproject.toml) catch the usual spellings while one types. This catches the rest: an
-import from Airflow that is not on the list of public paths, a path imported by its name as a string, and
-versions read or compared without naming a banned function.
+Ruff's banned names (pyproject.toml) catch the common cases. This script also finds imports that are not on
+the list of public paths, dynamic imports, and other ways of reading the version.
 """
 
 from __future__ import annotations
@@ -47,7 +46,7 @@ _READERS = frozenset({"version", "distribution", "metadata", "get_distribution"}
 
 
 def violations(source: str) -> Iterator[tuple[int, str]]:
-    """Yield the line and the sentence of each violation in one module's source."""
+    """Yield the line number and message of each violation in a module."""
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.Import):
             for alias in node.names:

@@ -1,9 +1,9 @@
-"""A person holds up an Airflow run: an expense, live, from the question to the receipt and its copy.
+"""Run an expense approval on a real Airflow.
 
-Node writes both, with one program: as a stub's coordinator runs it, and as a Python task hosts it::
+After the approval, a Node.js program writes the receipt, once as a stub task and once from a Python task::
 
-    python scripts/demo.py            # asks y/n on a terminal; without one it answers Approve
-    python scripts/demo.py --keep     # leaves Airflow up until Ctrl-C and says how to log in
+    python scripts/demo.py            # Prompts for the answer, or approves if there is no terminal.
+    python scripts/demo.py --keep     # Keeps Airflow running until Ctrl-C, and prints the logins.
 """
 
 from __future__ import annotations
@@ -36,13 +36,13 @@ from airflow_handoff.hitl.question import Respondent  # noqa: E402
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys  # noqa: E402
 
 APPROVE, REJECT = "Approve", "Reject"
-#: Signs the link that is printed; each demo has its own.
+#: A new signing key for each run of the demo.
 LINK_KEY = secrets.token_hex(32)
 
 
 @dataclass(frozen=True)
 class Outcome:
-    """The states in which a run and its tasks must end; ``*`` stands for every task that is not named."""
+    """The expected final states of a run and its tasks. ``*`` matches all other tasks."""
 
     run: str
     tasks: Mapping[str, str]
@@ -50,12 +50,12 @@ class Outcome:
 
 @dataclass(frozen=True)
 class Demo:
-    """What is shown, as data.
+    """A demo scenario.
 
-    :param files: what the Dag folder of the demo holds, relative to the project's root.
-    :param question: the task that waits for a person.
-    :param outcomes: how the run must end, for each answer.
-    :param env: extra environment of its Airflow.
+    :param files: The Dag files, relative to the project root.
+    :param question: The ID of the approval task.
+    :param outcomes: The expected outcome for each answer.
+    :param env: Additional environment variables for Airflow.
     """
 
     files: tuple[str, ...]
@@ -87,7 +87,7 @@ DEMO = Demo(
         "AIRFLOW__HANDOFF__RUNTIMES": json.dumps(COORDINATORS),
     },
 )
-#: Versions before 3.3 have no coordinators: the same, in Python only.
+#: A Python-only scenario for Airflow 3.1 and 3.2, which have no coordinators.
 PLAIN_DEMO = Demo(
     files=("example_dags/expense_approval.py",),
     dag_id="expense_approval",
@@ -96,12 +96,12 @@ PLAIN_DEMO = Demo(
 )
 
 
-#: Whether Airflow stays up: then a link that answers is printed, too.
+#: Whether Airflow keeps running. If so, a signed link is also printed.
 KEEPS = False
 
 
 class Clock:
-    """Prints lines with the seconds since the start, and remembers what each phase took."""
+    """Prints progress with the elapsed time, and records the duration of each phase."""
 
     def __init__(self) -> None:
         self.started = time.monotonic()
@@ -127,7 +127,7 @@ class Progress:
         self.seen: dict[str, str | None] = {}
 
     def __call__(self) -> dict[str, str | None]:
-        """Look, print what changed, and return all states."""
+        """Print the states that changed, and return all states."""
         for instance in self.stack.task_instances(DEMO.dag_id, self.run_id):
             name, state = instance["task_id"], instance["state"]
             if self.seen.get(name) != state and state is not None:
@@ -137,8 +137,8 @@ class Progress:
 
 
 def play(stack: Stack, clock: Clock) -> bool:
-    """Trigger the run, put the question, carry the answer through; tell whether all ended as it must."""
-    with clock.phase("trigger and park"):
+    """Trigger the run, get an answer, and return whether the run finished as expected."""
+    with clock.phase("open the request"):
         run_id = stack.trigger(DEMO.dag_id, DEMO.conf, "demo")
         clock.say(f"triggered {DEMO.dag_id}, run {run_id}")
         look = Progress(stack, run_id, clock)
@@ -147,12 +147,12 @@ def play(stack: Stack, clock: Clock) -> bool:
     with clock.phase("wait for the answer"):
         show(stack, run_id, request, clock)
         chosen = decide(stack, run_id, clock)
-    with clock.phase("answer to the end"):
+    with clock.phase("finish the run"):
         if chosen is not None:
             user = _respondent(stack, request)
             answer = stack.answer(DEMO.dag_id, run_id, DEMO.question, chosen, _form(request), user=user)
             if answer.status_code != 200:
-                raise StackError(f"the answer was refused: {answer.status_code} {answer.text}")
+                raise StackError(f"The answer was not accepted: {answer.status_code} {answer.text}")
             clock.say(f"{user} answered {chosen}")
         stack.until(
             "the end", lambda: look() and stack.run(DEMO.dag_id, run_id)["state"] in ("success", "failed")
@@ -173,7 +173,7 @@ def _respondent(stack: Stack, request: Mapping[str, Any]) -> str:
 
 
 def _form(request: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the form's fields with the values that they come with."""
+    """Return the form's default values."""
     fields = request.get("params") or {}
     return {name: field["value"] for name, field in fields.items() if field.get("value") is not None}
 
@@ -183,18 +183,18 @@ def show(stack: Stack, run_id: str, request: Mapping[str, Any], clock: Clock) ->
     user = _respondent(stack, request)
     page = answer_page_url(stack.url, dag_id=DEMO.dag_id, run_id=run_id, task_id=DEMO.question)
     path = f"/api/v2/dags/{DEMO.dag_id}/dagRuns/{run_id}/taskInstances/{DEMO.question}/-1/hitlDetails"
-    clock.say("the run waits for a person, holding no worker slot\n")
+    clock.say("the run is waiting for approval without using a worker slot\n")
     print(f"  {request['subject']}")
     for line in (request.get("body") or "").splitlines():
         print(f"    {line}")
     print(f"  options: {', '.join(request['options'])}")
     for name, value in _form(request).items():
-        print(f"  form:    {name}, here {value!r}")
+        print(f"  form:    {name} = {value!r}")
     print()
     print(f"  page:    {page}\n           log in as {user}, password {stack.passwords[user]}")
     if KEEPS:
         print(f"  link:    {signed_link(stack, run_id, user)}")
-        print(f"           answers as {user} without a login, for an hour")
+        print(f"           signed for {user}, valid for one hour, no login required")
     print("  command:")
     body = json.dumps({"chosen_options": [APPROVE], "params_input": _form(request)})
     token = stack.client(user).headers["Authorization"].split()[1]
@@ -206,7 +206,7 @@ def show(stack: Stack, run_id: str, request: Mapping[str, Any], clock: Clock) ->
 
 
 def signed_link(stack: Stack, run_id: str, user: str) -> str:
-    """Return a link that answers without a login, as a notifier makes it."""
+    """Create a signed link, as a notifier would."""
     path = f"/handoff/v1/dags/{DEMO.dag_id}/runs/{run_id}/requests/{DEMO.question}"
     seen = stack.client(user).get(path).json()
     claim = LinkClaim(
@@ -219,9 +219,9 @@ def signed_link(stack: Stack, run_id: str, user: str) -> str:
 
 
 def decide(stack: Stack, run_id: str, clock: Clock) -> str | None:
-    """Return what to answer, or ``None`` where somebody has answered on the page or by command.
+    """Prompt for an answer, or return ``None`` if the request is answered elsewhere first.
 
-    On a terminal the person at it is asked; without one the answer is Approve.
+    Without a terminal, the answer is Approve.
     """
     if not sys.stdin.isatty():
         clock.say(f"no terminal: answering {APPROVE}")
@@ -254,7 +254,7 @@ def _typed() -> str | None:
 
 
 def report(stack: Stack, run_id: str, clock: Clock) -> bool:
-    """Print the table of tasks and the outcome, and tell whether it is the expected one."""
+    """Print the task states and the outcome, and return whether they are as expected."""
     instances = stack.task_instances(DEMO.dag_id, run_id)
     answered = stack.hitl(DEMO.dag_id, run_id)[0]
     chosen = (answered.get("chosen_options") or ["nothing"])[0]
@@ -271,18 +271,18 @@ def report(stack: Stack, run_id: str, clock: Clock) -> bool:
         note = "" if as_expected else f"  expected {want}"
         print(f"  {name:<{width}}  {instance['state'] or '-':<10}  {instance['duration'] or 0:7.1f}{note}")
     by = (answered.get("responded_by_user") or {}).get("name", "nobody")
-    print(f"\n  {by} chose {chosen}; the run ended: {state}")
+    print(f"\n  {by} chose {chosen}; Dag run state: {state}")
     if not good:
-        print(f"\nNOT as expected:\n{stack.describe(DEMO.dag_id, run_id)}", file=sys.stderr)
+        print(f"\nUnexpected result:\n{stack.describe(DEMO.dag_id, run_id)}", file=sys.stderr)
     return good
 
 
 def keep(stack: Stack) -> None:
-    """Leave Airflow up until Ctrl-C."""
-    print(f"\nAirflow stays up: {stack.url}")
+    """Keep Airflow running until Ctrl-C."""
+    print(f"\nAirflow is running at {stack.url}")
     for name, role in stack.users.items():
         print(f"  {name:<10} {role:<8} password {stack.passwords[name]}")
-    print("Ctrl-C ends it.", flush=True)
+    print("Press Ctrl-C to stop.", flush=True)
     while True:
         stack.check()
         time.sleep(1)
@@ -292,16 +292,16 @@ def main() -> int:
     """Run the demo and return the exit code."""
     global DEMO, KEEPS
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("--keep", action="store_true", help="leave Airflow up until Ctrl-C")
+    parser.add_argument("--keep", action="store_true", help="keep Airflow running until Ctrl-C")
     parser.add_argument("--version", default=NEWEST, choices=VERSIONS, help="the Airflow version")
     options = parser.parse_args()
-    # SIGINT too: a shell that starts us in the background has it ignored.
+    # Include SIGINT, because a shell ignores it for background jobs.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
     if options.version in ("3.1", "3.2"):
         DEMO = PLAIN_DEMO
     elif not NODE.exists():
-        print("the demo failed: its Node is not installed; run `make venv`", file=sys.stderr)
+        print("The demo requires Node.js. Run `make venv` to install it.", file=sys.stderr)
         return 1
     KEEPS = options.keep
     clock = Clock()
@@ -319,10 +319,10 @@ def main() -> int:
             if options.keep:
                 keep(stack)
     except KeyboardInterrupt:
-        print("\nstopped; no process is left", flush=True)
+        print("\nStopped all processes.", flush=True)
         return 130
     except StackError as error:
-        print(f"\nthe demo failed: {error}", file=sys.stderr)
+        print(f"\nThe demo failed: {error}", file=sys.stderr)
         return 1
     finally:
         shutil.rmtree(folder, ignore_errors=True)

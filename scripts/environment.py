@@ -1,11 +1,10 @@
-"""Make ``.venv-<version>``: one Airflow version with this package and its test tools.
+"""Create ``.venv-<version>`` with one Airflow version, Handoff and the test tools.
 
     python scripts/environment.py 3.4          # or several versions, or `all`
     python scripts/environment.py fab          # the same versions with the FAB auth manager, for system tests
-    python scripts/environment.py --compile    # write constraints/airflow-*.txt anew
+    python scripts/environment.py --compile    # regenerate constraints/airflow-*.txt
 
-Needs a Python with pip, the network, and nothing else: uv is put into ``.tools`` first. Where everything is
-there already it takes two seconds.
+It requires only Python with pip and network access, and installs uv in ``.tools``.
 """
 
 from __future__ import annotations
@@ -23,10 +22,10 @@ ROOT = Path(__file__).resolve().parents[1]
 TOOLS = ROOT / ".tools"
 UV_VERSION = "0.13.9"
 
-#: What each environment is pinned to, the newest last; the constraint files hold all the rest.
+#: The Airflow pins, oldest first. The constraint files pin all other packages.
 PINS = {
     "3.1": ["apache-airflow==3.1.8"],
-    # Airflow 3.2.2's api-server and dag-processor die on start with later ones.
+    # Airflow 3.2.2's API server and Dag processor fail to start with later FastAPI versions.
     "3.2": ["apache-airflow==3.2.2", "fastapi<0.137"],
     "3.3": ["apache-airflow==3.3.2"],
     "3.4": ["apache-airflow-core==3.4.0", "apache-airflow-task-sdk==1.4.0"],
@@ -34,13 +33,13 @@ PINS = {
 NEWEST = list(PINS)[-1]
 #: The minor versions of Python 3 that each Airflow version and the pinned standard provider support.
 PYTHONS = {"3.1": range(11, 14), "3.2": range(11, 15), "3.3": range(11, 15), "3.4": range(11, 15)}
-#: Not every package index has the package that only gathers the others: where it is missing, nobody needs it.
-GATHERING = {"3.4": "apache-airflow==3.4.0"}
+#: The ``apache-airflow`` metapackage, which is omitted if the index does not have this version.
+METAPACKAGE = {"3.4": "apache-airflow==3.4.0"}
 EXTRAS = ["airflow", "client", "server"]
 #: Only the newest environment checks style and builds the documentation.
 GROUPS = {"3.1": ["test"], "3.2": ["test"], "3.3": ["test", "git"]}
 GROUPS[NEWEST] = ["test", "lint", "docs", "node", "git"]
-#: What several environments are called together. The FAB auth manager wants other pins than our test tools.
+#: Groups of environments. FAB needs separate ones because its pins conflict with the test tools.
 SEVERAL = {"all": list(PINS), "fab": [f"{version}-fab" for version in PINS]}
 for _version in SEVERAL["all"]:
     _name = f"{_version}-fab"
@@ -48,15 +47,15 @@ for _version in SEVERAL["all"]:
 
 
 def main() -> int:
-    """Make the environments that the command line names."""
+    """Create the environments given on the command line."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("versions", nargs="*", default=[NEWEST], help="3.1, 3.4, 3.4-fab, all or fab")
-    parser.add_argument("--compile", action="store_true", help="write the constraint files anew")
+    parser.add_argument("--compile", action="store_true", help="regenerate the constraint files")
     options = parser.parse_args()
     named = list(SEVERAL) if options.compile else options.versions
     versions = [version for name in named for version in SEVERAL.get(name, [name])]
     if unknown := [version for version in versions if version not in PINS]:
-        parser.error(f"no such Airflow version here: {', '.join(unknown)}; there are {', '.join(PINS)}")
+        parser.error(f"unknown Airflow version {', '.join(unknown)}; choose from {', '.join(PINS)}")
     with alone():
         for version in versions:
             (compile_constraints if options.compile else make)(version)
@@ -65,19 +64,19 @@ def main() -> int:
 
 @contextmanager
 def alone() -> Iterator[None]:
-    """Let one process at a time fetch uv and make environments: `make demo` beside `make test`, say."""
+    """Hold a lock so that concurrent ``make`` commands do not modify the same environment."""
     TOOLS.mkdir(exist_ok=True)
     with (TOOLS / "lock").open("w") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            print("another `make` is making environments here: waiting for it", flush=True)
+            print("Another process is creating environments; waiting for it to finish.", flush=True)
             fcntl.flock(lock, fcntl.LOCK_EX)
         yield
 
 
 def compile_constraints(version: str) -> None:
-    """Resolve everything that an environment of the version may hold, for all its Pythons."""
+    """Resolve the constraints of an environment for all supported Python versions."""
     extras = [part for extra in EXTRAS for part in ("--extra", extra)]
     run(
         *("pip", "compile", "pyproject.toml", "-", *extras, *groups(version), "--universal", "--upgrade"),
@@ -90,17 +89,17 @@ def compile_constraints(version: str) -> None:
 
 
 def make(version: str) -> None:
-    """Make one environment, or bring it up to date."""
+    """Create or update an environment."""
     venv = ROOT / f".venv-{version}"
     if not (venv / "bin" / "python").exists():
-        print(f"making {venv.name}: fetching {PINS[version][0]} and what goes with it", flush=True)
+        print(f"Creating {venv.name} with {PINS[version][0]}", flush=True)
         run("venv", "--seed", "--clear", "--python", interpreter(version), venv)
     run(
         *("pip", "install", "--compile-bytecode", "--python", venv, "--constraint", constraints(version)),
         *("--editable", f".[{','.join(EXTRAS)}]", *groups(version), *PINS[version]),
         *without_missing(version),
     )
-    # Where PYTHONDONTWRITEBYTECODE is set every process would compile our own modules anew.
+    # Precompile, because with PYTHONDONTWRITEBYTECODE every process would compile the package again.
     subprocess.run([venv / "bin" / "python", "-m", "compileall", "-q", "provider"], cwd=ROOT, check=True)
     (venv / "ready").touch()
     usual = ROOT / ".venv"
@@ -124,12 +123,12 @@ def interpreter(version: str) -> str:
 
 
 def without_missing(version: str) -> list[str | Path]:
-    """Return the options that leave out ``apache-airflow`` where the package index lacks the version's."""
-    wanted = GATHERING.get(version.removesuffix("-fab"))
+    """Return uv options that omit ``apache-airflow`` if the index does not have the required version."""
+    wanted = METAPACKAGE.get(version.removesuffix("-fab"))
     if wanted is None or ask_uv("pip", "compile", "-", "--no-deps", typed=wanted).returncode == 0:
         return []
     nowhere = TOOLS / "without-apache-airflow.txt"
-    # An impossible Python, not an impossible platform: for that one uv would go back to Airflow 1.
+    # Use an impossible Python marker. With an impossible platform, uv would resolve to Airflow 1.
     nowhere.write_text("apache-airflow; python_full_version < '3'\n")
     return ["--override", nowhere]
 
@@ -145,7 +144,7 @@ def constraints(version: str) -> Path:
 
 
 def run(*arguments: str | Path, typed: str = "") -> None:
-    """Run uv in the project's root; its failure is ours."""
+    """Run uv in the project root, and exit if it fails."""
     done = ask_uv(*arguments, typed=typed)
     if done.returncode != 0:
         sys.exit(f"{done.stderr}`uv {' '.join(map(str, arguments))}` exited {done.returncode}")
@@ -154,8 +153,8 @@ def run(*arguments: str | Path, typed: str = "") -> None:
 def ask_uv(*arguments: str | Path, typed: str = "") -> subprocess.CompletedProcess[str]:
     """Run uv in the project's root.
 
-    Of several Pythons it takes the distribution's: one that was compiled on the machine is mostly built
-    without optimizations, and the tests take about a tenth longer with it.
+    Prefer the distribution's Python, because locally compiled interpreters are often unoptimized and run the
+    tests about 10% slower.
     """
     path = f"/usr/bin{os.pathsep}{os.environ['PATH']}"
     environment = {**os.environ, "PATH": path, "UV_PYTHON_PREFERENCE": "system"}
@@ -167,12 +166,12 @@ def ask_uv(*arguments: str | Path, typed: str = "") -> subprocess.CompletedProce
 
 
 def uv() -> Path:
-    """Return the path of uv, put into ``.tools`` where it is not there yet."""
+    """Return the path of uv, installing it in ``.tools`` if necessary."""
     home = TOOLS / f"uv-{UV_VERSION}"
     program = home / "bin" / "uv"
     if not program.exists():
-        print("fetching uv", flush=True)
-        # Into a folder of its own: that works without the venv module, which Debian's Python may lack.
+        print("Installing uv", flush=True)
+        # Use --target, because Debian's Python might not include the venv module.
         pip = [sys.executable, "-m", "pip", "install", "--quiet", "--upgrade", "--target", str(home)]
         subprocess.run(
             [*pip, f"uv=={UV_VERSION}"], check=True, env={**os.environ, "PIP_ROOT_USER_ACTION": "ignore"}

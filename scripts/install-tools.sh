@@ -1,7 +1,7 @@
 #!/bin/sh
 # Install the optional tools of the full test suite from Debian's packages:
 # PostgreSQL and Redis (servers the system tests start privately) and Chromium with its driver.
-# Outside CI a tool that cannot be had is one line; in CI (CI=true) it is a failure.
+# A tool that cannot be installed causes a warning, or an error if CI=true.
 set -u
 
 have() { command -v "$1" >/dev/null 2>&1; }
@@ -24,7 +24,7 @@ if [ "$(id -u)" -eq 0 ]; then as_root=""; elif have sudo && sudo -n true 2>/dev/
     give_up "run as root: apt-get install$wanted"
 fi
 
-# Debian's packages start their services at once; the tests want only the programs.
+# Prevent Debian from starting the services, because the tests run their own instances.
 policy=/usr/sbin/policy-rc.d
 if [ ! -e "$policy" ]; then
     printf '#!/bin/sh\nexit 101\n' | $as_root tee "$policy" >/dev/null && $as_root chmod 755 "$policy"

@@ -1,12 +1,11 @@
-"""Build what a release publishes into ``dist/``, check it, and use it as a newcomer would.
+"""Build the release artifacts in ``dist/`` and test them.
 
-    python scripts/release.py --go-module ADDRESS
+    python scripts/release.py --go-module PATH
 
-Wheel and source distribution of the provider and of the Python SDK, the crate of the Rust SDK, and the Go
-module under the address where it is to be found. The provider's are installed outside this checkout, beside
-the oldest and the newest Airflow, and the first example Dags run there; with each SDK a first program is
-built and run. Nothing is published. The commit that has the tag of the version is the release; any other
-makes a development version.
+The artifacts are wheels and source distributions of the provider and the Python SDK, the Rust crate, and the
+Go module. The provider is installed outside the checkout with the oldest and latest Airflow, and runs example
+Dags. Each SDK builds and runs its starter project. Nothing is published. An untagged commit produces a
+development version.
 """
 
 from __future__ import annotations
@@ -29,21 +28,21 @@ from airflow_handoff.conformance.starter import write_starter
 
 ROOT = environment.ROOT
 DIST = ROOT / "dist"
-#: What the Go SDK is called where it has no address; a program with a copy of it imports that.
+#: The module path of the Go SDK when it is copied into a project.
 GO_NAME = "airflowhandoff"
-#: Stands for the address of the Go module in a build that is not told any: it is checked, and not kept.
+#: The default module path. A module built with it is tested and then discarded.
 GO_EXAMPLE = "git.example.org/data/handoff"
-#: What newcomers run first: a Dag with a person, and one with a program.
+#: One example with an approval and one with an SDK program.
 DAGS = ("expense_approval.py", "prices_runtime.py")
 
 
 def say(text: str) -> None:
-    """Tell what comes next."""
+    """Print a progress message."""
     print(text, flush=True)
 
 
 def run(*command: str | Path, folder: Path = ROOT, **more: str) -> None:
-    """Run a command; its failure is ours."""
+    """Run a command, and exit if it fails."""
     done = subprocess.run(
         [str(part) for part in command], cwd=folder, env={**os.environ, **more}, check=False
     )
@@ -52,7 +51,7 @@ def run(*command: str | Path, folder: Path = ROOT, **more: str) -> None:
 
 
 def build() -> list[Path]:
-    """Build every package, and return those of Python."""
+    """Build the packages, and return the paths of the Python distributions."""
     shutil.rmtree(DIST, ignore_errors=True)
     for folder in (ROOT, ROOT / "sdks" / "python"):
         run(environment.uv(), "build", "--quiet", "--out-dir", DIST, folder)
@@ -65,14 +64,14 @@ def build() -> list[Path]:
 
 
 def build_go(module: str, target: Path) -> str:
-    """Write the Go SDK as a module of this path, as a tree that GOPROXY can name; return its version.
+    """Write the Go SDK as a GOPROXY directory tree, and return its version.
 
-    Go finds a module by an address, and an import names it: so both are written into the sources here.
+    The module path is substituted in ``go.mod`` and in all imports.
     """
     sources = ROOT / "sdks" / "go"
     version = "v" + re.findall(r'^const Version = "(.+)"', (sources / "tasks.go").read_text(), re.M)[0]
     named = re.compile(rf'(?<=^module ){GO_NAME}|(?<="){GO_NAME}(?=["/])', re.M)
-    # The protocol has no capitals: an exclamation mark and the small letter stand for each.
+    # The proxy protocol escapes each uppercase letter as "!" and its lowercase form.
     folder = target / re.sub("[A-Z]", lambda found: f"!{found[0].lower()}", module) / "@v"
     folder.mkdir(parents=True)
     (folder / "list").write_text(f"{version}\n")
@@ -88,14 +87,14 @@ def build_go(module: str, target: Path) -> str:
 
 
 def check(built: list[Path]) -> None:
-    """Let the field's own tools look at the packages."""
+    """Check the distributions with twine and check-wheel-contents."""
     tool = (environment.uv(), "tool", "run", "--quiet")
     run(*tool, "twine", "check", "--strict", *built)
     run(*tool, "check-wheel-contents", *(path for path in built if path.suffix == ".whl"))
 
 
 def try_out(package: Path, version: str) -> None:
-    """Install a package beside an Airflow in a new environment, and run a Dag there."""
+    """Install a package and Airflow in a new environment, and run the example Dags."""
     with tempfile.TemporaryDirectory(prefix="handoff-release-") as name:
         home = Path(name)
         environment.run("venv", "--python", environment.interpreter(version), home / "env")
@@ -115,7 +114,7 @@ def try_out(package: Path, version: str) -> None:
 
 
 def try_sdks(go_module: str, go_tree: Path) -> None:
-    """Build and run the first program of each language, with nothing but what lies in ``dist``."""
+    """Build and run each starter project with the SDK from ``dist``."""
     handoff = Path(sys.executable).with_name("handoff")
     with tempfile.TemporaryDirectory(prefix="handoff-release-") as name:
         home = Path(name)
@@ -156,9 +155,9 @@ def try_sdks(go_module: str, go_tree: Path) -> None:
 
 
 def main() -> int:
-    """Build, check and try."""
-    parser = argparse.ArgumentParser(description="Build what a release publishes, and use it.")
-    parser.add_argument("--go-module", metavar="ADDRESS", help="where the Go module is to be found")
+    """Build and test the release."""
+    parser = argparse.ArgumentParser(description="Build and test the release artifacts.")
+    parser.add_argument("--go-module", metavar="PATH", help="the import path of the published Go module")
     go_module = parser.parse_args().go_module
     say("building")
     built = build()
@@ -166,12 +165,12 @@ def main() -> int:
     with tempfile.TemporaryDirectory(prefix="handoff-go-") as name:
         go_tree = DIST / "go" if go_module else Path(name)
         build_go(go_module or GO_EXAMPLE, go_tree)
-        say("a first program with each SDK")
+        say("testing the starter project of each SDK")
         try_sdks(go_module or GO_EXAMPLE, go_tree)
     ours = [path for path in built if path.name.startswith("airflow_provider_handoff")]
     for version in (next(iter(environment.PINS)), environment.NEWEST):
         for package in ours:
-            say(f"{package.name} beside Airflow {version}")
+            say(f"testing {package.name} with Airflow {version}")
             try_out(package, version)
     say("ready to publish:\n" + "\n".join(f"  dist/{path.name}" for path in sorted(DIST.glob("[!.]*"))))
     return 0

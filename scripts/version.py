@@ -1,4 +1,4 @@
-"""The version of what is built, for hatchling: each commit has its own, ordered as the commits are."""
+"""Compute the package version for hatchling. Versions increase with each commit."""
 
 from __future__ import annotations
 
@@ -7,17 +7,16 @@ from datetime import datetime, timezone
 from email.parser import Parser
 from pathlib import Path
 
-#: The release that is being worked on. The commit that has its tag, ``v0.2.0``, is that release.
+#: The next release. A commit with the matching tag, such as ``v0.2.0``, gets this version.
 NEXT = "0.2.0"
 ROOT = Path(__file__).resolve().parents[1]
 
 
 def version(root: Path = ROOT) -> str:
-    """Return the release, or a development version before it with the time of the commit.
+    """Return the release version, or a development version based on the commit time.
 
-    The time is there in a clone of any depth, where a number of commits is not. Two digits tell apart commits
-    of the same second. A source distribution keeps the version that it was built with, and a folder that Git
-    knows nothing of is older than all commits.
+    Unlike a commit count, the time is available in a shallow clone. Two more digits distinguish commits from
+    the same second. A source distribution keeps its version, and a tree without Git history gets ``dev0``.
     """
     built = root / "PKG-INFO"
     if built.exists():
@@ -31,7 +30,7 @@ def version(root: Path = ROOT) -> str:
 
 
 def git(root: Path, *arguments: str) -> str:
-    """Return what Git says, or nothing where there is no Git or it refuses."""
+    """Return the output of a Git command, or an empty string if it fails."""
     try:
         done = subprocess.run(["git", *arguments], cwd=root, capture_output=True, text=True, check=False)
     except OSError:

@@ -1,4 +1,4 @@
-"""Many requests that wait at once, asked by the standard operator and with this package's trigger."""
+"""Build Dags with many concurrent requests, for either provider."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ FEW = int(os.environ.get("HANDOFF_BENCH_ANSWERS", "20"))
 
 @task
 def after() -> None:
-    """Start as soon as the answer is there."""
+    """Do nothing; only the start time is measured."""
 
 
 def bench(kind: str, operator: Any, size: str, count: int) -> DAG:
-    """Build a Dag of mapped groups: a question, and what follows its answer."""
+    """Build a Dag of mapped task groups, each with a request and a downstream task."""
     with DAG(
         dag_id=f"bench_{kind}_{size}",
         schedule=None,
@@ -35,7 +35,7 @@ def bench(kind: str, operator: Any, size: str, count: int) -> DAG:
 
 
 def dags(kind: str, operator: Any) -> dict[str, DAG]:
-    """Build the Dags of one operator, whose file imports no other: each task's process loads that file."""
+    """Build one provider's Dags. Each provider has its own file, so tasks do not import the other."""
     return {
         size: bench(kind, operator, size, count) for size, count in (("many", MANY), ("few", FEW), ("one", 1))
     }

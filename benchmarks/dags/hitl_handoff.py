@@ -1,4 +1,4 @@
-"""Dags whose questions are asked by the operator of this package."""
+"""Benchmark Dags that use Handoff's operator."""
 
 from hitl_bench import dags
 

@@ -1,4 +1,4 @@
-"""Dags whose questions are asked by the operator of the standard provider."""
+"""Benchmark Dags that use the standard provider's operator."""
 
 from airflow.providers.standard.operators.hitl import HITLOperator
 from hitl_bench import dags

@@ -1,4 +1,4 @@
-"""The same program twice: started by hand in a Python task, and hosted by the operator."""
+"""Run the same program as a plain subprocess and through ``ExternalRuntimeOperator``."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ PROGRAM = str(Path(__file__).parents[1] / "programs" / "launch.py")
 
 @task
 def bare() -> float:
-    """Start the program, answer its handshake with a frame made beforehand, read its value, end it."""
+    """Start the program, send a prerecorded handshake, and return its result."""
     frame = Path(os.environ["HANDOFF_BENCH_FRAME"]).read_bytes()
     servers = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
     comm, logs = (f"127.0.0.1:{server.getsockname()[1]}" for server in servers)
@@ -36,7 +36,7 @@ def bare() -> float:
 
 
 def hosted() -> ExternalRuntimeOperator:
-    """Let the operator do it."""
+    """Run the program through the operator."""
     return ExternalRuntimeOperator(
         task_id="hosted",
         runtime="airflow_handoff.coordinators.PythonCoordinator",
@@ -52,7 +52,7 @@ def runtime_bench() -> None:
 
 @dag(schedule=None)
 def runtime_bench_turned() -> None:
-    """The other way round: a run's first task could be slower than its second."""
+    """Reverse the order, because the first task of a run can be slower."""
     hosted() >> bare()
 
 

@@ -1,4 +1,4 @@
-"""A program whose task returns the moment at which it began: for ``benchmarks/runtime.py``."""
+"""A program that returns its start time, for ``benchmarks/runtime.py``."""
 
 import time
 

@@ -59,7 +59,7 @@ def test_a_missing_answer_fails_the_test_with_the_question(human: Human) -> None
         "a | b",
         "field n",
         "human.will('ask', 'a', form={'n': 1})",
-        "for aks: a",
+        "aks: a",
     ):
         assert part in message
 
@@ -77,7 +77,7 @@ def test_an_answer_that_nobody_asked_for_is_told(human: Human) -> None:
 def test_an_answer_that_breaks_the_rules_fails_the_test(human: Human) -> None:
     """As the answer service would have refused it, with its reasons."""
     human.will("ask", "c")
-    with pytest.raises(AnswerNotAccepted, match=r"'c'.* What fits is human.will\('ask', 'a'\)"):
+    with pytest.raises(AnswerNotAccepted, match=r"'c'.* human.will\('ask', 'a'\)"):
         human.run(one())
     human._script.answers.clear()
 
@@ -328,9 +328,9 @@ def test_a_dag_file(human: Human, tmp_path: Any) -> None:
     )
     human.will("gate", "Approve")
     assert human.run(path, dag_id="two").state == "success"
-    with pytest.raises(DagFileUnreadable, match="one, two: say which"):
+    with pytest.raises(DagFileUnreadable, match="dag_id.*one, two"):
         human.run(path)
-    with pytest.raises(DagFileUnreadable, match="no file"):
+    with pytest.raises(DagFileUnreadable, match="not a file"):
         human.run(tmp_path / "nothing.py")
     path.write_text("import no_such_module_anywhere\n")
     with pytest.raises(DagFileUnreadable, match="no_such_module_anywhere"):

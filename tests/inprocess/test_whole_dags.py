@@ -54,5 +54,5 @@ def test_a_program_without_dags_is_told(human: Human, tmp_path: Path) -> None:
     """Not run as a Dag file of Airflow's, which would hold nothing."""
     program = tmp_path / "tasks.py"
     program.write_text('from airflow_handoff_sdk import task\n\n@task("sales", "load")\ndef load(): ...\n')
-    with pytest.raises(DagFileUnreadable, match="defines no Dag: it runs the tasks of others"):
+    with pytest.raises(DagFileUnreadable, match="defines no Dag"):
         human.run(program)

@@ -88,7 +88,7 @@ def test_without_a_terminal_it_approves_and_ends_well():
         DEMO, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=PATIENCE, check=False
     )
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "the run waits for a person" in done.stdout
+    assert "waiting for approval" in done.stdout
     assert "/handoff/answer?dag_id=expense_receipt&run_id=demo&task_id=manager_approval" in done.stdout
     assert "handoff approve demo manager_approval" in done.stdout
     assert "curl -X PATCH" in done.stdout
@@ -96,7 +96,7 @@ def test_without_a_terminal_it_approves_and_ends_well():
     # The same program, from a Python task.
     assert "copy: success" in done.stdout
     assert "accounting_post: success" in done.stdout
-    assert "chose Approve; the run ended: success" in done.stdout
+    assert "chose Approve; Dag run state: success" in done.stdout
 
 
 @pytest.mark.full
@@ -111,11 +111,11 @@ def test_a_link_answers_and_airflow_stays_up_until_ctrl_c():
         hidden = dict(re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)"', page))
         answer = {**hidden, "option": "Approve"}
         sent = httpx.post(link.partition("?")[0], data=answer, trust_env=False, timeout=60)
-        assert "Your answer was taken" in sent.text
+        assert sent.status_code == 200
         demo.until("answered elsewhere")
-        demo.until("Ctrl-C ends it.")
-        assert "chose Approve; the run ended: success" in demo.shown
-        url = re.search(r"Airflow stays up: (http://127\.0\.0\.1:\d+)", demo.shown)[1]
+        demo.until("Press Ctrl-C")
+        assert "chose Approve; Dag run state: success" in demo.shown
+        url = re.search(r"running at (http://127\.0\.0\.1:\d+)", demo.shown)[1]
         users = re.findall(r"^  (\w+) +(\w+) +password (\S+)\s*$", demo.shown, re.MULTILINE)
         assert [role for _, role, _ in users] == ["admin", "user", "user"]
         for name, _, password in users:
@@ -129,5 +129,5 @@ def test_a_link_answers_and_airflow_stays_up_until_ctrl_c():
             assert [run["state"] for run in runs.json()["dag_runs"]] == ["success"]
         demo.type("\x03")
         assert demo.exit_code() != 0  # make's own; what it ran says how it ended
-        assert "no process is left" in demo.shown
+        assert "Stopped" in demo.shown
         assert "Error 130" in demo.shown

@@ -69,7 +69,7 @@ def test_it_exits_0_where_all_is_as_expected(monkeypatch, capsys):
     """The table of tasks and the outcome are shown."""
     assert ending(monkeypatch, StackDouble()) == 0
     shown = capsys.readouterr().out
-    assert "manager chose Approve; the run ended: success" in shown
+    assert "manager chose Approve; Dag run state: success" in shown
     assert "manager_approval" in shown
 
 
@@ -78,7 +78,7 @@ def test_it_exits_1_where_a_state_is_not_as_expected(monkeypatch, capsys, wrong)
     """A run or a task that ended otherwise is named, with all that helps to see why."""
     assert ending(monkeypatch, StackDouble(**wrong)) == 1
     shown = capsys.readouterr()
-    assert "NOT as expected" in shown.err
+    assert "Unexpected" in shown.err
     assert "everything about the run" in shown.err
     if "approval" in wrong:
         assert "expected success" in shown.out

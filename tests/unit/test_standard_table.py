@@ -13,7 +13,7 @@ pytest.importorskip("airflow.providers.standard.operators.hitl", reason="needs t
 from airflow.providers.standard.operators import hitl as standard
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGE = (ROOT / "tests" / "getting-started/standard-provider.md").read_text()
+PAGE = (ROOT / "tests" / "standard.md").read_text()
 
 
 def test_each_line_names_a_test_that_is_there() -> None:

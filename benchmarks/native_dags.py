@@ -1,7 +1,7 @@
-"""Parsing whole Dags of a Rust program beside the same Dags in Python: ``make bench-whole-dags``.
+"""Compare the parsing of native Rust Dags and Python Dags: ``make bench-native-dags``.
 
-Airflow's own Dag processor parses a file with 100 Dags of four tasks, and one with a single Dag, in turns.
-What counts is what the others cost, in seconds and in memory: at most half of what they cost in Python.
+Airflow's Dag processor parses a file with 100 four-task Dags and a file with one. The additional 99 Dags must
+take at most half as much time and memory in Rust as in Python.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[1]
-SOURCES = ROOT / "benchmarks" / "whole_dags"
-RESULT = ROOT / "benchmarks" / "results" / "whole_dags.json"
+SOURCES = ROOT / "benchmarks" / "native_dags"
+RESULT = ROOT / "benchmarks" / "results" / "native_dags.json"
 LIMIT, COUNT = 0.5, 100
 PYTHON = """
 from datetime import datetime
@@ -87,7 +87,7 @@ def parse(path: Path, *, memory: bool) -> dict[str, Any]:
 
 
 def parse_python(file: dict[str, Any]) -> Any:
-    """Have a Python file parsed in a process of its own, as the Dag processor does."""
+    """Parse a Python file in a subprocess, as the Dag processor does."""
     import selectors
 
     from airflow.dag_processing.processor import DagFileProcessorProcess
@@ -129,17 +129,17 @@ def measured(path: Path, home: Path, *, memory: bool) -> dict[str, Any]:
 
 
 def write_files(folder: Path) -> dict[tuple[str, int], Path]:
-    """Write the files: by language, and by how many Dags they have."""
+    """Write the Dag files, and return their paths by language and number of Dags."""
     built = subprocess.run(["cargo", "build", "--release"], cwd=SOURCES, check=False)
     if built.returncode:
-        raise SystemExit("cargo could not build benchmarks/whole_dags")
-    target = Path(os.environ.get("CARGO_TARGET_DIR", SOURCES / "target")) / "release" / "whole_dags"
+        raise SystemExit("cargo could not build benchmarks/native_dags")
+    target = Path(os.environ.get("CARGO_TARGET_DIR", SOURCES / "target")) / "release" / "native_dags"
     found = {}
     for count in (1, COUNT):
         python, rust = folder / f"dags_{count}.py", folder / f"dags_{count}"
         python.write_text(PYTHON.format(count=count))
         described = folder.parent / "metadata.yaml"
-        named = folder.parent / f"dags_{count}"  # it has as many Dags as its name says
+        named = folder.parent / f"dags_{count}"  # The program reads the number of Dags from its name.
         named.write_bytes(target.read_bytes())
         named.chmod(0o755)
         described.write_bytes(
@@ -152,7 +152,7 @@ def write_files(folder: Path) -> dict[tuple[str, int], Path]:
 
 
 def main() -> int:
-    """Print the ratios, keep them, and judge."""
+    """Run the benchmark, save the results and check the target."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=10)
     parser.add_argument("--parse", type=Path, help=argparse.SUPPRESS)

@@ -1,6 +1,6 @@
-"""What the guard costs a request that it does not concern: milliseconds, behind it and without it.
+"""Measure the middleware's overhead, in milliseconds, for requests that it passes through.
 
-Exit code 1 when the difference of the medians is above the bar.
+Exits with 1 if the difference between the medians exceeds the target.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Any
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
 #: Milliseconds.
-BAR = 0.2
+TARGET = 0.2
 REQUESTS = 20_000
 SCOPE = {
     "type": "http",
@@ -30,7 +30,7 @@ SCOPE = {
 
 
 async def nothing(scope: Any = None, receive: Any = None, send: Any = None) -> None:
-    """Serve a request, receive or send by doing nothing."""
+    """Act as a no-op ASGI application, receiver or sender."""
 
 
 async def median(target: Any) -> float:
@@ -46,11 +46,11 @@ async def median(target: Any) -> float:
 async def measure() -> dict[str, float]:
     """Measure both, interleaved."""
     guard = HandoffMiddleware(nothing)
-    guard._on = True  # as the lifespan's start does where `[handoff] guard_airflow_api` says so
+    guard._on = True  # Normally set from `[handoff] guard_airflow_api` at startup.
     await median(guard)
     rounds = [(await median(nothing), await median(guard)) for _ in range(5)]
     without, behind = (statistics.median(column) for column in zip(*rounds, strict=True))
-    return {"without_ms": without, "behind_ms": behind, "cost_ms": behind - without, "bar_ms": BAR}
+    return {"without_ms": without, "behind_ms": behind, "cost_ms": behind - without, "bar_ms": TARGET}
 
 
 def main() -> int:
@@ -62,7 +62,7 @@ def main() -> int:
         print(json.dumps(figures, indent=2))
     else:
         print("  ".join(f"{name} {value:.5f}" for name, value in figures.items()))
-    return 0 if figures["cost_ms"] <= BAR else 1
+    return 0 if figures["cost_ms"] <= TARGET else 1
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-//! As many Dags as the file beside it names, of four tasks each; `dags.py` has the same.
+//! Defines four-task Dags. The number at the end of the executable's name sets how many.
 use std::process::ExitCode;
 
 use airflow_handoff_sdk::{Context, Dag, TaskResult, Tasks};

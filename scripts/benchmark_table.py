@@ -1,0 +1,153 @@
+"""Render ``benchmarks/results`` as the table in the docs. ``scripts/generate.py`` calls this module."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+RESULTS = Path(__file__).resolve().parents[1] / "benchmarks" / "results"
+STANDARD = "standard"
+
+
+def row(
+    name: str, airflow: str, unit: str, value: float, peer: tuple[str, float] | None = None, target: str = ""
+) -> str:
+    """Return a table row, marked if it misses its target.
+
+    :param peer: The name and value of the baseline.
+    :param target: A comparison such as ``<= 0.6``. It applies to the ratio, or to *value* without a baseline.
+    """
+
+    def amount(number: float) -> str:
+        return f"{number:{',.0f' if number >= 100 else '.3g'}} {unit}".strip()
+
+    ratio = value / peer[1] if peer and peer[1] else None
+    if target:
+        operator, limit = target.split()
+        compared = value if ratio is None else ratio
+        met = compared <= float(limit) if operator == "<=" else compared >= float(limit)
+        target = f"{'≤' if operator == '<=' else '≥'} {limit if peer else amount(float(limit))}"
+        target += "" if met else " **missed**"
+    baseline = f"{amount(peer[1])} ({peer[0]})" if peer else ""
+    cells = (name, airflow, amount(value), baseline, "" if ratio is None else f"{ratio:.2f}", target)
+    return f"| {' | '.join(cells)} |"
+
+
+def answers(results: Any) -> Iterator[str]:
+    """Yield the rows for answer latency and reliability."""
+    for result in results:
+        count, airflow = result["count"], result["airflow"]
+        handoff, standard = result.get("handoff"), result.get("standard")
+        match result["part"]:
+            case "batch":
+                name = f"Bulk answer to {count} requests, slowest of {len(result['seconds'])}"
+                yield row(name, airflow, "s", max(result["seconds"]), target="<= 1")
+            case "policy":
+                name, medians = f"Answer to completion with a policy, {count} tasks", result["median_s"]
+                yield row(name, airflow, "s", medians["policy"], ("no policy", medians["plain"]), "<= 1.1")
+            case "resume":
+                name = f"Answer to completion, {count} tasks"
+                yield row(name, airflow, "s", handoff["median_s"], (STANDARD, standard["median_s"]))
+            case "settle":
+                name = f"Immediate answers lost out of {count}, {result['executor']}"
+                yield row(name, airflow, "", handoff["lost"], (STANDARD, standard["lost"]), "<= 0")
+            case "standalone":
+                name = f"Tasks not resumed out of {count}, concurrent answers on SQLite"
+                peer = (STANDARD, count - standard["resumed"])
+                yield row(name, airflow, "", count - handoff["resumed"], peer, "<= 0")
+
+
+def hitl(results: Any) -> Iterator[str]:
+    """Yield the rows for triggerer load and resume latency."""
+    for figure in sorted(results["figures"], key=lambda figure: (figure["name"], figure["airflow"])):
+        name = figure["name"][0].upper() + figure["name"][1:]
+        baseline = {"Maximum": "documented limit", "Fallback": "one core"}.get(name.split()[0], STANDARD)
+        peer = (baseline, figure["standard"])
+        yield row(name, figure["airflow"], figure["unit"], figure["handoff"], peer, f"<= {figure['bar']}")
+
+
+def inbox(results: Any) -> Iterator[str]:
+    """Yield the row for the inbox."""
+    slowest = max(seconds for page in results["seconds"].values() for seconds in page.values())
+    name = f"Slowest inbox response, {results['rows']:,} pending"
+    yield row(name, results["airflow"], "s", slowest, target=f"<= {results['bar_seconds']}")
+
+
+def language(results: Any) -> Iterator[str]:
+    """Yield the rows for the coordinators."""
+    labels = {
+        "launch": ("Launch to first request", "s"),
+        "logs": ("Log lines per second", ""),
+        "trips": ("Round trips per second", ""),
+        "tail": ("Process exit to task completion, p99", "s"),
+        "memory": ("Peak memory for a large XCom", "MB"),
+        "bundles_index": ("Finding one of 2,000 bundles, indexed", "s"),
+        "bundles_cold": ("Finding one of 2,000 bundles, not indexed", "s"),
+    }
+    airflow = results["versions"]["apache-airflow-core"].rpartition(".")[0]
+    for figure in results["figures"]:
+        name, unit = labels[figure["name"]]
+        if figure["name"] == "tail":
+            yield row(name, airflow, unit, figure["ours"]["p99"], ("Airflow", figure["stock"]["p99"]))
+        else:
+            yield row(name, airflow, unit, figure["ours"], ("Airflow", figure["stock"]), figure["bar"])
+
+
+def sdks(results: Any) -> Iterator[str]:
+    """Yield the rows for the SDKs."""
+    launch, trips = results["launch_ms"], results["round_trips_per_second"]
+    yield row("Rust launch, static", "", "ms", launch["rust"], ("static C", launch["c-static"]), "<= 1.2")
+    yield row("Rust round trips per second", "", "", trips["rust"], ("C", trips["c"]), ">= 0.8")
+    yield row("Python launch", "", "ms", launch["python"], ("no SDK", launch["bare-python"]), "<= 1.3")
+    name, peer = "Python round trips per second", ("no SDK", trips["bare-python"])
+    yield row(name, "", "", trips["python"], peer, ">= 0.7")
+    yield row(f"{name}, without `msgpack`", "", "", trips["python-alone"], peer, ">= 0.5")
+    yield row("Conformance suite, Rust target", "", "s", results["conformance_seconds"], target="<= 60")
+
+
+def native_dags(results: Any) -> Iterator[str]:
+    """Yield the row for parsing native Dags."""
+    figures = results["beyond one Dag"]
+    peer = ("Python", figures["python seconds"])
+    yield row("Parsing 99 additional Rust Dags", "3.4", "s", figures["rust seconds"], peer, "<= 0.5")
+
+
+def latest(results: Any) -> tuple[str, Any]:
+    """Return the latest Airflow version that has a result, and that result."""
+    return [(key, value) for key, value in results.items() if key[0].isdigit()][-1]
+
+
+def runtime(results: Any) -> Iterator[str]:
+    """Yield the row for ``ExternalRuntimeOperator``."""
+    airflow, result = latest(results)
+    seconds, peer = result["started"]["hosted_s"], ("subprocess", result["started"]["bare_s"])
+    yield row("`@task.runtime` startup", airflow, "s", seconds, peer, f"<= {results['limit']}")
+
+
+def taskflow(results: Any) -> Iterator[str]:
+    """Yield the rows for the decorators and the test fixture."""
+    airflow, result = latest(results["parsing"])
+    peer = ("no decorators", result["without_s"])
+    yield row("Parsing a Dag that does not use Handoff", airflow, "s", result["with_s"], peer, "<= 1.05")
+    airflow, result = latest(results["tests"])
+    yield row("30 tests with the `human` fixture", airflow, "s", result["tests_s"], target="<= 60")
+
+
+def telemetry(results: Any) -> Iterator[str]:
+    """Yield the row for disabled telemetry."""
+    airflow, result = latest(results)
+    total, peer = result["request_ms"] + result["server_us"] / 1000, ("no-ops", result["request_without_ms"])
+    yield row("Request with telemetry disabled", airflow, "ms", total, peer, f"<= {results['limit']}")
+
+
+def table() -> str:
+    """Return the table, with one section per results file. Each function is named after its file."""
+    lines = ["| Measurement | Airflow | Handoff | Baseline | Ratio | Target |", "|---|---|---|---|---|---|"]
+    for section in (answers, hitl, inbox, language, runtime, sdks, native_dags, taskflow, telemetry):
+        results = json.loads((RESULTS / f"{section.__name__}.json").read_text(encoding="utf-8"))
+        machine = f" ({results['machine']})" if "machine" in results else ""
+        lines.append(f"| **`make bench-{section.__name__.replace('_', '-')}`**{machine} | | | | | |")
+        lines += section(results)
+    return "\n".join(lines) + "\n"
