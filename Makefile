@@ -1,28 +1,28 @@
-# Every target makes the environments it needs first; a second run finds them ready.
+# Each target creates the virtual environments that it needs, unless they are up to date.
 PYTHON ?= python3
-# Each Airflow version has its constraints.
+# There is one constraints file per Airflow version.
 VERSIONS := $(patsubst constraints/airflow-%.txt,%,$(filter-out %-fab.txt,$(sort $(wildcard constraints/airflow-*.txt))))
 NEWEST := $(lastword $(VERSIONS))
 OLDER := $(filter-out $(NEWEST),$(VERSIONS))
 AIRFLOW ?= $(NEWEST)
 LANGUAGE ?=
-# More for pytest, for example: make unit ARGS="-k quorum"
+# Extra pytest arguments, for example: make unit ARGS="-k quorum"
 ARGS ?=
 
 ready = $(1:%=.venv-%/ready)
 ALL := $(call ready,$(VERSIONS))
 FAB := $(call ready,$(VERSIONS:%=%-fab))
 BIN := .venv-$(NEWEST)/bin
-# In another order each time; the output names the seed.
+# Tests run in random order; the output shows the seed.
 TESTS = -m pytest -q -p randomly $(ARGS)
-# The newest Airflow whole, of the others what differs.
+# All tests on the latest Airflow, and only compatibility tests on older versions.
 DIFFERS = not full and (compat or not older)
 QUICK = not slow and not full
-# So many side by side; what each prints comes when it has ended.
+# Run up to N targets in parallel, printing the output of each when it finishes.
 TOGETHER = $(MAKE) --no-print-directory --keep-going -j$(1) $(and $(filter output-sync,$(.FEATURES)),--output-sync=target)
 BUDGET := $(BIN)/python scripts/budget.py
 
-help: ## Show the targets
+help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
 
 # -- environments
@@ -30,11 +30,11 @@ help: ## Show the targets
 $(ALL) $(FAB): .venv-%/ready: pyproject.toml constraints/airflow-%.txt scripts/environment.py
 	@$(PYTHON) scripts/environment.py $*
 
-venv: $(call ready,$(AIRFLOW)) ## Make the environment of one Airflow, such as AIRFLOW=3.1; .venv is the newest
+venv: $(call ready,$(AIRFLOW)) ## Create the environment for one Airflow version, such as AIRFLOW=3.1 (default: latest)
 
-environments: $(ALL) ## Make the environments of all Airflow versions
+environments: $(ALL) ## Create the environments for all Airflow versions
 
-constraints: ## Resolve constraints/airflow-*.txt anew
+constraints: ## Regenerate constraints/airflow-*.txt
 	@$(PYTHON) scripts/environment.py --compile
 
 tools: # PostgreSQL, Redis, Chromium
@@ -45,52 +45,52 @@ clean: ## Remove environments, caches and build results
 
 # -- checks; the budgets are CPU seconds
 
-test: environments ## Style, types, unit tests, Dags in process, one real run: a few minutes
+test: environments ## Run linters, type checks, unit tests and one system test (a few minutes)
 	@$(BUDGET) "make test" 500 $(call TOGETHER,3) smoke types unit compat inprocess lint
 
-test-system: environments $(call ready,$(NEWEST)-fab) tools ## The newest Airflow whole, of the others what differs, the SDKs
+test-system: environments $(call ready,$(NEWEST)-fab) tools ## Run system, compatibility and SDK tests
 	@$(BUDGET) "make test-system" 2000 $(call TOGETHER,2) system slow fab
 
-test-full: environments $(FAB) tools ## Everything on all versions, databases and executors: before a release
+test-full: environments $(FAB) tools ## Run all tests on all versions, databases and executors
 	@$(call TOGETHER,2) full-unit full-system
 
-test-language: environments ## The tests of one language's SDK (LANGUAGE=rust|node|java|go|...)
+test-language: environments ## Test one language SDK (LANGUAGE=rust|node|java|go|...)
 	@$(BIN)/python $(TESTS) tests -k $(LANGUAGE)
 
-# -- their parts; each can be run alone
+# -- individual checks
 
-lint: $(call ready,$(NEWEST)) ## Style, import directions, claims, generated tables
+lint: $(call ready,$(NEWEST)) ## Check style, imports, capability manifests and generated files
 	@$(BIN)/prek run --all-files --quiet
 
-types: $(call ready,$(NEWEST)) ## Types of the package and of the Python SDK
+types: $(call ready,$(NEWEST)) ## Type-check the provider and the Python SDK
 	@$(BIN)/mypy
 	@cd sdks/python && $(CURDIR)/$(BIN)/mypy
 
-unit: $(call ready,$(NEWEST)) ## Unit tests on the newest Airflow
+unit: $(call ready,$(NEWEST)) ## Run unit tests on the latest Airflow
 	@$(BIN)/python $(TESTS) -n 2 -m "$(QUICK)" tests/unit tests/integration
 
-compat: $(call ready,$(OLDER)) ## Unit tests of what differs, on the older Airflows
+compat: $(call ready,$(OLDER)) ## Run compatibility unit tests on older Airflow versions
 	@for version in $(OLDER); do .venv-$$version/bin/python $(TESTS) -m "$(QUICK)" tests/unit/compat || exit 1; done
 
-inprocess: $(call ready,$(NEWEST)) ## Dags with people in them, in the test's own process
+inprocess: $(call ready,$(NEWEST)) ## Run in-process Dag tests
 	@$(BIN)/python $(TESTS) -m "$(QUICK)" tests/inprocess
 
-smoke: $(call ready,$(NEWEST)) ## A person holds up a run of the newest Airflow
+smoke: $(call ready,$(NEWEST)) ## Run one approval on a real Airflow
 	@$(BIN)/python $(TESTS) -m "smoke and not older" tests/system
 
 system: $(ALL)
 	@HANDOFF_DATABASE=postgresql $(BIN)/python $(TESTS) -m "$(DIFFERS)" tests/system
 
-# An Airflow in the test's own process stays there: other tests have one of their own.
+# In-process tests reconfigure Airflow permanently, so they need a separate pytest process.
 slow: $(call ready,$(NEWEST))
 	@failed=0; for folders in "tests/unit tests/integration" tests/inprocess; do \
 		$(BIN)/python $(TESTS) -m "slow and not full" $$(grep -rl --include=*.py mark.slow $$folders) || failed=1; \
 	done; exit $$failed
 
-fab: $(call ready,$(NEWEST)-fab) ## What depends on roles and accounts, under the FAB auth manager
+fab: $(call ready,$(NEWEST)-fab) ## Test roles and accounts with the FAB auth manager
 	@.venv-$(NEWEST)-fab/bin/python $(TESTS) tests/unit/fab
 
-# Each part runs whatever became of the others.
+# Run every part even if an earlier one fails.
 full-unit: $(ALL) $(FAB)
 	@failed=0; $(BIN)/python $(TESTS) tests/integration || failed=1; \
 	for version in $(VERSIONS); do \
@@ -105,31 +105,31 @@ full-system: $(ALL) $(FAB)
 	HANDOFF_DATABASE=postgresql HANDOFF_EXECUTOR=CeleryExecutor \
 		$(BIN)/python $(TESTS) -m "not full and not older" tests/system || failed=1; exit $$failed
 
-# -- the rest
+# -- docs, releases and benchmarks
 
 docs: $(call ready,$(NEWEST)) ## Build docs/_build/html; warnings are errors
 	@$(BIN)/python -m sphinx -W --keep-going -q -b html docs docs/_build/html
 
-release: $(call ready,$(NEWEST)) ## Build dist/, check it, and use it beside the oldest and the newest Airflow
+release: $(call ready,$(NEWEST)) ## Build dist/ and test it with the oldest and latest Airflow
 	@$(BIN)/python scripts/release.py $(if $(GO_MODULE),--go-module $(GO_MODULE))
 
-demo: $(call ready,$(NEWEST)) ## A person holds up a run, live (KEEP=1 leaves Airflow up)
+demo: $(call ready,$(NEWEST)) ## Run an approval demo (KEEP=1 leaves Airflow running)
 	@$(BIN)/python scripts/demo.py $(if $(KEEP),--keep)
 
-features: environments ## Record what the system tests show on each Airflow, and render the tables
+features: environments ## Record feature test results for each Airflow version and update the tables
 	@$(BIN)/python $(TESTS) tests/system -m proves --record-features
 	@$(BIN)/handoff capabilities matrix
 
 BENCHMARKS := bench-hitl bench-language bench-sdks bench-capabilities bench-taskflow bench-runtime bench-telemetry \
-	bench-whole-dags
-$(BENCHMARKS): environments ## Beside what Airflow ships: see docs/reference/benchmarks.md
+	bench-native-dags bench-inbox bench-middleware
+$(BENCHMARKS): environments
 	@$(BIN)/python benchmarks/$(subst -,_,$(@:bench-%=%)).py
 
-bench-answers: environments
+bench-answers: environments ## Benchmark answers; see docs/reference/benchmarks.md for all bench-* targets
 	@set -e; for part in resume settle "settle --executor CeleryExecutor" standalone policy batch; do \
 		$(BIN)/python benchmarks/answers.py $$part; done
-	@$(BIN)/python benchmarks/inbox.py
-	@$(BIN)/python benchmarks/guard.py
+
+bench-whole-dags: bench-native-dags # The former name.
 
 .PHONY: help venv environments constraints tools clean test test-system test-full test-language lint types unit \
 	compat inprocess smoke system slow fab full-unit full-system docs release demo features $(BENCHMARKS) bench-answers

@@ -7,9 +7,9 @@ import subprocess
 import sys
 
 import pytest
-from tests.system.languages import available, run, tool
 from dev.node import NODE
 from dev.stack import ROOT
+from tests.system.languages import available, run, tool
 
 pytestmark = pytest.mark.slow
 
