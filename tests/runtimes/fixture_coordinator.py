@@ -16,6 +16,10 @@ class FixtureCoordinator(SubprocessCoordinator):
     def launch(self, what: Any, **kwargs: Any) -> Launch:
         """Run the script beside this module."""
         script = Path(__file__).with_name("scenarios.py")
+        newest = "2026-10-30" if what.dag_id == "coordinators_mapped" else None
         return Launch(
-            command=[sys.executable, str(script)], schema_version="2026-06-16", what="the scenarios"
+            command=[sys.executable, str(script)],
+            schema_version="2026-06-16",
+            newest_schema_version=newest,
+            what="the scenarios",
         )

@@ -75,8 +75,7 @@ def test_every_way_to_end(run: Any) -> None:
         "silent": "ended without reporting a result (exit code 0)",
         "broken": "violated",
         "misspelt": "did you mean 'execution_timeout'?",
-        "nowhere": "its queue 'fixtur' to a coordinator; did you mean 'fixture'?",
-        "unmade": "did you mean 'airflow_handoff.coordinators.JavaCoordinator'?",
+        "nowhere": "did you mean 'fixture'?",
         "late": "execution_timeout of 6 s",
         "limited": "execution_timeout of 6 s",
     }.items():
@@ -97,6 +96,17 @@ def test_clearing_and_marking_failed_end_the_tree(run: Any) -> None:
     mark_failed(run, "linger")
     wait_until_gone(run, second)
     assert run.wait_run() == "failed"
+
+
+@pytest.mark.since("3.4")
+@pytest.mark.run("coordinators_mapped")
+def test_mapped_stub_fails_instead_of_losing_arguments(run: Any) -> None:
+    """Only the stub with mapped arguments fails, and its log points to @task.runtime."""
+    assert run.wait_run() == "failed"
+    client = run.stack.client()
+    instances = client.get(f"{run.api}/taskInstances").json()["task_instances"]
+    assert {ti["task_id"]: ti["state"] for ti in instances} == {"succeed": "failed", "skip": "skipped"}
+    assert "@task.runtime" in client.get(f"{run.api}/taskInstances/succeed/logs/1?map_index=0").text
 
 
 def test_the_doctor_of_a_deployment(stack: Any) -> None:

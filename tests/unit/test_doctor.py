@@ -19,11 +19,10 @@ from click.testing import CliRunner
 from tests.unit.bundles.artifacts import executable, metadata
 from tests.unit.bundles.test_cli import broken, flip, tail
 
-from airflow_handoff.compat import deployment
-from airflow_handoff.compat.deployment import Stub
 from airflow_handoff.compat.versions import HAS_COORDINATORS
-from airflow_handoff.doctor import examination
+from airflow_handoff.doctor import deployment, examination
 from airflow_handoff.doctor.cli import doctor
+from airflow_handoff.doctor.deployment import Stub
 from airflow_handoff.doctor.examination import examine
 from airflow_handoff.exceptions import HandoffError
 

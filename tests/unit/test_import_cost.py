@@ -58,7 +58,8 @@ def test_the_plugin_entry_point_is_light():
         e for e in distribution("airflow-provider-handoff").entry_points if e.group == "airflow.plugins"
     ]
     for entry in entries:
-        ours = f"import airflow.plugins_manager\nbefore = set(sys.modules)\nimport {entry.module}"
+        ours = "import airflow.plugins_manager, airflow.listeners\n"
+        ours += f"before = set(sys.modules)\nimport {entry.module}"
         assert tops(loaded_by(ours)) <= {"airflow_handoff", "airflow"}
 
 

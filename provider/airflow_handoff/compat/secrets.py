@@ -41,18 +41,6 @@ def redacted(value: Any) -> Any:
     return redact(value)
 
 
-def remember_names() -> None:
-    """Have Airflow decide once for each name of a field, and not in every line, whether it means a secret.
-
-    To be called when a task begins: the words that such names have come from the configuration.
-    """
-    from airflow.sdk.log import _secrets_masker  # type: ignore[attr-defined]
-
-    masker = _secrets_masker()
-    decide = functools.partial(type(masker).should_hide_value_for_key, masker)
-    vars(masker)["should_hide_value_for_key"] = functools.lru_cache(1000)(decide)
-
-
 def mask(text: str) -> None:
     """Mask *text* in the logs of this process."""
     from airflow.sdk.log import mask_secret

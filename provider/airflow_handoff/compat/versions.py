@@ -70,3 +70,10 @@ HAS_TERMINATION_RECEIPT = _VERSION >= (3, 4)
 HAS_TOLD_LIMIT = _VERSION >= (3, 4)
 #: A coordinator can parse whole Dags (3.4 and later).
 HAS_WHOLE_DAGS = _VERSION >= (3, 4)
+
+
+def installed_versions(names: tuple[str, ...]) -> dict[str, str]:
+    """Return the version of each named distribution that is installed."""
+    from importlib.metadata import distributions
+
+    return {name: found.version for name in names if (found := next(iter(distributions(name=name)), None))}

@@ -10,7 +10,6 @@ imported lazily.
 from __future__ import annotations
 
 import importlib
-import sys
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -36,13 +35,13 @@ _NAMES = (
 def __getattr__(name: str) -> Any:
     if name not in _NAMES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}; available: {', '.join(_NAMES)}")
-    found = getattr(importlib.import_module(f"{__name__}.base"), name)
-    if "airflow.sdk.coordinators" not in sys.modules:
-        return found
-    from airflow_handoff._airflow.supervisor.native import parser_of
-    from airflow_handoff.coordinators.parsing import parse_dag
+    from airflow_handoff._airflow.supervisor import native
+    from airflow_handoff.compat.versions import HAS_WHOLE_DAGS
 
-    return parser_of(found, parse_dag)
+    parses_dags = HAS_WHOLE_DAGS and name == "ExecutableCoordinator"
+    if parses_dags and native.needs_parser_fallback():
+        native.install_parser_fallback()
+    return getattr(importlib.import_module(f"{__name__}.{'parsing' if parses_dags else 'base'}"), name)
 
 
 def __dir__() -> list[str]:

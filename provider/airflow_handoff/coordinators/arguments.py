@@ -14,13 +14,12 @@ import uuid
 from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from airflow_handoff._airflow.supervisor.config import SCHEMA_WITH_ARGUMENTS
 from airflow_handoff.exceptions import HandoffError
 
 if TYPE_CHECKING:
     from airflow_handoff.coordinators.launch import Launch
 
-#: The first supervisor schema with arguments. SDKs that support it can bind them.
-SCHEMA_WITH_ARGUMENTS = "2026-10-30"
 #: Older SDKs that cannot bind arguments, as "language" or "language version".
 BIND_NOTHING = frozenset({"go", "java", "typescript 0.1.0-beta1"})
 

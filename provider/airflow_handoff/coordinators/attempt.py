@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff._airflow.supervisor.limits import ask_limit
+from airflow_handoff._airflow.supervisor.limits import MAPPED_ARGUMENTS, ask_limit
+from airflow_handoff._airflow.supervisor.native import is_native
 from airflow_handoff._airflow.supervisor.task import BadRequest, TaskSupervisor
 from airflow_handoff.coordinators.launch import Prepared, RunSettings, prepare_safely
 from airflow_handoff.coordinators.run import Run
@@ -26,6 +27,10 @@ SUSPENDED_OVERTIME = 2.0
 #: Seconds to wait before fetching the task's execution timeout. Most programs finish sooner.
 ASK_LIMIT_AFTER = 1.0
 _INFO, _WARNING = 20, 30
+_MAPPED_STUB = (
+    "Airflow does not pass the arguments of expand() or partial() to a @task.stub. Use @task.runtime "
+    "instead. If the program selects its input by map index, set takes_arguments to false on its coordinator."
+)
 
 
 def run_program(
@@ -57,14 +62,18 @@ def run_program(
                 kill=run.end,
                 limit=run.limit_to,
             )
-            code, failure = _serve(run, supervisor, telemetry, task)
+            code, failure = _serve(run, supervisor, telemetry, task, settings)
     state = supervisor.conclude(code, failure)
     telemetry.ended(code, state)
     return code, state
 
 
 def _serve(
-    run: Run, supervisor: TaskSupervisor, telemetry: ProgramRun, task: Mapping[str, Any]
+    run: Run,
+    supervisor: TaskSupervisor,
+    telemetry: ProgramRun,
+    task: Mapping[str, Any],
+    settings: RunSettings,
 ) -> tuple[int, str | None]:
     from airflow_handoff.coordinators.supervisor import AirflowSupervisor
     from airflow_handoff.wire.requests import RetryTask
@@ -94,13 +103,41 @@ def _serve(
     run.at(0, beat)
     run.at(0, apply_timeout)
     ended = run.serve(
-        AirflowSupervisor(supervisor, telemetry), supervisor.begin, supervisor.overtime, SUSPENDED_OVERTIME
+        AirflowSupervisor(supervisor, telemetry),
+        lambda: _begin(run, supervisor, task, settings),
+        supervisor.overtime,
+        SUSPENDED_OVERTIME,
     )
     _warn_about_ignored(supervisor, task, ended.report, ignored)
     if isinstance(ended.report, RetryTask) and ended.report.retry_reason:
         supervisor.emit(_INFO, f"The task will be retried: {ended.report.retry_reason}", {})
     code = run.host.exit_code
     return (0 if ended.report else 1) if code is None else code, ended.failure
+
+
+def _begin(
+    run: Run, supervisor: TaskSupervisor, task: Mapping[str, Any], settings: RunSettings
+) -> dict[str, Any]:
+    """Start the task and return its startup details, or fail it if the program would lose its arguments."""
+    details = supervisor.begin()
+    if settings.ignores_arguments or supervisor.is_gone or not _has_mapped_arguments(supervisor, task):
+        return details
+    if supervisor.supports_arguments:
+        run.stop(_MAPPED_STUB)
+        run.end()
+    else:  # This program never receives arguments, so it cannot depend on them.
+        supervisor.emit(_WARNING, _MAPPED_STUB, {})
+    return details
+
+
+def _has_mapped_arguments(supervisor: TaskSupervisor, task: Mapping[str, Any]) -> bool:
+    if task["what"].map_index in (None, -1) or is_native(task["dag_rel_path"]):
+        return False
+    try:
+        return MAPPED_ARGUMENTS in ask_limit(task["client"], task["what"])[1]
+    except Exception as error:  # It could also be a stub without arguments in a mapped task group.
+        supervisor.emit(_WARNING, f"Cannot check the arguments of this task ({error}). {_MAPPED_STUB}", {})
+        return False
 
 
 def _warn_about_ignored(
@@ -111,8 +148,9 @@ def _warn_about_ignored(
     if ignored is None and failed and not supervisor.is_gone:
         with contextlib.suppress(Exception):
             ignored = ask_limit(task["client"], task["what"])[1]
+    ignored = [name for name in ignored or () if name != MAPPED_ARGUMENTS]  # Reported at startup.
     if getattr(report, "task_outlets", None):  # The program emitted the asset events itself.
-        ignored = [name for name in ignored or () if name != "outlets"]
+        ignored = [name for name in ignored if name != "outlets"]
     if ignored:
         text = (
             f"Airflow applies these options to Python tasks only: {', '.join(ignored)}. "

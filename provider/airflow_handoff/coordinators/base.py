@@ -166,6 +166,7 @@ class SubprocessCoordinator(Language, Coordinator):
             kill_grace=kill_grace,
             limits=Limits(max_frame=max_frame, max_line=max_line),
             name=type(self).__name__,
+            ignores_arguments=takes_arguments is not None and not takes_arguments,
         )
         # Collect errors instead of raising them, because Airflow keeps constructor errors out of the task
         # log.

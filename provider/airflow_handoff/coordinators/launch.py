@@ -92,6 +92,7 @@ class RunSettings(msgspec.Struct, frozen=True):
     :param limits: The frame and line size limits.
     :param name: The coordinator name for metrics and traces.
     :param slow_fix: The advice to include in a startup timeout error.
+    :param ignores_arguments: Whether the coordinator is configured with ``takes_arguments=False``.
     """
 
     startup_timeout: float = 10.0
@@ -100,6 +101,7 @@ class RunSettings(msgspec.Struct, frozen=True):
     limits: Limits = msgspec.field(default_factory=Limits)
     name: str = "coordinator"
     slow_fix: str = "raise task_startup_timeout if it needs longer"
+    ignores_arguments: bool = False
 
 
 class Prepared(msgspec.Struct, frozen=True):

@@ -9,9 +9,8 @@ from urllib.parse import urlsplit
 
 from airflow_handoff._airflow import accounts
 from airflow_handoff._store import inbox
-from airflow_handoff.compat import deployment
 from airflow_handoff.coordinators.languages import Language
-from airflow_handoff.doctor import runtimes
+from airflow_handoff.doctor import deployment, runtimes
 from airflow_handoff.doctor.finding import Finding
 from airflow_handoff.doctor.probe import probe
 from airflow_handoff.exceptions import HandoffError

@@ -13,9 +13,9 @@ from typing import Any
 
 from airflow_handoff._airflow.supervisor.config import known_schema_versions
 from airflow_handoff.bundles.index import Catalogue
-from airflow_handoff.compat import deployment
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.coordinators.launch import SchemaRefused, apply_policy
+from airflow_handoff.doctor import deployment
 from airflow_handoff.doctor.finding import Finding
 from airflow_handoff.process.leftovers import abandoned
 from airflow_handoff.process.watchdog import ORPHAN_GRACE

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from airflow.configuration import conf
+from airflow.listeners import hookimpl
 from airflow.plugins_manager import AirflowPlugin
 
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
@@ -22,23 +23,14 @@ async def routes(scope: Scope, receive: Receive, send: Send) -> None:
 
 
 class QueueListener:
-    """Reports non-Python tasks that run as Python or never start."""
+    """Reports stub tasks whose queue is not routed to a coordinator."""
 
+    @hookimpl
     def on_task_instance_running(self, task_instance: Any) -> None:
-        """Log a warning if a non-Python task is running as Python."""
-        from airflow_handoff.compat.queues import speak_up
+        """Log an error if a stub task is running as Python."""
+        from airflow_handoff.doctor.queues import report_unrouted_stub
 
-        speak_up(task_instance)
-
-    def on_task_instance_failed(self, task_instance: Any, error: Any) -> None:
-        """In the scheduler, explain the failure of a task that no coordinator started."""
-        from airflow_handoff.compat.queues import speak_for
-
-        speak_for(task_instance, error)
-
-    # Airflow's hookimpl marker sets this attribute, too, but it would import pluggy in every process.
-    on_task_instance_running.airflow_impl = {}  # type: ignore[attr-defined]  # noqa: RUF012
-    on_task_instance_failed.airflow_impl = {}  # type: ignore[attr-defined]  # noqa: RUF012
+        report_unrouted_stub(task_instance)
 
 
 def _home() -> str:

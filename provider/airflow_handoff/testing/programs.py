@@ -7,9 +7,9 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow.supervisor.config import configured, newest_schema_version
-from airflow_handoff.compat.queues import explain
 from airflow_handoff.coordinators.arguments import SCHEMA_WITH_ARGUMENTS
 from airflow_handoff.coordinators.launch import CoordinatorMisconfigured
+from airflow_handoff.doctor.queues import explain
 from airflow_handoff.operators.runtime import ExternalRuntimeOperator, RuntimeFunctionOperator
 
 if TYPE_CHECKING:

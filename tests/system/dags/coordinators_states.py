@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from airflow.sdk import Asset, dag, task
+from airflow.sdk import Asset, dag, task, task_group
 
 
 def stub(task_id, queue="fixture", **options):
@@ -32,5 +32,19 @@ def coordinators_linger():
     stub("linger")
 
 
+@dag(schedule=None)
+def coordinators_mapped():
+    @task.stub(queue="fixture")
+    def succeed(value): ...
+
+    @task_group(prefix_group_id=False)
+    def group(value):
+        stub("skip")
+
+    succeed.expand(value=[21])
+    group.expand(value=[21])
+
+
+coordinators_mapped()
 coordinators_states()
 coordinators_linger()

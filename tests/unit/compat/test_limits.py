@@ -41,6 +41,8 @@ def test_case_stub_execution_timeout_and_its_siblings() -> None:
             return part
 
         template("{{ ds }}")
+        template.override(task_id="mapped").expand(day=[1])
+        template.override(task_id="mapped_kwargs").expand_kwargs([{"day": 1}])
         use(parts(use(everything()))["sum"])
         use(whole(use(1)))
 
@@ -48,6 +50,7 @@ def test_case_stub_execution_timeout_and_its_siblings() -> None:
     stored = serializer.from_dict(serializer.to_dict(dag))
     options = {one.task_id: ignored_options(one) for one in stored.tasks if "use" not in one.task_id}
     assert set(options.pop("everything")) == set(given)
+    assert options.pop("mapped") == options.pop("mapped_kwargs") == ["mapped arguments"]
     (lost,) = options.pop("template")
     assert "arguments" in lost
     assert options == {"parts": ["multiple_outputs"], "whole": []}

@@ -9,8 +9,8 @@ from typing import Any
 import pluggy
 import pytest
 
-from airflow_handoff.compat import queues
 from airflow_handoff.compat.versions import HAS_COORDINATORS
+from airflow_handoff.doctor import queues
 from airflow_handoff.server.plugin import HandoffPlugin, QueueListener
 
 
@@ -69,18 +69,16 @@ def test_only_stubs_are_spoken_of(caplog: pytest.LogCaptureFixture, monkeypatch:
 def test_the_plugin_brings_the_listener(monkeypatch: pytest.MonkeyPatch) -> None:
     """Airflow's own listener manager calls the plugin's listener."""
     (listener,) = HandoffPlugin.listeners
-    marked = pluggy.HookimplMarker("airflow")(lambda task_instance: None)
-    assert type(listener.on_task_instance_running.airflow_impl) is type(marked.airflow_impl)
     manager = pluggy.PluginManager("airflow")
     manager.add_hookspecs(Specs())
     manager.register(listener)
     called = []
-    monkeypatch.setattr(queues, "speak_up", called.append)
+    monkeypatch.setattr(queues, "report_unrouted_stub", called.append)
     manager.hook.on_task_instance_running(previous_state=None, task_instance="ti")
     assert called == ["ti"]
 
 
-# -- a coordinator that cannot be made
+# -- invalid coordinator configuration
 
 
 class Strict:
@@ -139,33 +137,3 @@ def test_nothing_is_said_of_a_coordinator_that_can_be_made() -> None:
     """What this cannot explain is left to Airflow's own words."""
     fine = {"classpath": f"{__name__}.Strict", "kwargs": {"jars_root": "/jars"}}
     assert queues.trouble("java", {"java": fine}) is None
-
-
-FAILED = "Executor reported that the task instance finished."
-TOLD = f"{FAILED} Extra info: a constructor raised"
-
-
-@pytest.mark.parametrize(
-    ("queue", "pid", "error", "written"),
-    [
-        ("java", None, FAILED, "of the queue 'java': [sdk] coordinators has no 'jdk'"),
-        ("fine", None, TOLD, "of the queue 'fine': a constructor raised"),
-        ("fine", None, FAILED, None),
-        ("default", None, FAILED, None),
-        ("java", 17, FAILED, None),
-        ("java", None, ValueError("raised by the task"), None),
-    ],
-    ids=["seen", "told", "killed while it was queued", "another queue", "it ran", "in the task itself"],
-)
-def test_only_tasks_that_no_coordinator_took_are_spoken_for(
-    queue: str, pid: int | None, error: Any, written: str | None, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The scheduler writes a log for a task that never started, and leaves every other log alone."""
-    lines: list[str] = []
-    fine = {"classpath": f"{__name__}.Strict", "kwargs": {"jars_root": "/jars"}}
-    settings = {"queue_to_coordinator": {"java": "jdk", "fine": "ours"}, "coordinators": {"ours": fine}}
-    monkeypatch.setattr(queues, "_setting", settings.__getitem__)
-    monkeypatch.setattr(queues, "_write", lambda ti, text: lines.append(text))
-    QueueListener().on_task_instance_failed(SimpleNamespace(queue=queue, pid=pid), error)
-    assert len(lines) == (written is not None)
-    assert written is None or written in lines[0]

@@ -152,6 +152,7 @@ class Stage:
         self._monkeypatch = monkeypatch
 
     runtime = RUNTIME
+    map_index = -1
 
     def impatient(self, seconds: float = 0.5) -> None:
         """Let heartbeats be due soon."""
@@ -196,7 +197,7 @@ class Stage:
         self._monkeypatch.setattr(supervisor, "_make_process_nondumpable", lambda: None)
         ti = TaskInstance(
             id=uuid.uuid4(), task_id=task_id, dag_id=dag_id, run_id="r", try_number=1,
-            dag_version_id=uuid.uuid4(), queue="foreign",
+            dag_version_id=uuid.uuid4(), queue="foreign", map_index=self.map_index,
         )  # fmt: skip
         log_path = self.folder / f"{uuid.uuid4().hex}.log"
         client = Client(base_url="http://api.invalid", token="", transport=httpx.MockTransport(self.api))

@@ -773,3 +773,26 @@ def test_a_coordinator_with_a_fault_fails_the_task(stage: Any) -> None:
     result = stage.run(Broken())
     assert result.state == "failed"
     assert "ZeroDivisionError" in result.text
+
+
+@pytest.mark.parametrize(
+    ("ignored", "options", "level"),
+    [
+        (["mapped arguments"], {}, "error" if NEWEST >= "2026-10-30" else "warning"),
+        (["mapped arguments"], {"schema": "2026-06-16"}, "warning"),
+        (["mapped arguments"], {"takes_arguments": False}, None),
+        ([], {}, None),
+        (None, {}, "warning"),
+    ],
+    ids=["expects arguments", "older schema", "opted out", "mapped task group", "no plugin"],
+)
+def test_mapped_stub_never_loses_arguments_silently(
+    stage: Any, ignored: Any, options: Any, level: Any
+) -> None:
+    """The task fails before its code runs if the program could depend on the arguments."""
+    stage.map_index = 0
+    stage.api.limit = None if ignored is None else [None, *ignored]
+    result = stage.script("set_xcom(0); succeed()", **{"schema": NEWEST, **options})
+    assert [line["level"] for line in result.log if "@task.runtime" in line["event"]] == [level] * bool(level)
+    expected = ("failed", {}) if level == "error" else ("success", {"return_value": 0})
+    assert (result.state, stage.api.xcoms) == expected

@@ -121,3 +121,17 @@ def test_every_option_is_one_of_airflows_schema() -> None:
             if "$ref" in found:
                 found = schema[found["$ref"].rpartition("/")[2]]
             assert found["type"] in (kinds.get(option["type"], "number"), "integer"), name
+
+
+@pytest.mark.slow
+def test_coordinator_class_does_not_depend_on_import_order() -> None:
+    """Importing Handoff's class first still gives a subclass of Airflow's, and patches nothing."""
+    program = """
+from airflow_handoff.coordinators import ExecutableCoordinator
+from airflow.sdk.coordinators import executable
+from airflow.sdk.execution_time.coordinator import CoordinatorManager
+
+assert issubclass(ExecutableCoordinator, executable.ExecutableCoordinator)
+assert CoordinatorManager.get_dag_parsing_coordinator_key.__module__ == CoordinatorManager.__module__
+"""
+    subprocess.run([sys.executable, "-c", program], check=True)

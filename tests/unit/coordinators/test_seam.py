@@ -44,22 +44,6 @@ def test_no_code_of_airflows_own_coordinators_runs(tmp_path: Path) -> None:
     assert "never imported" in done.stdout, done.stderr
 
 
-@needs_33
-def test_a_moved_hook_is_said_in_a_sentence() -> None:
-    """An Airflow that moved a hook is met with its name and what to do."""
-    from airflow_handoff._airflow.supervisor.task import probe
-
-    class Moved:
-        def _handle_request(self, msg: object) -> None: ...
-
-    with pytest.raises(
-        EnvironmentUnfit, match=r"Moved\._handle_request does not take req_id any more; upgrade"
-    ):
-        probe([(Moved, "_handle_request", frozenset({"msg", "req_id"}))])
-    with pytest.raises(EnvironmentUnfit, match=r"Moved\._gone is gone; upgrade Handoff"):
-        probe([(Moved, "_gone", frozenset())])
-
-
 @pytest.mark.skipif(HAS_COORDINATORS, reason="this Airflow has coordinators")
 @pytest.mark.parametrize(
     "name", ["ExecutableCoordinator", "JavaCoordinator", "NodeCoordinator", "PythonCoordinator"]
@@ -161,19 +145,8 @@ def test_only_what_differs_is_translated() -> None:
 
 
 @needs_33
-def test_an_xcom_becomes_json_at_once(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Airflow's client would hold a large one three times; what JSON has not is still for it to refuse."""
-    from airflow.sdk.api.client import Client
-
-    ready: list[bool] = []
-    request = Client.request
-
-    def watched(self: Client, method: str, url: Any, **more: Any) -> Any:
-        if method == "POST" and "/none" not in url:
-            ready.append(more["json"] is None)
-        return request(self, method, url, **more)
-
-    monkeypatch.setattr(Client, "request", watched)
+def test_xcom_values_must_be_json(stage: Any) -> None:
+    """Valid values are stored unchanged, and NaN is an error instead of becoming null."""
     result = stage.script("""
         set_xcom(["ü", 1.5, True, {"a": -1}], "all")
         set_xcom(None, "none")
@@ -183,7 +156,6 @@ def test_an_xcom_becomes_json_at_once(stage: Any, monkeypatch: pytest.MonkeyPatc
     """)
     assert result.state == "success"
     assert stage.api.xcoms == {"all": ["ü", 1.5, True, {"a": -1}], "none": None}
-    assert ready == [True, False]
     assert "not JSON compliant" in result.text
 
 
@@ -207,6 +179,7 @@ def test_a_field_is_known_for_a_secret_once(stage: Any, monkeypatch: pytest.Monk
     result = stage.script(body)
     lines = [(line["passphrase"], line["city"]) for line in result.log if line["event"] == "line"]
     assert lines == [("***", "Rome")] * 20
-    assert asked["passphrase"] == asked["city"] == 1
+    assert asked["city"] == 1
+    assert "should_hide_value_for_key" not in vars(masker)
     monkeypatch.setattr(masker, "sensitive_variables_fields", ["city"])
     assert '"city":"***"' in stage.script(body).text

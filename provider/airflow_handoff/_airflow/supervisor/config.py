@@ -16,6 +16,7 @@ require_airflow("Running non-Python tasks")
 
 __all__ = [
     "HAS_COORDINATORS",
+    "SCHEMA_WITH_ARGUMENTS",
     "BaseCoordinator",
     "NoCoordinators",
     "configured",
@@ -26,6 +27,8 @@ __all__ = [
 
 #: The schema to use on Airflow versions that do not have versioned schemas.
 _BRIDGED_SCHEMA = "2026-06-16"
+#: The first supervisor schema with arguments. SDKs that support it can bind them.
+SCHEMA_WITH_ARGUMENTS = "2026-10-30"
 
 
 class NoCoordinators(EnvironmentUnfit):

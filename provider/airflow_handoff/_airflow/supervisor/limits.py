@@ -9,12 +9,16 @@ serves.
 from __future__ import annotations
 
 import re
-from typing import Any
+from collections.abc import Sequence
+from typing import Any, NamedTuple
 
+from airflow_handoff._airflow.supervisor.native import is_native
 from airflow_handoff.exceptions import HandoffError
 
 #: The key of the virtual XCom. Its value is a list of the timeout followed by the ignored options.
 KEY = "handoff_execution_timeout"
+#: The entry in the ignored options for the arguments of ``expand()`` and ``partial()``.
+MAPPED_ARGUMENTS = "mapped arguments"
 #: Attribute names in a serialized task.
 _PYTHON_ONLY_OPTIONS = (
     "outlets",
@@ -85,7 +89,10 @@ def ignored_options(task: Any) -> list[str]:
         read = re.compile(f"task_ids='{re.escape(task.task_id)}'[^)]*key='(?!return_value')")
         if any(read.search(f"{vars(one)}") for one in task.downstream_list):
             found.append("multiple_outputs")
-    if hasattr(task, "arg_bindings"):
+    if task.is_mapped:
+        if not is_native(task.dag.fileloc):  # The program of a native Dag resolves them itself.
+            found.append(MAPPED_ARGUMENTS)
+    elif hasattr(task, "arg_bindings"):
         if any("{{" in str(one.get("value")) for one in task.arg_bindings or ()):
             found.append("templates in its arguments")
     else:  # Airflow 3.3 derives only dependencies from the arguments.
@@ -93,3 +100,31 @@ def ignored_options(task: Any) -> list[str]:
         if any(not str(value).startswith("{{ task_instance.xcom_pull(") for value in given):
             found.append("arguments")
     return [name.removeprefix("has_").removesuffix("_hook").removeprefix("_") for name in found]
+
+
+class Stub(NamedTuple):
+    """A stub task and its ignored options."""
+
+    dag_id: str
+    task_id: str
+    ignored_options: Sequence[str] = ()
+
+
+def used_queues() -> dict[str, list[Stub]]:
+    """
+    Return the stub tasks in the metadata database, grouped by queue.
+
+    :raises Exception: If the database cannot be read.
+    """
+    from airflow.models.serialized_dag import SerializedDagModel
+    from airflow.utils.session import create_session
+
+    found: dict[str, list[Stub]] = {}
+    with create_session() as session:
+        for dag_id, dag in SerializedDagModel.read_all_dags(session=session).items():
+            for task in dag.tasks:
+                named: Any = getattr(task, "operator_name", None) or getattr(task, "task_type", "")
+                if named in ("@task.stub", "_StubOperator"):
+                    stub = Stub(str(dag_id), task.task_id, ignored_options(task))
+                    found.setdefault(str(task.queue or "default"), []).append(stub)
+    return found

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import functools
-import sys
-from collections.abc import Callable
 from pathlib import PurePath
 from typing import Any
 
+from airflow_handoff._airflow.supervisor.config import configured
 from airflow_handoff.compat.versions import HAS_WHOLE_DAGS
+
+_AIRFLOW_EXECUTABLE = "airflow.sdk.coordinators.executable.ExecutableCoordinator"
+_HANDOFF_EXECUTABLE = "airflow_handoff.coordinators.ExecutableCoordinator"
 
 
 def is_native(dag_file: Any) -> bool:
@@ -16,57 +18,60 @@ def is_native(dag_file: Any) -> bool:
     return bool(dag_file) and PurePath(dag_file).suffix == ""
 
 
-def parser_of(ours: type[Any], parse_dag: Callable[..., Any]) -> type[Any]:
-    """Return a coordinator class as Airflow's Dag processor accepts it.
+def unmapped_bundles() -> dict[str, str | None]:
+    """Return the Dag bundles that Airflow has no parsing coordinator for, with Handoff's fallback if any."""
+    if not HAS_WHOLE_DAGS:
+        return {}
+    from airflow.sdk.execution_time.coordinator import CoordinatorManager
 
-    Airflow's own class takes a third of a second to import, so a worker goes without: only where Airflow has
-    loaded it, to compare ours with it, ours becomes its child.
+    manager = CoordinatorManager.from_config()
+    if len(manager.get_coordinator_keys_for_class(_AIRFLOW_EXECUTABLE)) < 2:
+        return {}
+    mapped = configured("sdk", "dag_bundle_to_coordinator")
+    names = [bundle["name"] for bundle in configured("dag_processor", "dag_bundle_config_list")]
+    return {name: _fallback(manager, _AIRFLOW_EXECUTABLE, name) for name in names if name not in mapped}
 
-    :param parse_dag: the method that Airflow calls in a process of its own, and which becomes the program.
-    """
-    loaded = sys.modules.get("airflow.sdk.coordinators.executable.coordinator")
-    if loaded is None or not HAS_WHOLE_DAGS or ours.__name__ != "ExecutableCoordinator":
-        return ours
-    airflows: Any = loaded.ExecutableCoordinator
-    child: type[Any] = _child(ours, airflows, parse_dag)  # type: ignore[arg-type]  # classes are hashable
-    return child
+
+def _fallback(manager: Any, classpath: str, bundle_name: str) -> str | None:
+    """Return the first Handoff coordinator of a class that searches the Dag bundle for programs."""
+    keys = manager.get_coordinator_keys_for_class(classpath)
+    for key in manager.get_coordinator_keys_for_class(_HANDOFF_EXECUTABLE):
+        found = manager.get_coordinator(key) if key in keys else None
+        if found and not found.roots and found.dag_bundle_name in (None, bundle_name):
+            return str(key)
+    return None
+
+
+def needs_parser_fallback() -> bool:
+    """Return whether several coordinators are configured and some Dag bundle is not mapped to one."""
+    try:
+        bundles = {bundle["name"] for bundle in configured("dag_processor", "dag_bundle_config_list")}
+        unmapped = bundles.difference(configured("sdk", "dag_bundle_to_coordinator"))
+        return HAS_WHOLE_DAGS and len(configured("sdk", "coordinators")) > 1 and bool(unmapped)
+    except (ValueError, TypeError, KeyError):  # Airflow reports invalid configuration itself.
+        return False
 
 
 @functools.cache
-def _child(ours: Any, airflows: Any, parse_dag: Any) -> Any:
-    # Airflow's classes compare and print fields that ours do not set.
-    more = {name: getattr(object, name) for name in ("__eq__", "__hash__", "__repr__")}
-    more |= {"parse_dag": parse_dag, "__module__": ours.__module__}
-    _parse_where_unsaid(f"{ours.__module__.rpartition('.')[0]}.{ours.__name__}")
-    return type(ours.__name__, (ours, airflows), more)
+def install_parser_fallback() -> None:
+    """
+    Choose a coordinator to parse native Dags if ``[sdk] dag_bundle_to_coordinator`` does not.
 
-
-def _parse_where_unsaid(ours: str) -> None:
-    """Let the coordinator that looks for programs in a Dag bundle parse them, too.
-
-    With several coordinators Airflow wants ``[sdk] dag_bundle_to_coordinator`` to name one; otherwise every
-    program in the bundle is an import error, also those that only run the tasks of Python Dags.
-
-    :param ours: the classpath of our coordinators.
+    With several executable coordinators, Airflow would report every program in the Dag bundle as an import
+    error. Existing configurations rely on this fallback, and Airflow has no extension point for it.
     """
     from airflow.sdk.execution_time.coordinator import CoordinatorManager, InvalidCoordinatorError
 
-    from airflow_handoff._airflow.supervisor.config import configured
-
-    airflows = CoordinatorManager.get_dag_parsing_coordinator_key
+    original = CoordinatorManager.get_dag_parsing_coordinator_key
 
     def key_of(self: Any, coordinator_classpath: str, bundle_name: str) -> str:
         try:
-            return airflows(self, coordinator_classpath, bundle_name)
+            return original(self, coordinator_classpath, bundle_name)
         except InvalidCoordinatorError:
-            if bundle_name in configured("sdk", "dag_bundle_to_coordinator"):
+            mapped = bundle_name in configured("sdk", "dag_bundle_to_coordinator")
+            if mapped or (key := _fallback(self, coordinator_classpath, bundle_name)) is None:
                 raise
-            keys = self.get_coordinator_keys_for_class(coordinator_classpath)
-            for key in self.get_coordinator_keys_for_class(ours):
-                found = self.get_coordinator(key) if key in keys else None
-                if found and not found.roots and found.dag_bundle_name in (None, bundle_name):
-                    return str(key)
-            raise
+            return key
 
     CoordinatorManager.get_dag_parsing_coordinator_key = key_of  # type: ignore[method-assign]
 

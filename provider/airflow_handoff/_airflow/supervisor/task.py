@@ -7,20 +7,20 @@ incompatible Airflow version causes a clear error instead of a traceback in a ru
 
 from __future__ import annotations
 
-import contextlib
 import functools
-import inspect
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from datetime import datetime, timezone
 from typing import Any
 
 from airflow_handoff._airflow.supervisor.config import (
     HAS_COORDINATORS,
+    SCHEMA_WITH_ARGUMENTS,
     BaseCoordinator,
     NoCoordinators,
     newest_schema_version,
 )
+from airflow_handoff._airflow.supervisor.probe import probe
 from airflow_handoff._airflow.supervisor.replies import (
     BadRequest,
     Emit,
@@ -30,16 +30,15 @@ from airflow_handoff._airflow.supervisor.replies import (
     mask_structured,
     refusal,
 )
-from airflow_handoff.compat.secrets import remember_names
-from airflow_handoff.compat.versions import HAS_TERMINATION_RECEIPT, HAS_TOLD_LIMIT, installed_airflow
-from airflow_handoff.exceptions import EnvironmentUnfit
+from airflow_handoff.compat.versions import HAS_TERMINATION_RECEIPT, HAS_TOLD_LIMIT
 
-if not HAS_COORDINATORS:
+if HAS_COORDINATORS:
+    probe()
+else:
     raise NoCoordinators
 
-import msgspec
 import structlog
-from airflow.sdk.api.client import Client, ServerResponseError
+from airflow.sdk.api.client import ServerResponseError
 from airflow.sdk.execution_time import supervisor as _supervisor
 from airflow.sdk.execution_time.comms import ErrorResponse, RetryTask
 from airflow.sdk.execution_time.schema import get_schema_version_migrator, resolve_body_class
@@ -49,55 +48,12 @@ from opentelemetry import context as _trace_context
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 from pydantic import BaseModel, ValidationError
 
-__all__ = ["BadRequest", "BaseCoordinator", "Emit", "Reply", "TaskSupervisor", "probe"]
+from airflow_handoff._airflow.supervisor.logs import emitter
+
+__all__ = ["BadRequest", "BaseCoordinator", "Emit", "Reply", "TaskSupervisor"]
 
 _worker_log = structlog.get_logger(logger_name="airflow_handoff.coordinators")
 _SERVER_TERMINATED = str(_supervisor.SERVER_TERMINATED)
-
-#: What is used of Airflow's private interface: the owner, the method, the parameters it must take.
-_EXPECTED: tuple[tuple[type, str, frozenset[str]], ...] = (
-    (
-        BaseCoordinator,
-        "execute_task",
-        frozenset({"what", "dag_rel_path", "bundle_info", "client", "logger", "subprocess_logs_to_stdout"}),
-    ),
-    (
-        ActivitySubprocess,
-        "_on_child_started",
-        frozenset({"ti", "dag_rel_path", "bundle_info", "sentry_integration"}),
-    ),
-    (ActivitySubprocess, "_handle_request", frozenset({"msg", "log", "req_id"})),
-    (ActivitySubprocess, "_send_terminal_state_msg", frozenset({"msg"})),
-    (ActivitySubprocess, "_send_heartbeat_if_needed", frozenset()),
-    (ActivitySubprocess, "_serialize_response", frozenset({"msg"})),
-    (ActivitySubprocess, "_deserialize_request", frozenset({"body"})),
-    (ActivitySubprocess, "_upload_logs", frozenset()),
-    (ActivitySubprocess, "send_msg", frozenset({"msg", "request_id", "error"})),
-    (ActivitySubprocess, "kill", frozenset({"signal_to_send", "force"})),
-)
-
-
-def probe(expected: Iterable[tuple[type, str, frozenset[str]]] = _EXPECTED) -> None:
-    """Check that Airflow's supervisor still is what this module was written for.
-
-    :raises EnvironmentUnfit: with one sentence that names what moved.
-    """
-    for owner, name, parameters in expected:
-        method = getattr(owner, name, None)
-        if method is None:
-            what = "is gone"
-        else:
-            missing = parameters - set(inspect.signature(method).parameters)
-            what = f"does not take {', '.join(sorted(missing))} any more" if missing else ""
-        if what:
-            version = ".".join(map(str, installed_airflow() or ()))
-            raise EnvironmentUnfit(
-                f"Airflow {version} has changed under the coordinators: {owner.__name__}.{name} {what}; "
-                "upgrade Handoff, from its repository, to a version that knows it."
-            )
-
-
-probe()
 
 
 @functools.cache
@@ -158,7 +114,7 @@ class TaskSupervisor(ActivitySubprocess):
             process_log=task["logger"] or structlog.get_logger(logger_name="task").bind(),
             start_time=time.monotonic(),
             stdin=None,  # type: ignore[arg-type]  # send_msg is overridden
-            client=_frugal(task["client"]),
+            client=task["client"],
             subprocess_schema_version=None if schema_version == newest_schema_version() else schema_version,
             subprocess_logs_to_stdout=bool(task["subprocess_logs_to_stdout"]),
         )
@@ -167,10 +123,9 @@ class TaskSupervisor(ActivitySubprocess):
         self._kill_tree, self._limit = kill, limit
         # Use a list because setting undeclared attributes on an attrs class is slow.
         self._replies: list[Reply] = []
-        remember_names()
         self._log = _worker_log.bind()  # Bind once instead of for every line.
         self._bound: tuple[str, ...] = ()
-        self.emit = _emitter(self._loggers())
+        self.emit = emitter(self._get_target_loggers())
 
     # -- start
 
@@ -201,6 +156,11 @@ class TaskSupervisor(ActivitySubprocess):
         """Record the stub's argument names, which Airflow 3.4 sends only in its newest schema."""
         self._bound = tuple(str(one.root.name) for one in ti_context.arg_bindings or ())
         return ti_context
+
+    @property
+    def supports_arguments(self) -> bool:
+        """Whether both Airflow and the runtime's schema can pass the arguments of a stub call."""
+        return (self._subprocess_schema_version or newest_schema_version()) >= SCHEMA_WITH_ARGUMENTS
 
     @property
     def should_retry(self) -> bool:
@@ -368,45 +328,8 @@ class TaskSupervisor(ActivitySubprocess):
             return False
         return True
 
-    # -- logs
-
-    def _loggers(self) -> tuple[Any, ...]:
-        from airflow.sdk._shared.logging.structlog import reconfigure_logger
-
-        return tuple(
-            reconfigure_logger(logger, structlog.processors.CallsiteParameterAdder, level_override=0)
-            for logger in self._get_target_loggers()
-        )
-
-
-def _frugal(client: Any) -> Any:
-    """Have Airflow's client write JSON at once: it makes text first, and holds a large value once more."""
-    if isinstance(client, Client) and "request" not in vars(client):
-        vars(client)["request"] = functools.partial(_request, client.request)
-    return client
-
-
-def _request(send: Callable[..., Any], *args: Any, json: Any = None, **more: Any) -> Any:
-    # Numbers that JSON has not would become null: they are for the client to refuse.
-    if json is not None and b"null" not in (content := msgspec.json.encode(json)):
-        more["content"], json = content, None
-    return send(*args, json=json, **more)
-
 
 _propagator = TraceContextTextMapPropagator()
-
-
-def _emitter(loggers: tuple[Any, ...]) -> Emit:
-    def emit(level: int, event: str, fields: Mapping[str, Any]) -> None:
-        for logger in loggers:
-            try:
-                logger.log(level, event, **fields)
-            except Exception:
-                # Invalid fields, a full disk or a closed file must not fail the task.
-                with contextlib.suppress(Exception):
-                    logger.log(level, "%s", f"{event} {dict(fields)!r}")
-
-    return emit
 
 
 def _detail(error: ServerResponseError) -> Any:

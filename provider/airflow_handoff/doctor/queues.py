@@ -1,5 +1,5 @@
 """
-Explain in the task log why a stub task was not run by a coordinator.
+Explain why a stub task was not run by a coordinator.
 
 Airflow runs a stub with an unrouted queue as a Python task, and the resulting error does not mention the
 queue.
@@ -9,10 +9,8 @@ from __future__ import annotations
 
 import importlib
 import inspect
-import json
 import logging
 from collections.abc import Mapping
-from datetime import datetime, timezone
 from typing import Any
 
 from airflow_handoff.suggestions import did_you_mean
@@ -20,7 +18,7 @@ from airflow_handoff.suggestions import did_you_mean
 log = logging.getLogger("airflow.task")
 
 
-def speak_up(task_instance: Any) -> None:
+def report_unrouted_stub(task_instance: Any) -> None:
     """Log an error if the Python task that is about to run is a stub."""
     task = getattr(task_instance, "task", None)
     stub = type(task).__name__ in ("_StubOperator", "StubOperator")
@@ -29,14 +27,10 @@ def speak_up(task_instance: Any) -> None:
 
 
 def _queues() -> Mapping[str, Any]:
-    return _setting("queue_to_coordinator")
-
-
-def _setting(name: str) -> Mapping[str, Any]:
     from airflow.configuration import conf
 
     try:
-        found = conf.getjson("sdk", name, fallback={})
+        found = conf.getjson("sdk", "queue_to_coordinator", fallback={})
     except Exception:
         return {}
     return found if isinstance(found, Mapping) else {}
@@ -60,7 +54,7 @@ def explain(queue: str, queues: Mapping[str, Any]) -> str:
     )
 
 
-# -- a coordinator that cannot be made
+# -- invalid coordinator configuration
 
 #: Suggestions for a misspelled class path.
 _KNOWN = tuple(
@@ -77,26 +71,7 @@ _KNOWN = tuple(
     for name in names
 )
 #: Arguments that Airflow 3.4 removed from its coordinators and that Handoff's still accept.
-_ENDED = ("executables_root", "jars_root")
-_TOLD = "Extra info: "
-
-
-def speak_for(task_instance: Any, error: Any) -> None:
-    """Write the log of a task that the scheduler fails because no coordinator ever started it.
-
-    :param error: what the scheduler says, with the worker's exception where the executor passes it on.
-    """
-    queue = str(getattr(task_instance, "queue", None) or "default")
-    started = getattr(task_instance, "pid", None) is not None
-    if started or not isinstance(error, str):  # an exception comes from the task's own process
-        return
-    key = _queues().get(queue)
-    if key is None:
-        return
-    reason = trouble(str(key), _setting("coordinators")) or error.partition(_TOLD)[2]
-    if not reason:  # killed while it was queued, say
-        return
-    _write(task_instance, f"No coordinator could take this task of the queue {queue!r}: {reason}")
+_REMOVED_ARGUMENTS = ("executables_root", "jars_root")
 
 
 def trouble(key: str, coordinators: Mapping[str, Any], setting: str = "[sdk] coordinators") -> str | None:
@@ -130,7 +105,7 @@ def trouble(key: str, coordinators: Mapping[str, Any], setting: str = "[sdk] coo
     if not any(one.kind is one.VAR_KEYWORD for one in takes.values()):
         for given in kwargs:
             if given not in takes:
-                ended = given in _ENDED and classpath.startswith("airflow.sdk.")
+                ended = given in _REMOVED_ARGUMENTS and classpath.startswith("airflow.sdk.")
                 hint = f"; airflow_handoff.coordinators.{name} does" if ended else did_you_mean(given, takes)
                 return f"{where}, which does not take {given!r}{hint}"
     try:
@@ -138,19 +113,3 @@ def trouble(key: str, coordinators: Mapping[str, Any], setting: str = "[sdk] coo
     except TypeError as error:
         return f"{where}, but its kwargs are invalid: {error}"
     return None
-
-
-def _write(task_instance: Any, text: str) -> None:
-    """Add a line to a task's log file, where the log of a task that started would be."""
-    from airflow.sdk.log import init_log_file
-    from airflow.utils.log.file_task_handler import FileTaskHandler
-    from sqlalchemy.orm import object_session
-
-    handler = FileTaskHandler("")
-    path = handler._render_filename(
-        task_instance, task_instance.try_number, session=object_session(task_instance)
-    )
-    now = datetime.now(tz=timezone.utc).isoformat()
-    line = {"timestamp": now, "level": "error", "event": text, "logger": log.name}
-    with init_log_file(path).open("a") as file:
-        file.write(json.dumps(line) + "\n")

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import importlib.metadata
-from collections.abc import Sequence
-from typing import Any, NamedTuple
 
 from airflow_handoff._airflow.supervisor.config import HAS_COORDINATORS, configured
-from airflow_handoff._airflow.supervisor.limits import ignored_options
+from airflow_handoff._airflow.supervisor.limits import Stub, used_queues
 from airflow_handoff.compat import settings
-from airflow_handoff.compat.queues import trouble
 from airflow_handoff.compat.secrets import link_keys
-from airflow_handoff.compat.versions import installed_airflow
+from airflow_handoff.compat.versions import installed_airflow, installed_versions
+from airflow_handoff.doctor.queues import trouble
 from airflow_handoff.get_provider_info import get_provider_info
 
 __all__ = [
@@ -51,13 +49,7 @@ def airflow_version() -> str:
 
 def versions() -> dict[str, str]:
     """Return the installed versions of the relevant distributions, by name."""
-    found = {}
-    for name in _DISTRIBUTIONS:
-        try:
-            found[name] = importlib.metadata.version(name)
-        except importlib.metadata.PackageNotFoundError:
-            continue
-    return found
+    return installed_versions(_DISTRIBUTIONS)
 
 
 def plugin_registered() -> bool:
@@ -86,32 +78,4 @@ def invalid_settings() -> list[str]:
             fits = False
         if not fits:
             found.append(f"[handoff] {name} is {value!r}, expected a number from {lowest:g} to {highest:g}")
-    return found
-
-
-class Stub(NamedTuple):
-    """A stub task and its ignored options."""
-
-    dag_id: str
-    task_id: str
-    ignored_options: Sequence[str] = ()
-
-
-def used_queues() -> dict[str, list[Stub]]:
-    """
-    Return the stub tasks in the metadata database, grouped by queue.
-
-    :raises Exception: If the database cannot be read.
-    """
-    from airflow.models.serialized_dag import SerializedDagModel
-    from airflow.utils.session import create_session
-
-    found: dict[str, list[Stub]] = {}
-    with create_session() as session:
-        for dag_id, dag in SerializedDagModel.read_all_dags(session=session).items():
-            for task in dag.tasks:
-                named: Any = getattr(task, "operator_name", None) or getattr(task, "task_type", "")
-                if named in ("@task.stub", "_StubOperator"):
-                    stub = Stub(str(dag_id), task.task_id, ignored_options(task))
-                    found.setdefault(str(task.queue or "default"), []).append(stub)
     return found

@@ -1,0 +1,50 @@
+"""Write a program's log records to the task log."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any
+
+import structlog
+from airflow.sdk._shared.logging.structlog import reconfigure_logger
+from airflow.sdk.log import mask_logs, redact  # type: ignore[attr-defined]
+
+from airflow_handoff._airflow.supervisor.replies import Emit
+
+
+def emitter(targets: Iterable[Any]) -> Emit:
+    """Return a function that writes to Airflow's loggers at any level. The program filters its records."""
+    loggers = tuple(map(_copy_logger, targets))
+
+    def emit(level: int, event: str, fields: Mapping[str, Any]) -> None:
+        for logger in loggers:
+            try:
+                logger.log(level, event, **fields)
+            except Exception:
+                # Invalid fields, a full disk or a closed file must not fail the task.
+                with contextlib.suppress(Exception):
+                    logger.log(level, "%s", f"{event} {dict(fields)!r}")
+
+    return emit
+
+
+def _copy_logger(target: Any) -> Any:
+    """Copy a logger for one task, without call site information and with faster masking."""
+    logger = reconfigure_logger(target, structlog.processors.CallsiteParameterAdder, level_override=0).bind()
+    logger._processors = [_masker() if step is mask_logs else step for step in logger._processors]
+    return logger
+
+
+def _masker() -> Callable[..., dict[str, Any]]:
+    """Return an equivalent of ``mask_logs`` that checks each field name once instead of on every line."""
+
+    @functools.lru_cache(1000)
+    def sensitive(name: str) -> str | None:
+        return name if redact("", name) else None
+
+    def mask(logger: Any, method: str, record: Mapping[str, Any]) -> dict[str, Any]:
+        return {name: redact(value, sensitive(name)) for name, value in record.items()}
+
+    return mask

@@ -1,0 +1,93 @@
+"""Check that the private Airflow members used by ``TaskSupervisor`` still exist."""
+
+from __future__ import annotations
+
+import inspect
+import pkgutil
+import re
+from collections.abc import Iterable
+
+from airflow_handoff.compat.versions import HAS_TOLD_LIMIT, installed_airflow
+from airflow_handoff.exceptions import EnvironmentUnfit
+
+_MODULE = "airflow.sdk.execution_time.supervisor"
+_MEMBERS = (
+    "__init__(id, pid, process, process_log, start_time, stdin, client, subprocess_schema_version)",
+    "__init__(subprocess_logs_to_stdout)",
+    "_on_child_started(ti, dag_rel_path, bundle_info, sentry_integration)",
+    "_handle_request(msg, log, req_id)",
+    "_send_terminal_state_msg(msg)",
+    "_serialize_response(msg)",
+    "_deserialize_request(body)",
+    "_send_new_log_fd(req_id)",
+    "send_msg(msg, request_id, error)",
+    "kill(signal_to_send, force)",
+    "_exit_code",
+    "_get_target_loggers",
+    "_last_heartbeat_attempt",
+    "_pending_terminal_state_msg",
+    "_rendered_map_index",
+    "_send_heartbeat_if_needed",
+    "_should_retry",
+    "_subprocess_schema_version",
+    "_terminal_state",
+    "_upload_logs",
+    "client",
+    "decoder",
+    "id",
+    "pid",
+    "selector",
+    "update_task_state_if_needed",
+)
+_MEMBERS_SINCE_3_4 = (
+    "_prepare_ti_context(ti, ti_context)",
+    "_execution_timeout_enforce_at",
+    "_execution_timeout_seconds",
+)
+_CONSTANTS = (
+    "MIN_HEARTBEAT_INTERVAL",
+    "SERVER_TERMINATED",
+    "STATES_SENT_DIRECTLY",
+    "TASK_OVERTIME_THRESHOLD",
+)
+
+#: Each entry is ``module:attribute``, optionally followed by the parameters that it must accept.
+SUPERVISOR_API = (
+    "airflow.sdk.execution_time.coordinator:BaseCoordinator.execute_task"
+    "(what, dag_rel_path, bundle_info, client, logger, subprocess_logs_to_stdout)",
+    "airflow.sdk._shared.logging.structlog:reconfigure_logger(level_override)",
+    "airflow.sdk.log:mask_logs",
+    *(f"{_MODULE}:{name}" for name in _CONSTANTS),
+    *(f"{_MODULE}:ActivitySubprocess.{name}" for name in _MEMBERS),
+    *(f"{_MODULE}:ActivitySubprocess.{name}" for name in _MEMBERS_SINCE_3_4 if HAS_TOLD_LIMIT),
+)
+
+
+def incompatibilities(expected: Iterable[str]) -> list[str]:
+    """Return a message for each expected member or parameter that the installed Airflow lacks."""
+    problems = []
+    for entry in expected:
+        path, _, parameters = entry.partition("(")
+        try:
+            member = pkgutil.resolve_name(path)
+        except (ImportError, AttributeError):
+            problems.append(f"{path} does not exist")
+            continue
+        accepted = inspect.signature(member).parameters if parameters else ()
+        if missing := [name for name in re.findall(r"\w+", parameters) if name not in accepted]:
+            problems.append(f"{path} does not accept {', '.join(missing)}")
+    return problems
+
+
+def probe() -> None:
+    """
+    Check that the coordinators can use the installed Airflow's supervisor.
+
+    :raises EnvironmentUnfit: With every member that has changed.
+    """
+    if problems := incompatibilities(SUPERVISOR_API):
+        version = ".".join(map(str, installed_airflow() or ()))
+        raise EnvironmentUnfit(
+            f"Handoff's coordinators are incompatible with Airflow {version}: {'; '.join(problems)}. "
+            "Upgrade Handoff from its repository."
+        )
