@@ -25,6 +25,7 @@ exclude_patterns = ["_build"]
 html_theme = "furo"
 html_static_path = ["_static"]
 html_css_files = ["handoff.css"]
+html_js_files = [("ranking.js", {"defer": "defer"})]  # Runs after searchtools.js has defined Scorer.
 html_title = f"Handoff {release.partition('.dev')[0]}"
 
 

@@ -328,7 +328,7 @@ def test_a_dag_file(human: Human, tmp_path: Any) -> None:
     )
     human.will("gate", "Approve")
     assert human.run(path, dag_id="two").state == "success"
-    with pytest.raises(DagFileUnreadable, match="dag_id.*one, two"):
+    with pytest.raises(DagFileUnreadable, match=r"dag_id.*one, two"):
         human.run(path)
     with pytest.raises(DagFileUnreadable, match="not a file"):
         human.run(tmp_path / "nothing.py")

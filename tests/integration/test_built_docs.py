@@ -26,7 +26,7 @@ def search_engine(tmp_path_factory):
     """The JavaScript and index that the built site's search page loads."""
     site = tmp_path_factory.mktemp("docs")
     subprocess.run([sys.executable, "-m", "sphinx", "-W", "-q", ROOT / "docs", site], check=True)
-    scripts = ("_static/language_data.js", "_static/searchtools.js", "searchindex.js")
+    scripts = ("_static/language_data.js", "_static/searchtools.js", "_static/ranking.js", "searchindex.js")
     return BROWSER + ";\n".join((site / name).read_text(encoding="utf-8") for name in scripts)
 
 

@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import base64
+import importlib
 import json
 import socket
 import sqlite3
+import sys
 import tempfile
 from pathlib import Path
 
-from deployment import HERE, build_dags, deployment
-from dev.stack import ROOT, Stack
+# At d1a843a, the Airflow launcher was in tests/system.
+sys.modules["dev.stack"] = importlib.import_module("tests.system.stack")
+
+from deployment import HERE, build_dags, deployment  # noqa: E402
+from dev.stack import ROOT, Stack  # noqa: E402
 
 RUN = "/handoff/v1/dags/upgrade/runs/may"
 #: Filled by ``airflow db migrate``.
