@@ -30,7 +30,7 @@ METRICS = {
     answers.REFUSED: ("counter", ["reason"]),
     answers.HELD: ("counter", ["why"]),
     requests.ENDED: ("counter", ["kind", "outcome"]),
-    requests.UNTOLD: ("counter", ["kind"]),
+    requests.UNDELIVERED: ("counter", ["kind"]),
     programs.ENDED: ("counter", ["coordinator", "state"]),
     programs.LAUNCH: ("histogram", ["coordinator"]),
 }
