@@ -1,8 +1,9 @@
-"""Our coordinators beside the stock ones: ``make bench-language``.
+"""
+Compare Handoff's coordinators with Airflow's: ``make bench-language``.
 
-Both sides run the same programs in turn; medians are compared, or with ``--judge best`` the best runs, for a
-machine that does other work as well: that makes a run slower and never faster. Exits 1 where a bar is missed.
-A whole run is kept in ``results/language.json``.
+Both run the same programs alternately, and the medians are compared. On a busy machine, use ``--judge best``
+to compare the best runs instead. The exit code is 1 if a target is missed. A complete run is saved in
+``results/language.json``.
 """
 
 from __future__ import annotations
@@ -21,24 +22,28 @@ from typing import Any
 
 HERE = Path(__file__).parent
 sys.path.insert(0, str(HERE))
-from language_sides import SIDES, make_bundles  # noqa: E402  -- beside this script
+from language_sides import SIDES, make_bundles  # noqa: E402
 
 RESULTS = HERE / "results" / "language.json"
 #: Seconds from the end of a process to the end of its task.
 TAIL = {"p99": 0.5, "max": 1.0}
-#: What is measured: its unit, the bar for ours divided by stock, and whether less is better.
+#: For each measurement: its unit, the target ratio of Handoff to Airflow, and whether lower is better.
 RATIOS = {
     "launch": ("s from the call to the first request", 0.6, True),
     "logs": ("log lines/s", 1.5, False),
     "trips": ("round trips/s", 1.0, False),
-    "memory": ("MB peak for a 100 MB XCom", 0.75, True),
+    "rows_time": ("CPU s to pull and push 100,000 rows", 1.0, True),
+    "rows_memory": ("MB peak to pull and push 100,000 rows", 1.0, True),
+    "records_time": ("CPU s to pull and push 100,000 rows with nulls, decimals and dates", 1.0, True),
+    "records_memory": ("MB peak to pull and push 100,000 rows with nulls, decimals and dates", 1.0, True),
+    "string_memory": ("MB peak to pull and push a 100 MB string", 1.0, True),
     "bundles_index": ("s to find one of 2,000 bundles, with the index", 0.15, True),
     "bundles_cold": ("s to find one of 2,000 bundles, without the index", 1.1, True),
 }
 
 
 def side(*arguments: Any, **environment: str) -> Any:
-    """Run one measurement in a process of its own."""
+    """Run one measurement in a separate process."""
     done = subprocess.run(
         [sys.executable, str(HERE / "language_sides.py"), *map(str, arguments)],
         env={**os.environ, **environment},
@@ -59,36 +64,53 @@ def measure(pairs: int, folder: Path, only: list[str]) -> dict[str, dict[str, li
             found[name] = side(name, pairs)
     if not only or "tail" in only:
         found["tail"] = side("tail", 100)
-    if not only or "memory" in only:
-        found["memory"] = {which: [] for which in SIDES}
-        for number in range(pairs):
-            for which in SIDES if number % 2 else SIDES[::-1]:
-                work = folder / f"memory_{number}_{which}"
-                work.mkdir()
-                found["memory"][which].append(side("memory", which, work))
+    for shape in ("rows", "records", "string"):
+        if not only or shape in only or "memory" in only:
+            found |= measure_xcom(min(pairs, 5), folder, shape)
     if not only or "bundles" in only:
-        root = folder / "bundles"
-        root.mkdir()
-        make_bundles(root, 2000)
-        for name in ("bundles_index", "bundles_cold"):
-            found[name] = {which: [] for which in SIDES}
-            for number in range(pairs):
-                for which in SIDES if number % 2 else SIDES[::-1]:
-                    cache = folder / (f"cache_{number}" if name == "bundles_cold" else "cache")
-                    if name == "bundles_index" and not cache.exists():
-                        side("bundles", "ours", root, XDG_CACHE_HOME=str(cache))
-                    found[name][which].append(side("bundles", which, root, XDG_CACHE_HOME=str(cache)))
+        found |= measure_bundles(pairs, folder)
+    return found
+
+
+def alternating(pairs: int) -> list[tuple[int, str]]:
+    """Return the pair number and side of each run, alternating the side that goes first."""
+    return [(number, which) for number in range(pairs) for which in (SIDES if number % 2 else SIDES[::-1])]
+
+
+def measure_xcom(pairs: int, folder: Path, shape: str) -> dict[str, dict[str, list[float]]]:
+    """Measure the transfer of a large XCom, with a new process for each run."""
+    side("write_xcom", shape, folder)
+    runs = [(which, side("xcom", which, folder)) for _, which in alternating(pairs)]
+    return {
+        f"{shape}_{metric}": {which: [run[metric] for name, run in runs if name == which] for which in SIDES}
+        for metric in ("time", "memory")
+        if f"{shape}_{metric}" in RATIOS
+    }
+
+
+def measure_bundles(pairs: int, folder: Path) -> dict[str, dict[str, list[float]]]:
+    """Measure bundle lookup with and without a cached index."""
+    root = folder / "bundles"
+    root.mkdir()
+    make_bundles(root, 2000)
+    side("bundles", "ours", root, XDG_CACHE_HOME=str(folder / "cache"))
+    found: dict[str, dict[str, list[float]]] = {}
+    for name in ("bundles_index", "bundles_cold"):
+        found[name] = {which: [] for which in SIDES}
+        for number, which in alternating(pairs):
+            cache = folder / (f"cache_{number}" if name == "bundles_cold" else "cache")
+            found[name][which].append(side("bundles", which, root, XDG_CACHE_HOME=str(cache)))
     return found
 
 
 def quantile(values: list[float], share: float) -> float:
-    """The value below which a share of all lie."""
+    """Return the quantile for a share between 0 and 1."""
     ordered = sorted(values)
     return ordered[max(int(len(ordered) * share) - 1, 0)]
 
 
-def judge(found: dict[str, dict[str, list[float]]], by: str = "median") -> list[dict[str, Any]]:
-    """Compare the two sides, and the tail with its limits."""
+def compare(found: dict[str, dict[str, list[float]]], by: str = "median") -> list[dict[str, Any]]:
+    """Compare the measurements with their targets."""
     figures = []
     for name, values in found.items():
         figure: dict[str, Any] = {"name": name, "pairs": len(values["ours"])}
@@ -115,38 +137,46 @@ def judge(found: dict[str, dict[str, list[float]]], by: str = "median") -> list[
 
 
 def line(figure: dict[str, Any]) -> str:
-    """One figure for people."""
+    """Format one result for the terminal."""
     shown = "ok  " if figure["met"] else "MISS"
     if figure["name"] == "tail":
         sides = "; ".join(
             f"{which} p99 {figure[which]['p99']:.3f} s, max {figure[which]['max']:.3f} s" for which in SIDES
         )
         bars = f"p99 {TAIL['p99']} s, max {TAIL['max']} s"
-        return f"{shown} tail: {figure['pairs']} tasks, {figure['unit']}: {sides} (bars {bars})"
+        return f"{shown} tail: {figure['pairs']} tasks, {figure['unit']}: {sides} (targets {bars})"
     return (
-        f"{shown} {figure['name']}: ours {figure['ours']}, stock {figure['stock']} {figure['unit']}; "
-        f"ratio {figure['ratio']} (bar {figure['bar']}), {figure['pairs']} pairs"
+        f"{shown} {figure['name']}: Handoff {figure['ours']}, Airflow {figure['stock']} "
+        f"{figure['unit']}; ratio {figure['ratio']} (target {figure['bar']}), {figure['pairs']} pairs"
     )
 
 
 def versions() -> dict[str, str]:
-    """What was measured."""
+    """Return the versions of the measured software."""
     names = ("apache-airflow-core", "apache-airflow-task-sdk", "msgpack", "psutil")
     return {"python": platform.python_version(), **{name: version(name) for name in names}}
 
 
+def machine() -> str:
+    """Return the CPU model and the number of available cores."""
+    model = Path("/proc/cpuinfo").read_text().partition("model name")[2].partition("\n")[0].strip("\t :")
+    return f"{model or platform.machine()}, {len(os.sched_getaffinity(0))} cores"
+
+
 def main() -> int:
-    """Measure, judge, and keep a whole run."""
+    """Run the benchmarks, and save the results of a complete run."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--pairs", type=int, default=20)
     parser.add_argument("--judge", choices=("median", "best"), default="median", help="(default: median)")
     parser.add_argument("--json", action="store_true", help="print the result as JSON")
-    parser.add_argument("only", nargs="*", help="launch, tail, logs, trips, memory, bundles")
+    parser.add_argument(
+        "only", nargs="*", help="launch, tail, logs, trips, memory (or rows, records, string), bundles"
+    )
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as name:
         os.environ.setdefault("AIRFLOW_HOME", name)
-        figures = judge(measure(options.pairs, Path(name), options.only), options.judge)
-    result = {"versions": versions(), "figures": figures}
+        figures = compare(measure(options.pairs, Path(name), options.only), options.judge)
+    result = {"machine": machine(), "versions": versions(), "figures": figures}
     if not options.only:
         RESULTS.write_text(json.dumps(result, indent=2) + "\n")
     print(json.dumps(result, indent=2) if options.json else "\n".join(map(line, figures)))

@@ -1,7 +1,8 @@
-"""The two sides of ``make bench-language``: our coordinators and the stock ones, on the same programs.
+"""
+The scenarios of ``make bench-language``, for Handoff's coordinators and Airflow's.
 
-Run as a script it measures one scenario and prints JSON; ``language.py`` runs the scenarios and judges.
-The API server is played in process, so that its own time does not blur the difference.
+This script measures one scenario and prints JSON for ``language.py``. The API server is mocked in-process to
+exclude its latency.
 """
 
 from __future__ import annotations
@@ -18,27 +19,28 @@ import tempfile
 import time
 import uuid
 from collections.abc import Callable, Iterator
-from datetime import datetime, timezone
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
 HERE = Path(__file__).parent
 ROOT = HERE.parent
 KIT = (ROOT / "tests" / "runtimes" / "kit.py").read_text()
-#: That of Airflow 3.4: messages in an older one take Airflow's own coordinators half as long again.
+#: The schema of Airflow 3.4. An older one would slow Airflow's coordinators down by about 50%.
 SCHEMA = "2026-10-30"
 SIDES = ("ours", "stock")
 
 
 class Client:
-    """Airflow's API client as far as the scenarios need it, without HTTP."""
+    """A minimal mock of Airflow's API client, without HTTP."""
 
     def __init__(self) -> None:
         self.task_instances = self.variables = self.xcoms = self
         self.asked = self.latest = 0.0
 
     def start(self, *_: Any) -> Any:
-        """Answer as the API server does."""
+        """Return a task context."""
         from airflow.sdk.api.datamodels._generated import TIRunContext
 
         now = datetime.now(tz=timezone.utc).isoformat()
@@ -51,15 +53,15 @@ class Client:
         return TIRunContext.model_validate({"dag_run": run, "max_tries": 0, "should_retry": False})
 
     def heartbeat(self, *_: Any, **__: Any) -> None:
-        """Take a heartbeat."""
+        """Ignore a heartbeat."""
 
     def succeed(self, *_: Any, **__: Any) -> None:
-        """Take the end."""
+        """Ignore the final state."""
 
     finish = succeed
 
     def get(self, *arguments: Any, **_: Any) -> Any:
-        """Return a variable, or an XCom that nobody has set."""
+        """Return a variable or an empty XCom."""
         from airflow.sdk.api.datamodels._generated import VariableResponse, XComResponse
 
         if len(arguments) == 1:
@@ -69,31 +71,29 @@ class Client:
         return XComResponse(key="k", value=None)
 
 
-def http_client() -> Any:
-    """Airflow's own client and a played server, which keeps the size of an XCom and not its value."""
+def http_client(folder: Path) -> Any:
+    """Return Airflow's API client with a mock server that streams XComs from and to files."""
     import httpx2
-    from airflow.sdk.api.client import Client as Airflows
-
-    piece = b"x" * 65536
-    size = 0
+    from airflow.sdk.api.client import Client as AirflowClient
 
     class Body(httpx2.SyncByteStream):
         def __iter__(self) -> Iterator[bytes]:
-            yield b'{"key":"return_value","value":"'
-            yield from (piece[: size - at] for at in range(0, size, len(piece)))
-            yield b'"}'
+            yield b'{"key":"return_value","value":'
+            with (folder / "pulled.json").open("rb") as file:
+                yield from iter(lambda: file.read(65536), b"")
+            yield b"}"
 
     class Server(httpx2.BaseTransport):
         def handle_request(self, request: httpx2.Request) -> httpx2.Response:
-            nonlocal size
             if not request.url.path.endswith("/return_value"):
-                return httpx2.Response(404, json={"detail": "nobody has set it"})
+                return httpx2.Response(404, json={"detail": "Not found"})
             if request.method == "POST":
-                size = sum(map(len, request.stream)) - 2  # type: ignore[arg-type]
+                with (folder / "pushed.json").open("wb") as file:
+                    file.writelines(request.stream)
                 return httpx2.Response(201, json="ok")
             return httpx2.Response(200, stream=Body())
 
-    class WithTasks(Airflows):
+    class WithTasks(AirflowClient):
         asked = latest = 0.0
         task_instances = Client()
 
@@ -101,7 +101,7 @@ def http_client() -> Any:
 
 
 def coordinator(side: str, *command: str) -> Any:
-    """One side's coordinator for a program."""
+    """Return Handoff's or Airflow's coordinator for a command."""
     if side == "ours":
         from airflow_handoff.coordinators.base import SubprocessCoordinator
         from airflow_handoff.coordinators.launch import Launch
@@ -126,7 +126,7 @@ def coordinator(side: str, *command: str) -> Any:
 
 
 def run(made: Any, folder: Path, client: Client) -> tuple[float, float, list[dict[str, Any]]]:
-    """Run one task; return when it was begun, when it was over, and its log."""
+    """Run one task, and return its start time, end time and log."""
     from airflow.sdk.api.datamodels._generated import BundleInfo, TaskInstance
     from airflow.sdk.execution_time.supervisor import _configure_logging
 
@@ -148,38 +148,35 @@ def run(made: Any, folder: Path, client: Client) -> tuple[float, float, list[dic
     return begun, over, [*lines, {"event": "asked", "at": client.asked, "until": client.latest}]
 
 
-def told(lines: list[dict[str, Any]], event: str) -> float:
-    """The time that a program has said."""
+def logged_time(lines: list[dict[str, Any]], event: str) -> float:
+    """Return the time that the program logged for an event."""
     return float(next(line["at"] for line in lines if line["event"] == event))
 
 
-def interleaved(folder: Path, body: str, pairs: int, look: Callable[..., float]) -> dict[str, list[float]]:
+def interleaved(folder: Path, body: str, pairs: int, metric: Callable[..., float]) -> dict[str, list[float]]:
     """Run a script on both sides in turn."""
     script = folder / "program.py"
     script.write_text(KIT + body)
     made = {side: coordinator(side, sys.executable, str(script)) for side in SIDES}
-    return in_turns(folder, made, pairs, look)
+    return in_turns(folder, made, pairs, metric)
 
 
 def in_turns(
-    folder: Path, made: dict[str, Any], pairs: int, look: Callable[..., float]
+    folder: Path, made: dict[str, Any], pairs: int, metric: Callable[..., float]
 ) -> dict[str, list[float]]:
     """Run the same task on both sides in turn."""
-    from airflow.sdk.log import _secrets_masker
-
     client = Client()
     found: dict[str, list[float]] = {side: [] for side in SIDES}
     for number in range(pairs + 1):
         for side in SIDES if number % 2 else SIDES[::-1]:
-            vars(_secrets_masker()).pop("should_hide_value_for_key", None)  # ours makes it faster for both
-            value = look(*run(made[side], folder, client))
+            value = metric(*run(made[side], folder, client))
             if number:  # the first pair imports
                 found[side].append(value)
     return found
 
 
 def launch(folder: Path, pairs: int) -> dict[str, list[float]]:
-    """Seconds from the call to the first request of a program in C, which needs no time of its own."""
+    """Measure the seconds from the call to the first request of a C program with negligible startup time."""
     from airflow.sdk.coordinators.executable import ExecutableCoordinator as Stock
 
     from airflow_handoff.coordinators import ExecutableCoordinator
@@ -189,7 +186,7 @@ def launch(folder: Path, pairs: int) -> dict[str, list[float]]:
     write_bundle(root / "wire", program_in_c(folder).read_bytes(), "d")
     name_dag_bundle(root)
     made = {"ours": ExecutableCoordinator(), "stock": Stock()}
-    return in_turns(folder, made, pairs, lambda begun, over, lines: told(lines, "asked") - begun)
+    return in_turns(folder, made, pairs, lambda begun, over, lines: logged_time(lines, "asked") - begun)
 
 
 def program_in_c(folder: Path) -> Path:
@@ -202,7 +199,7 @@ def program_in_c(folder: Path) -> Path:
 def tail(folder: Path, pairs: int) -> dict[str, list[float]]:
     """Seconds from the end of the process to the end of the task."""
     body = 'succeed(); say("exit", at=time.time()); os._exit(0)'
-    return interleaved(folder, body, pairs, lambda begun, over, lines: over - told(lines, "exit"))
+    return interleaved(folder, body, pairs, lambda begun, over, lines: over - logged_time(lines, "exit"))
 
 
 def logs(folder: Path, pairs: int) -> dict[str, list[float]]:
@@ -214,14 +211,17 @@ begun = time.time()
 for _ in range({count} // 100): logs.sendall(line * 100)
 say("begun", at=begun); succeed(); os._exit(0)
 """
-    return interleaved(folder, body, pairs, lambda b, over, lines: count / (over - told(lines, "begun")))
+    return interleaved(
+        folder, body, pairs, lambda b, over, lines: count / (over - logged_time(lines, "begun"))
+    )
 
 
 def trips(folder: Path, pairs: int) -> dict[str, list[float]]:
-    """Round trips per second of a program in C.
+    """
+    Measure the round trips per second of a C program.
 
-    Both ends are on one core: where two take part, chance decides. And both sides' programs have a session of
-    their own, as ours always have: outside of containers Linux shares a core between sessions first.
+    Both processes are pinned to one core to reduce noise. The program gets a separate session on both sides,
+    as it always does with Handoff, because outside containers Linux divides CPU time by session first.
     """
     os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
     count = 5_000
@@ -234,16 +234,41 @@ def trips(folder: Path, pairs: int) -> dict[str, list[float]]:
     return in_turns(folder, {side: coordinator(side, *program) for side in SIDES}, pairs, rate)
 
 
-def memory(folder: Path, side: str) -> float:
-    """Peak megabytes of this process while a program sets and gets an XCom of 100 MB."""
-    script = folder / "program.py"
-    script.write_text(
-        KIT
-        + '\nset_xcom("x" * 100_000_000); assert len(get_xcom("t")) == 100_000_000; succeed(); os._exit(0)'
-    )
-    *_, lines = run(coordinator(side, sys.executable, str(script)), folder, http_client())
-    assert "AssertionError" not in str(lines)
-    return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
+def write_xcom(folder: Path, shape: str) -> None:
+    """Write the upstream XCom, using Airflow's serializer."""
+    from airflow.sdk.serde import serialize
+
+    def row(number: int) -> dict[str, Any]:
+        day, amount = date(2026, 1, 1) + timedelta(number % 365), Decimal(number * 37 % 100_000) / 100
+        typed = shape == "records"
+        return {
+            "id": number,
+            "customer": f"Customer {number}",
+            "amount": amount if typed else float(amount),
+            "day": day if typed else day.isoformat(),
+            "paid": number % 3 == 0,
+            "note": None if typed and number % 4 else f"Order {number}",
+        }
+
+    value = "x" * 100_000_000 if shape == "string" else serialize([row(number) for number in range(100_000)])
+    (folder / "pulled.json").write_text(json.dumps(value))
+
+
+def xcom(folder: Path, side: str) -> dict[str, float]:
+    """Measure the supervisor's CPU seconds and peak megabytes while a program pulls and pushes an XCom."""
+    import airflow.sdk.coordinators.executable  # noqa: F401  # ExecutableCoordinator loads it on both sides.
+
+    script, pushed = folder / "program.py", folder / "pushed.json"
+    made = coordinator(side, sys.executable, str(script))
+    script.write_text(KIT + "succeed()")
+    run(made, folder, http_client(folder))  # Exclude imports from the measured time.
+    script.write_text(KIT + 'set_xcom(get_xcom("upstream")); succeed(); os._exit(0)')
+    client, started = http_client(folder), time.process_time()
+    run(made, folder, client)
+    seconds, peak = time.process_time() - started, resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
+    assert json.loads(pushed.read_bytes()) == json.loads((folder / "pulled.json").read_bytes())
+    pushed.unlink()
+    return {"time": seconds, "memory": peak / 1024}
 
 
 def bundles(folder: Path, side: str) -> float:
@@ -251,8 +276,8 @@ def bundles(folder: Path, side: str) -> float:
     from airflow.sdk.api.datamodels._generated import TaskInstance
     from airflow.sdk.execution_time.schema import get_schema_version_migrator
 
-    get_schema_version_migrator()  # half a second of imports, which only one side would pay
-    gc.collect()  # what the imports left behind is collected now and not at a chance moment of either side
+    get_schema_version_migrator()  # Exclude half a second of imports that only one side needs.
+    gc.collect()  # Collect the garbage from imports before timing.
     ti = TaskInstance(
         id=uuid.uuid4(), task_id="t", dag_id="dag_1000", run_id="r", try_number=1,
         dag_version_id=uuid.uuid4(),
@@ -298,18 +323,18 @@ def write_bundle(path: Path, binary: bytes, dag_id: str) -> None:
 
 
 def name_dag_bundle(folder: Path) -> None:
-    """Make a folder the Dag bundle of the task; Airflow's own coordinators open it, whatever they run."""
+    """Configure a directory as the task's Dag bundle, which Airflow's coordinators always open."""
     local = "airflow.dag_processing.bundles.local.LocalDagBundle"
     bundle = {"name": "b", "classpath": local, "kwargs": {"path": str(folder)}}
     os.environ["AIRFLOW__DAG_PROCESSOR__DAG_BUNDLE_CONFIG_LIST"] = json.dumps([bundle])
-    os.environ["AIRFLOW__CORE__LOAD_EXAMPLES"] = "False"  # they are bundles, too, and no deployment has them
+    os.environ["AIRFLOW__CORE__LOAD_EXAMPLES"] = "False"  # Example Dags would add more bundles.
 
 
 def main() -> None:
-    """Measure what the command line names."""
+    """Measure the scenario given on the command line."""
     scenario, argument = sys.argv[1:3]
     name_dag_bundle(HERE)
-    if scenario in ("memory", "bundles"):
+    if scenario in ("write_xcom", "xcom", "bundles"):
         folder = Path(sys.argv[3])
         print(json.dumps(globals()[scenario](folder, argument)))
         return

@@ -183,3 +183,31 @@ def test_a_field_is_known_for_a_secret_once(stage: Any, monkeypatch: pytest.Monk
     assert "should_hide_value_for_key" not in vars(masker)
     monkeypatch.setattr(masker, "sensitive_variables_fields", ["city"])
     assert '"city":"***"' in stage.script(body).text
+
+
+@needs_33
+@pytest.mark.parametrize("key", ["rows", "missing"])
+def test_get_xcom_matches_airflow_handler(stage: Any, key: str) -> None:
+    """The shortcut for GetXCom makes the same API call and gives the same reply as Airflow's handler."""
+    from types import SimpleNamespace
+    from uuid import uuid4
+
+    from airflow.sdk.api.client import Client
+    from airflow.sdk.execution_time.comms import GetXCom
+    from airflow.sdk.execution_time.request_handlers import handle_get_xcom
+    from tests.unit.coordinators.conftest import httpx
+
+    from airflow_handoff._airflow.supervisor.task import TaskSupervisor
+
+    urls: list[Any] = []
+    transport = httpx.MockTransport(lambda request: urls.append(request.url) or stage.api(request))
+    client = Client(base_url="http://api.invalid", token="", transport=transport)
+    stage.api.xcoms["rows"] = [{"a": None, "b": 1.5, "c": 2**60}]
+    flags = {name: True for name, field in GetXCom.model_fields.items() if field.annotation is bool}
+    request = GetXCom(key=key, dag_id="d", run_id="r", task_id="t", map_index=2, **flags)
+    assert request.model_fields_set == set(GetXCom.model_fields) - {"type"}
+    task = {"what": SimpleNamespace(id=uuid4()), "client": client, "logger": None}
+    supervisor = TaskSupervisor({**task, "subprocess_logs_to_stdout": False}, pid=1)
+    expected, options = handle_get_xcom(client, request)
+    assert supervisor.answer(request, 1, None).body == expected.model_dump(**options)
+    assert urls[0] == urls[1]

@@ -57,6 +57,7 @@ SUPERVISOR_API = (
     "(what, dag_rel_path, bundle_info, client, logger, subprocess_logs_to_stdout)",
     "airflow.sdk._shared.logging.structlog:reconfigure_logger(level_override)",
     "airflow.sdk.log:mask_logs",
+    "airflow.sdk.api.client:XComOperations.get(dag_id, run_id, task_id, key, map_index, include_prior_dates)",
     *(f"{_MODULE}:{name}" for name in _CONSTANTS),
     *(f"{_MODULE}:ActivitySubprocess.{name}" for name in _MEMBERS),
     *(f"{_MODULE}:ActivitySubprocess.{name}" for name in _MEMBERS_SINCE_3_4 if HAS_TOLD_LIMIT),

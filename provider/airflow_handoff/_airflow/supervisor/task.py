@@ -40,7 +40,7 @@ else:
 import structlog
 from airflow.sdk.api.client import ServerResponseError
 from airflow.sdk.execution_time import supervisor as _supervisor
-from airflow.sdk.execution_time.comms import ErrorResponse, RetryTask
+from airflow.sdk.execution_time.comms import ErrorResponse, GetXCom, RetryTask, XComResult
 from airflow.sdk.execution_time.schema import get_schema_version_migrator, resolve_body_class
 from airflow.sdk.execution_time.supervisor import ActivitySubprocess
 from airflow.sdk.log import mask_secret, redact  # type: ignore[attr-defined]  # it is imported there
@@ -205,6 +205,15 @@ class TaskSupervisor(ActivitySubprocess):
         if not self._replies:
             return failure(f"Airflow did not reply to {type(model).__name__}", 501)
         return self._replies.pop()
+
+    def _handle_request(self, msg: Any, log: Any, req_id: int) -> None:
+        version = self._subprocess_schema_version
+        if type(msg) is not GetXCom or (version is not None and _differs(XComResult, version)):
+            super()._handle_request(msg, log, req_id)
+            return
+        # Airflow's handler makes the same call, but then copies the value three times between models.
+        xcom = self.client.xcoms.get(**msg.model_dump(exclude={"type"}, exclude_unset=True))
+        self._replies.append(Reply({"type": "XComResult", "key": xcom.key, "value": xcom.value}))
 
     def send_msg(
         self, msg: BaseModel | None, request_id: int, error: ErrorResponse | None = None, **dump_opts: Any
