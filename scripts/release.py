@@ -24,7 +24,7 @@ from pathlib import Path
 
 import environment
 
-from airflow_handoff.conformance.starter import write_starter
+from airflow_handoff._scaffold.starter import write_starter
 
 ROOT = environment.ROOT
 DIST = ROOT / "dist"

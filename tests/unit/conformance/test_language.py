@@ -14,10 +14,10 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from airflow_handoff._scaffold.language import pieces
 from airflow_handoff.cli import handoff
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.conformance.case import Holdings
-from airflow_handoff.conformance.language import pieces
 from airflow_handoff.conformance.runner import make_target
 from airflow_handoff.conformance.target import TASKS
 from airflow_handoff.conformance.trial import try_task

@@ -29,7 +29,7 @@ def new_language(name: str, title: str | None, only_check: bool, as_json: bool) 
       handoff new-language cpp --title C++
       handoff new-language --check zig
     """
-    from airflow_handoff.conformance.language import find_repository, missing, unwritten, write_language
+    from airflow_handoff._scaffold.language import find_repository, missing, unwritten, write_language
 
     root = find_repository(Path.cwd())
     written = [] if only_check else write_language(root, name, title)
@@ -66,7 +66,7 @@ def init(language: str, folder: Path, sdk: str | None, whole_dag: bool, as_json:
       handoff init rust sales --dag
       handoff init go numbers --sdk ../sdks/go
     """
-    from airflow_handoff.conformance.starter import write_starter
+    from airflow_handoff._scaffold.starter import write_starter
 
     written = [str(path) for path in write_starter(language, folder, sdk=sdk, whole_dag=whole_dag)]
     if as_json:

@@ -190,7 +190,7 @@ def write_starter(
     values["coordinators"] = _coordinators(language, folder.resolve())
     files = {**_FILES[language], "dag.py": _DAG, "README.md": _README}
     if whole_dag:
-        from airflow_handoff.conformance import native_starter
+        from airflow_handoff._scaffold import native_starter
 
         values["build"] = native_starter.built(language, project, program)
         files = {**files, **native_starter.SOURCES[language], "README.md": native_starter.README}

@@ -1,0 +1,1 @@
+"""Project scaffolding for ``handoff init`` and ``handoff new-language``."""
