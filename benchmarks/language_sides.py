@@ -239,15 +239,15 @@ def write_xcom(folder: Path, shape: str) -> None:
     from airflow.sdk.serde import serialize
 
     def row(number: int) -> dict[str, Any]:
-        day, amount = date(2026, 1, 1) + timedelta(number % 365), Decimal(number * 37 % 100_000) / 100
-        typed = shape == "records"
+        day, amount = date(2026, 1, 1) + timedelta(number % 365), Decimal(number * 37) / 100
         return {
             "id": number,
-            "customer": f"Customer {number}",
-            "amount": amount if typed else float(amount),
-            "day": day if typed else day.isoformat(),
-            "paid": number % 3 == 0,
-            "note": None if typed and number % 4 else f"Order {number}",
+            "customer": f"customer-{number % 5000}",
+            "amount": number * 0.37,
+            "quantity": number % 20,
+            "paid": number % 3 != 0,
+            "note": None if number % 4 else "gift wrap",
+            **({"amount": amount, "day": day} if shape == "records" else {}),
         }
 
     value = "x" * 100_000_000 if shape == "string" else serialize([row(number) for number in range(100_000)])

@@ -6,6 +6,7 @@ import hashlib
 import json
 import os
 import platform
+import re
 import signal
 import struct
 import subprocess
@@ -389,3 +390,11 @@ def test_case_guard_killed_with_its_host(configure, tmp_path):
         assert one.advice == f"kill {child}"
     finally:
         os.kill(child, signal.SIGKILL)
+
+
+def test_documented_codes_exist():
+    """Finding codes are public, so every documented one must still be in the source."""
+    rows = re.findall(r"^\| (`.*?) \|", (ROOT / "docs/operations/doctor.md").read_text(), re.MULTILINE)
+    source = "".join(path.read_text() for path in (ROOT / "provider/airflow_handoff/doctor").glob("*.py"))
+    assert rows
+    assert [code for code in re.findall(r"`(.*?)`", "".join(rows)) if f'"{code}"' not in source] == []

@@ -66,20 +66,20 @@ def apply_policy(policy: str, spoken: str | None, known: Sequence[str]) -> tuple
     :returns: The schema (None disables translation) and a log message that explains the choice.
     :raises SchemaRefused: If the policy is ``strict`` and the schema is unknown.
     """
-    says = f"uses schema {spoken}" if spoken else "declares no schema"
+    declared = f"uses schema {spoken}" if spoken else "declares no schema"
     if policy == "unmigrated":
-        return None, f"it {says}, messages are not translated (schema_policy unmigrated)"
+        return None, f"it {declared}, messages are not translated (schema_policy unmigrated)"
     if spoken in known:
-        return spoken, f"it {says} (schema_policy {policy})"
+        return spoken, f"it {declared} (schema_policy {policy})"
     if policy == "strict":
         raise SchemaRefused(
-            f"The bundle {says}, but this Airflow version supports {', '.join(known)}. Rebuild it with "
+            f"The bundle {declared}, but this Airflow version supports {', '.join(known)}. Rebuild it with "
             'another SDK version, or set schema_policy to "newest-known".'
         )
     # Use the newest known schema that is not newer than the runtime's, or else the oldest one.
     older = [version for version in known if spoken is None or version <= spoken]
     chosen = older[0] if older else known[-1]
-    return chosen, f"it {says}, served as {chosen} (schema_policy {policy})"
+    return chosen, f"it {declared}, served as {chosen} (schema_policy {policy})"
 
 
 class RunSettings(msgspec.Struct, frozen=True):

@@ -26,7 +26,7 @@ Address = tuple[str, int]
 QUEUE = "AIRFLOW_HANDOFF_QUEUE"
 
 
-class ExecutableCoordinator(base.ExecutableCoordinator, AirflowExecutableCoordinator):  # type: ignore[misc]
+class ExecutableCoordinator(base.ExecutableCoordinator, AirflowExecutableCoordinator):
     """
     Run executable bundles and parse their native Dags.
 
@@ -36,7 +36,7 @@ class ExecutableCoordinator(base.ExecutableCoordinator, AirflowExecutableCoordin
     """
 
     # Airflow's attrs class compares and prints fields that Handoff does not set.
-    __eq__, __hash__, __repr__ = object.__eq__, object.__hash__, object.__repr__
+    __eq__, __hash__, __repr__ = object.__eq__, object.__hash__, object.__repr__  # type: ignore[assignment]
 
     def parse_dag(
         self,

@@ -32,7 +32,7 @@ def doctor(as_json: bool, no_probe: bool, everything: bool) -> None:
     with own_output():
         from airflow_handoff.doctor.examination import examine
 
-        findings = examine(probing=not no_probe, tell=lambda line: click.echo(f"... {line}", err=True))
+        findings = examine(probing=not no_probe, progress=lambda line: click.echo(f"... {line}", err=True))
     errors = sum(one.level == "error" for one in findings)
     warnings = sum(one.level == "warning" for one in findings)
     if as_json:

@@ -12,6 +12,7 @@ from airflow_handoff._store import inbox
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.doctor import deployment, runtimes
 from airflow_handoff.doctor.finding import Finding
+from airflow_handoff.doctor.patches import check_dag_parsers, check_patches
 from airflow_handoff.doctor.probe import probe
 from airflow_handoff.exceptions import HandoffError
 
@@ -80,7 +81,7 @@ def requests() -> Iterator[Finding]:
             "reassign it: handoff hand-over REQUEST --from USER --to USER",
         ),
         (
-            *("nobody-output", undelivered, "no notification could be delivered"),
+            *("nobody-told", undelivered, "no notification could be delivered"),
             "see the request page for the cause, such as a missing connection",
         ),
     ):
@@ -98,28 +99,28 @@ def _limits(versions: dict[str, str]) -> Iterator[Finding]:
         yield Finding("version-limit", "error", "fastapi", message, "pip install 'fastapi<0.137'")
 
 
-def examine(*, probing: bool = True, tell: Callable[[str], None] = lambda line: None) -> list[Finding]:
+def examine(*, probing: bool = True, progress: Callable[[str], None] = lambda line: None) -> list[Finding]:
     """
     Run every check that is possible on this host.
 
     :param probing: Whether to start each bundle and wait for it to connect.
-    :param tell: Called with a progress message before each slow step.
+    :param progress: Called with a progress message before each slow step.
     """
     findings, made = configuration()
     routes, _ = runtimes.load("sdk", "queue_to_coordinator")
-    tell("reading task queues")
+    progress("reading task queues")
     findings += runtimes.used_queues(routes, made)
-    findings += runtimes.left_behind()
+    findings += [*check_patches(), *check_dag_parsers(), *runtimes.left_behind()]
     for name, coordinator in made.items():
         findings += runtimes.interpreters(name, coordinator)
         findings += runtimes.modules(name, coordinator)
         findings += runtimes.bundles(name, coordinator)
         if probing:
-            findings += _probes(name, coordinator, tell)
+            findings += _probes(name, coordinator, progress)
     return findings
 
 
-def _probes(name: str, coordinator: Any, tell: Callable[[str], None]) -> Iterator[Finding]:
+def _probes(name: str, coordinator: Any, progress: Callable[[str], None]) -> Iterator[Finding]:
     if not isinstance(coordinator, Language) or not hasattr(coordinator, "prepare"):
         return
     targets = [(name, SimpleNamespace(dag_id="", task_id=""))] if coordinator.finds_itself else []
@@ -134,7 +135,7 @@ def _probes(name: str, coordinator: Any, tell: Callable[[str], None]) -> Iterato
             for dag_id in list(bundle.metadata.dags)[:1]:
                 targets.append((str(bundle.path), SimpleNamespace(dag_id=dag_id, task_id="")))
     for subject, what in targets:
-        tell(f"starting {subject}")
+        progress(f"starting {subject}")
         try:
             prepared = coordinator.prepare(what)
         except HandoffError as error:

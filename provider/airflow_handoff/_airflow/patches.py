@@ -1,0 +1,227 @@
+"""
+The registry of everything that Handoff patches, wraps or intercepts in Airflow.
+
+``handoff doctor`` checks these entries, and ``docs/operations/airflow-changes.md`` is generated from them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+
+from airflow_handoff._airflow.supervisor.native import needs_parser_fallback
+from airflow_handoff._airflow.supervisor.probe import SUPERVISOR_API
+from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_SDK_SERDE
+
+_SERDE = "airflow.sdk.serde" if HAS_SDK_SERDE else "airflow.serialization.serde"
+
+
+@dataclass(frozen=True)
+class Patch:
+    """
+    A change that Handoff makes to Airflow.
+
+    :param modules: The modules that implement it, relative to ``airflow_handoff``.
+    :param versions: The Airflow versions that it applies to, for the documentation.
+    :param applies: Returns whether it applies to this Airflow version and configuration.
+    :param setting: The ``[handoff]`` option that enables it, if any.
+    :param requires: The Airflow members that it depends on, as ``module:attribute(parameters)``.
+    """
+
+    name: str
+    modules: tuple[str, ...]
+    change: str
+    purpose: str
+    versions: str = "All"
+    applies: Callable[[], bool] = lambda: True
+    setting: str | None = None
+    requires: tuple[str, ...] = ()
+
+
+#: The patches, by the component that they affect.
+PATCHES: Mapping[str, tuple[Patch, ...]] = {
+    "API server": (
+        Patch(
+            "answer-endpoint",
+            ("server.middleware.dispatch",),
+            "Handles `PATCH .../hitlDetails` for Handoff tasks.",
+            "Validates answers from the Airflow UI and REST API.",
+            setting="guard_airflow_api",
+        ),
+        Patch(
+            "answer-listeners",
+            ("_store.answers",),
+            "Adds SQLAlchemy listeners to `HITLDetail`.",
+            "Detects concurrent answers and applies delegations.",
+            requires=("airflow.models.hitl:HITLDetail.responded_at",),
+        ),
+        Patch(
+            "mark-success",
+            ("server.middleware.marks", "_store.answers"),
+            "Adds a SQLAlchemy listener to `TaskInstance.state`.",
+            "Requires permission to edit Variables to mark an approval task as successful.",
+            setting="guard_airflow_api",
+            requires=("airflow.models.taskinstance:TaskInstance.state",),
+        ),
+        Patch(
+            "ui-details",
+            ("server.middleware.airflow_ui",),
+            "Extends the response of `GET .../hitlDetails` for browsers.",
+            "Prefills fields and shows validation errors in the Airflow UI.",
+        ),
+        Patch(
+            "stale-tabs",
+            ("server.services.shown_question",),
+            "Appends invisible spaces to `map_index` in that response.",
+            "Prevents a stale browser tab from answering a newer request.",
+        ),
+        Patch(
+            "request-refresh",
+            ("server.middleware.refresh",),
+            "Extends `POST /execution/hitlDetails`. Before Airflow 3.4, it also updates the stored request.",
+            "Reports unknown assignees, and shows the current question after a retry.",
+        ),
+        Patch(
+            "virtual-xcoms",
+            ("server.middleware.worker_calls",),
+            "Serves reserved `handoff_*` XCom keys.",
+            "Gives workers data from the database, such as earlier votes and stub timeouts.",
+        ),
+        Patch(
+            "xcom-writes",
+            ("server.middleware.worker_calls",),
+            "Acts on writes to reserved `handoff_*` XCom keys.",
+            "Stores Dag run notes and data that must outlive an attempt.",
+        ),
+        Patch(
+            "link-tokens",
+            ("server.middleware.dispatch",),
+            "Removes the query string of signed links, and starts gauges with the server.",
+            "Keeps tokens out of access logs, and reports pending request metrics.",
+        ),
+        Patch(
+            "internal-requests",
+            ("server.client",),
+            "Calls Airflow's REST API in-process. Before Airflow 3.4, SQLite needs a second event loop.",
+            "Applies Airflow's authorization.",
+        ),
+        Patch(
+            "accounts",
+            ("_airflow.accounts",),
+            "Reads users from the FAB and simple auth managers.",
+            "Invalidates signed links when an account is disabled.",
+            requires=(
+                "airflow.api_fastapi.auth.managers.simple.simple_auth_manager:SimpleAuthManager.get_users",
+            ),
+        ),
+    ),
+    "Metadata database": (
+        Patch(
+            "answer-writes",
+            ("_store.answers", "_store.notes"),
+            "Updates HITL details, task instances and Dag run notes.",
+            "Records answers and resumes tasks immediately.",
+            requires=(
+                "airflow.models.hitl:HITLDetail.chosen_options",
+                "airflow.models.taskinstance:TaskInstance.next_kwargs",
+            ),
+        ),
+        Patch(
+            "trigger-migration",
+            ("_store.answers",),
+            "Rewrites triggers during `handoff to-standard`.",
+            "Lets pending requests survive uninstalling Handoff.",
+            requires=("airflow.models.trigger:Trigger.kwargs",),
+        ),
+        Patch(
+            "audit-log",
+            ("_store.records",),
+            "Stores votes and reassignments in the audit log.",
+            "Provides history and recovery without additional tables.",
+            requires=("airflow.models.log:Log.extra",),
+        ),
+        Patch(
+            "variables",
+            ("_store.variables",),
+            "Stores data in `handoff_*` Variables.",
+            "Persists delegations, link revocations and early callbacks without additional tables.",
+        ),
+    ),
+    "Dag processor and workers": (
+        Patch(
+            "supervisor",
+            ("_airflow.supervisor.task", "_airflow.supervisor.logs"),
+            "Subclasses the private `ActivitySubprocess`.",
+            "Implements the coordinators.",
+            versions="3.3+",
+            applies=lambda: HAS_COORDINATORS,
+            requires=SUPERVISOR_API,
+        ),
+        Patch(
+            "parser-fallback",
+            ("_airflow.supervisor.native",),
+            "Wraps a `CoordinatorManager` method if there are several coordinators and a Dag bundle is "
+            "missing from `[sdk] dag_bundle_to_coordinator`.",
+            "Selects a coordinator to parse native Dags instead of reporting import errors.",
+            versions="3.4+",
+            applies=needs_parser_fallback,
+            requires=(
+                "airflow.sdk.execution_time.coordinator:CoordinatorManager.get_dag_parsing_coordinator_key",
+            ),
+        ),
+        Patch(
+            "runtime-outcome",
+            ("_airflow.supervisor.bridge",),
+            "Wraps `SUPERVISOR_COMMS` for the last message of a `@task.runtime` task.",
+            "Reports the same outcome as a coordinator.",
+            requires=("airflow.sdk.execution_time.comms:CommsDecoder.send(msg)",),
+        ),
+        Patch(
+            "model-xcoms",
+            ("compat.taskflow",),
+            "Allows deserialization of the Pydantic models that HITL tasks use, in addition to `[core] "
+            "allowed_deserialization_classes`, and gives them a stable module name.",
+            "Lets downstream tasks read typed answers.",
+            requires=(f"{_SERDE}:_extra_allowed",),
+        ),
+        Patch(
+            "mapping-checks",
+            ("compat.structure",),
+            "Wraps `expand()` and `resolve_template_files()` on mapped Handoff tasks.",
+            "Reports invalid arguments at parse time.",
+            requires=("airflow.sdk.definitions.mappedoperator:MappedOperator.resolve_template_files",),
+        ),
+        Patch(
+            "standard-subclasses",
+            ("compat.standard",),
+            "Registers Handoff's operators as virtual subclasses of the standard HITL operators.",
+            "Keeps `isinstance` checks working.",
+        ),
+        Patch(
+            "signals",
+            ("compat.park", "coordinators.attempt"),
+            "Temporarily replaces signal handlers and pauses the `execution_timeout` timer.",
+            "Limits notifier run time, and terminates programs with the worker.",
+        ),
+        Patch(
+            "private-calls",
+            ("_airflow.metrics", "_airflow.mail", "compat.secrets", "compat.comms"),
+            "Initializes metrics and provider options if Airflow has not, and calls private SMTP and XCom"
+            " members.",
+            "Provides functions that have no public API.",
+            requires=(
+                "airflow.sdk.bases.xcom:BaseXCom._set_xcom_in_db",
+                "airflow.sdk.bases.xcom:BaseXCom._get_xcom_db_ref",
+            ),
+        ),
+    ),
+    "Tests": (
+        Patch(
+            "test-runner",
+            ("_airflow.dagtest", "_airflow.inprocess", "testing.programs"),
+            "Patches the `dag.test()` loop, the in-process API server, settings and stub execution.",
+            "Implements the `human` fixture and `handoff test`.",
+            requires=("airflow.sdk.definitions.dag:_run_task", "airflow.models.dagrun:DagRun.update_state"),
+        ),
+    ),
+}
