@@ -1,4 +1,4 @@
-"""An Airflow that parses some Dag files only: it starts sooner."""
+"""Restrict Airflow to selected Dag files, so that it starts faster."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def wanted(file_path, zip_file=None):
 
 
 def parse_only(names: Iterable[str], home: Path) -> str:
-    """Let an Airflow pass over all other Dag files.
+    """Write a filter that accepts only the given file names.
 
     :returns: the value of ``[core] might_contain_dag_callable``.
     """

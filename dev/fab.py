@@ -1,4 +1,4 @@
-"""An Airflow with the FAB auth manager: its environment, and its users, who live in the database."""
+"""Create the environment and users for an Airflow with the FAB auth manager."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 CLASSPATH = "airflow.providers.fab.auth_manager.fab_auth_manager.FabAuthManager"
 
-#: Runs in the environment's Python: one process for all users, as ``airflow users create`` would make each.
-#: Like that command it loads the providers' options itself: no other may have run yet that has kept them.
+#: Creates all users in one process, which is faster than calling ``airflow users create`` for each.
+#: Like that command, it must load the provider configuration first.
 _CREATE = """
 import json, sys
 from airflow.providers.fab.auth_manager.cli_commands.utils import get_application_builder
@@ -31,7 +31,7 @@ create(json.load(sys.stdin))
 
 
 def environment(version: str) -> Path:
-    """Return the folder of the version's environment with FAB; made first where it is not there."""
+    """Return the FAB environment for an Airflow version, creating it if necessary."""
     subprocess.run(
         [sys.executable, str(ROOT / "scripts" / "environment.py"), f"{version}-fab"], cwd=ROOT, check=True
     )

@@ -1,4 +1,4 @@
-"""Run an operator through Airflow's own task runner; only the supervisor's end of the channel is a double."""
+"""Run an operator in Airflow's task runner, with a mocked supervisor."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ ADA = {"id": "1", "name": "ada"}
 
 @dataclass
 class SupervisorDouble:
-    """Answers like the supervisor, keeps XComs and remembers every message in order.
+    """A mock supervisor that stores XComs and records all messages.
 
-    :param counts: how many task instances there are, by task id; by ``(task id, map index)`` where asked so.
+    :param counts: The number of task instances, by task ID or ``(task_id, map_index)``.
     """
 
     counts: dict[Any, int] = field(default_factory=dict)
@@ -37,15 +37,15 @@ class SupervisorDouble:
     variables: dict[str, str] = field(default_factory=dict)
 
     def send(self, msg: Any) -> Any:
-        """Take one message of the task."""
+        """Handle a message from the task."""
         self.messages.append(msg)
         answer = getattr(self, f"_{type(msg).__name__}", None)
         return answer(msg) if answer else None
 
-    #: People whom Airflow's row keeps from an earlier round; none: it takes those of the upsert.
+    #: The assignees that the row retains from an earlier round, or ``None`` to use those of the upsert.
     kept_people: Sequence[Any] | None = None
 
-    #: What the api-server adds to the form when it answers the upsert.
+    #: The params that the API server adds to its response to the upsert.
     told_params: Mapping[str, Any] = field(default_factory=dict)
 
     def _CreateHITLDetailPayload(self, msg: Any) -> Any:
@@ -97,13 +97,13 @@ class SupervisorDouble:
         return self.of("CreateHITLDetailPayload")[-1]
 
     def xcom(self, task_id: str, key: str = "return_value", map_index: int = -1) -> Any:
-        """A pushed value, its serialization undone."""
+        """Return a deserialized XCom value."""
         return _plain(self.xcoms.get((task_id, map_index, key)))
 
 
 @dataclass
 class Outcome:
-    """What the task runner made of one process of the task."""
+    """The result of one task process."""
 
     state: str
     message: Any
@@ -112,17 +112,17 @@ class Outcome:
 
     @property
     def kwargs(self) -> dict[str, Any]:
-        """What the task resumes with, beside the event."""
+        """The resume kwargs, excluding the event."""
         return _plain(json.loads(self.message.model_dump_json())["next_kwargs"])  # type: ignore[no-any-return]
 
     @property
     def handoff(self) -> dict[str, Any]:
-        """The state that the task was parked with."""
+        """The stored request state."""
         return self.kwargs["handoff"]  # type: ignore[no-any-return]
 
     @property
     def timeout(self) -> float | None:
-        """Seconds that the task is to be parked for."""
+        """The timeout of the wait, in seconds."""
         if HAS_AWAITING_INPUT:
             return None if self.message.timeout is None else self.message.timeout.total_seconds()
         until = self.message.trigger_kwargs["timeout_datetime"]
@@ -133,7 +133,7 @@ class Outcome:
 
 
 class Driver:
-    """Starts a task, resumes it with an answer, and tells how it ended."""
+    """Starts and resumes a task, and returns the outcome."""
 
     def __init__(self, supervisor: SupervisorDouble) -> None:
         self.supervisor = supervisor
@@ -148,14 +148,14 @@ class Driver:
         return self._run(task, map_index, conf=conf)
 
     def resume(self, task: Any, parked: Outcome, event: dict[str, Any], *, map_index: int = -1) -> Outcome:
-        """Run the task on, with what it was parked with and an event."""
+        """Resume a suspended task with an event."""
         kwargs = parked.kwargs if parked.state == PARKED else {}
         return self.resume_with(task, {**kwargs, "event": event}, map_index=map_index)
 
     def resume_with(
         self, task: Any, kwargs: dict[str, Any], *, map_index: int = -1, method: str = "execute_complete"
     ) -> Outcome:
-        """Run the task on with just these resume kwargs, stored the way this Airflow stores them."""
+        """Resume the task with these kwargs, serialized as this Airflow version does."""
         if SINCE_32:
             from airflow.sdk.serde import serialize
 
@@ -169,7 +169,7 @@ class Driver:
     def answer(
         self, task: Any, *options: str, map_index: int = -1, parked: Outcome | None = None, **params: Any
     ) -> Outcome:
-        """Start the task unless it is parked already, and resume it with a person's answer."""
+        """Start the task if necessary, and resume it with an answer."""
         parked = parked or self.start(task, map_index=map_index)
         assert parked.state == PARKED, (parked.state, parked.error)
         return self.resume(task, parked, event(*options, **params), map_index=map_index)
@@ -254,7 +254,7 @@ def _plain(value: Any) -> Any:
 
 @contextlib.contextmanager
 def supervised(**counts: int) -> Iterator[Driver]:
-    """Put the double in the supervisor's place."""
+    """Install the mock supervisor."""
     double = SupervisorDouble(counts=dict(counts))
     before = getattr(task_runner, "SUPERVISOR_COMMS", None)
     task_runner.SUPERVISOR_COMMS = double  # type: ignore[assignment]

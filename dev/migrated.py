@@ -1,4 +1,4 @@
-"""Databases as ``airflow db migrate`` leaves them, kept: the command takes ten seconds, a copy takes one."""
+"""Cache migrated databases, because copying one is much faster than ``airflow db migrate``."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ KEPT = Path(__file__).resolve().parents[1] / ".airflow" / "migrated"
 
 
 def kept(venv: Path, kind: str) -> Path:
-    """Return where a migrated database of an environment is kept; another environment has another place.
+    """Return the cache path for an environment's database.
 
-    :param kind: all else that decides which tables there are.
+    :param kind: Any other setting that affects the schema.
     """
     stamp = venv / "handoff-stamp"
     digest = hashlib.sha256(f"{stamp.read_text() if stamp.exists() else ''}\0{kind}".encode()).hexdigest()
@@ -27,13 +27,13 @@ def kept(venv: Path, kind: str) -> Path:
 
 
 def sqlite(file: Path, template: Path, migrate: Callable[[], object]) -> None:
-    """Make an SQLite file, and its template where there is none."""
+    """Create a SQLite database from the template, creating the template if necessary."""
     if template.exists():
         shutil.copyfile(template, file)
         return
     migrate()
     with (
-        _whole(template) as part,
+        _atomic(template) as part,
         contextlib.closing(sqlite3.connect(file)) as made,
         contextlib.closing(sqlite3.connect(part)) as copy,
     ):
@@ -41,18 +41,18 @@ def sqlite(file: Path, template: Path, migrate: Callable[[], object]) -> None:
 
 
 def postgresql(server: Postgres, name: str, template: Path, migrate: Callable[[], object]) -> None:
-    """Fill a database of a private server, and make its template where there is none."""
+    """Fill a PostgreSQL database from the template, creating the template if necessary."""
     if template.exists():
         server.load(name, template)
         return
     migrate()
-    with _whole(template) as part:
+    with _atomic(template) as part:
         server.dump(name, part)
 
 
 @contextlib.contextmanager
-def _whole(template: Path) -> Iterator[Path]:
-    """Let the template appear when it is complete: another run may be waiting for it or making it, too."""
+def _atomic(template: Path) -> Iterator[Path]:
+    """Write the template atomically, because concurrent test runs share it."""
     template.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=template.parent) as folder:
         part = Path(folder) / "part"

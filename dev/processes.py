@@ -1,8 +1,7 @@
-"""Start processes so that nothing of them can stay behind.
+"""Start processes and reliably terminate them with all their descendants.
 
-Every process gets a session of its own and a mark in its environment. What belongs to it is found again by
-three ways (parent, session, mark), because a killed parent, a daemonized child or an emptied environment
-defeats each one alone.
+Each process gets a new session and a marker in its environment. Descendants are found by parent, session and
+marker, because a killed parent, a daemonized child or a cleared environment defeats any one method.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ _PR_SET_PDEATHSIG = 1
 
 
 def free_port() -> int:
-    """Return a loopback TCP port that nobody listens on."""
+    """Return an unused loopback TCP port."""
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         return int(probe.getsockname()[1])
@@ -34,11 +33,11 @@ def free_port() -> int:
 class Component:
     """One long-running process with its log file.
 
-    :param name: what failure messages call it.
-    :param command: the argument vector.
-    :param env: the whole environment.
-    :param log: file that takes stdout and stderr; appended to, so that a restart keeps the story.
-    :param user: run as this unprivileged user where we are root.
+    :param name: The name for error messages.
+    :param command: The command line.
+    :param env: The complete environment.
+    :param log: The file for stdout and stderr. Restarts append to it.
+    :param user: The unprivileged user to run as, if the caller is root.
     """
 
     def __init__(
@@ -125,7 +124,7 @@ def _has_mark(process: psutil.Process, mark: str | None) -> bool:
 
 @contextmanager
 def undisturbed() -> Iterator[None]:
-    """Let no second Ctrl-C interrupt the clean-up after the first."""
+    """Prevent a second Ctrl-C from interrupting the cleanup."""
     if threading.current_thread() is not threading.main_thread():
         yield
         return
@@ -138,9 +137,9 @@ def undisturbed() -> Iterator[None]:
 
 
 def end(components: Sequence[Component], mark: str | None = None, seconds: float = 20.0) -> None:
-    """Kill the components and all that belongs to them, and wait until they are gone.
+    """Kill the components and their descendants, and wait for them to exit.
 
-    :param seconds: how long to keep trying before a leftover is an error.
+    :param seconds: The timeout, after which a remaining process is an error.
     """
     deadline = time.monotonic() + seconds
     while alive := belonging(components, mark):
@@ -151,6 +150,6 @@ def end(components: Sequence[Component], mark: str | None = None, seconds: float
                 continue
         psutil.wait_procs(alive, timeout=2)
         if time.monotonic() > deadline:
-            raise RuntimeError(f"processes would not end: {alive}")
+            raise RuntimeError(f"These processes did not exit: {alive}")
     for component in components:
         component.process.wait(timeout=5)

@@ -1,4 +1,4 @@
-"""Airflow's REST API as tests use it: log in, trigger, look, answer."""
+"""A client for Airflow's REST API, for use in tests."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ import httpx
 
 RUN_FINISHED = frozenset({"success", "failed"})
 TASK_FINISHED = frozenset({"success", "failed", "skipped", "upstream_failed", "removed"})
-#: As long as a task is on its way or waits, its run goes on.
+#: The states of a task that is making progress.
 TASK_MOVING = frozenset({"scheduled", "queued", "running", "restarting", "up_for_retry", "up_for_reschedule"})
 TASK_UNDER_WAY = TASK_MOVING | {"deferred", "awaiting_input"}
 
@@ -23,11 +23,11 @@ Expected = Mapping[TaskKey, str | Iterable[str | None] | None]
 
 
 class StackError(AssertionError):
-    """What was waited for did not come; the message holds the states and the tails of the logs."""
+    """Airflow did not reach the expected state. The message includes task states and recent logs."""
 
 
 class AirflowApi:
-    """What a running Airflow answers over REST; ``Stack`` adds the processes.
+    """REST operations on a running Airflow. ``Stack`` adds process management.
 
     :param one_answer_at_a_time: serialise answers, for SQLite.
     """
@@ -54,7 +54,7 @@ class AirflowApi:
             named = {"username": user, "password": self.passwords[user]}
             for _ in range(3):
                 login = httpx.post(f"{self.url}/auth/token", json=named, timeout=30, trust_env=False)
-                # FAB says of any trouble with its database that the password is wrong.
+                # FAB reports transient database errors as invalid credentials.
                 if login.status_code != 401:
                     break
             if login.status_code != 201:
@@ -68,14 +68,14 @@ class AirflowApi:
         return self._clients[user]
 
     def get(self, path: str, **params: Any) -> Any:
-        """GET ``/api/v2/<path>`` as admin and return the JSON; any other status than 200 is an error."""
+        """GET ``/api/v2/<path>`` as the admin and return the JSON, or raise unless the status is 200."""
         answer = self.client().get(f"/api/v2/{path}", params=params)
         if answer.status_code != 200:
-            raise StackError(f"GET {path}: {_said(answer)}\n{self.tails()}")
+            raise StackError(f"GET {path}: {_describe(answer)}\n{self.tails()}")
         return answer.json()
 
     def wait_dag(self, dag_id: str, *, timeout: float = 120.0) -> None:
-        """Wait until the Dag is known; an import error of its file ends the wait at once."""
+        """Wait until the Dag is parsed, or raise if its file has an import error."""
 
         def is_of_it(error: Mapping[str, Any]) -> bool:
             """Some errors name a file relative to its bundle."""
@@ -100,15 +100,15 @@ class AirflowApi:
             body["dag_run_id"] = run_id
         answer = self._posted_once(f"/api/v2/dags/{dag_id}/dagRuns", body)
         if answer.status_code == 409 and run_id is not None:
-            return run_id  # of a post that the server carried out after we had given up on it
+            return run_id  # An earlier attempt succeeded after it timed out.
         if answer.status_code != 200:
-            raise StackError(f"cannot trigger {dag_id}: {_said(answer)}")
+            raise StackError(f"cannot trigger {dag_id}: {_describe(answer)}")
         return str(answer.json()["dag_run_id"])
 
     def pause_all(self, dag_ids: Collection[str]) -> None:
-        """Let no run of any Dag begin until :meth:`unpause_all`.
+        """Pause all Dags until :meth:`unpause_all` is called.
 
-        :param dag_ids: Dags that have to be known by then; one that cannot be read is left to its test.
+        :param dag_ids: Dags to wait for first. Import errors are left for their tests to report.
         """
         for dag_id in sorted(dag_ids):
             with contextlib.suppress(StackError):
@@ -116,21 +116,21 @@ class AirflowApi:
         self._set_paused(True)
 
     def unpause_all(self) -> None:
-        """Let the runs of all Dags begin."""
+        """Unpause all Dags."""
         self._set_paused(False)
 
     def _set_paused(self, paused: bool) -> None:
-        # Airflow sorts none of these pages: only those that still are the other way are asked for.
+        # Airflow's pages are unordered, so repeatedly select the Dags that still need to change.
         left = {"dag_id_pattern": "~", "limit": 100, "paused": not paused}
         while True:
             answer = self.client().patch("/api/v2/dags", params=left, json={"is_paused": paused})
             if answer.status_code != 200:
-                raise StackError(f"cannot pause or unpause Dags: {_said(answer)}")
+                raise StackError(f"cannot pause or unpause Dags: {_describe(answer)}")
             if not answer.json()["dags"]:
                 return
 
     def _posted_once(self, path: str, body: Mapping[str, Any]) -> httpx.Response:
-        """Post, again where the server did not answer: on SQLite it waits long for its turn to write."""
+        """POST and retry on a timeout, because SQLite can block writers for a long time."""
         for last in (False, False, True):
             try:
                 return self.client().post(path, json=body)
@@ -144,9 +144,9 @@ class AirflowApi:
         return self.get(f"dags/{dag_id}/dagRuns/{run_id}")  # type: ignore[no-any-return]
 
     def has_ended(self, dag_id: str, run_id: str, instances: Iterable[Mapping[str, Any]]) -> bool:
-        """Tell whether a run has ended; Airflow is asked only where its tasks do not tell that it goes on.
+        """Return whether a run has finished, skipping the API call if a task is still active.
 
-        :param instances: its task instances, as just seen.
+        :param instances: The run's current task instances.
         """
         if any(instance["state"] in TASK_UNDER_WAY for instance in instances):
             return False
@@ -195,9 +195,9 @@ class AirflowApi:
         map_index: int = -1,
         user: str = "admin",
     ) -> httpx.Response:
-        """Answer a request through Airflow's own API and return its response, whatever the status.
+        """Answer a request through Airflow's API and return the response, even if it is an error.
 
-        One answer at a time where the database is SQLite.
+        On SQLite, answers are sent one at a time.
         """
         chosen = [options] if isinstance(options, str) else list(options)
         path = f"/api/v2/dags/{dag_id}/dagRuns/{run_id}/taskInstances/{task_id}/{map_index}/hitlDetails"
@@ -210,10 +210,10 @@ class AirflowApi:
     def clear(
         self, dag_id: str, run_id: str, task_ids: Sequence[str | tuple[str, int]], **options: Any
     ) -> None:
-        """Clear tasks of a run, as the page's button does.
+        """Clear tasks, as the Airflow UI does.
 
-        Where all of them have ended the scheduler is about to end the run: cleared at that moment it would
-        end all the same, with tasks that never start again.
+        If all tasks have finished, wait for the run to finish first. Otherwise, the scheduler could finish
+        the run after the clear, and the tasks would never restart.
         """
         if {task["state"] for task in self.task_instances(dag_id, run_id)} <= TASK_FINISHED:
             self.until("the run to end", lambda: self.run(dag_id, run_id)["state"] in RUN_FINISHED)
@@ -227,7 +227,7 @@ class AirflowApi:
         }
         answer = self.client().post(f"/api/v2/dags/{dag_id}/clearTaskInstances", json=body)
         if answer.status_code != 200:
-            raise StackError(f"cannot clear {task_ids}: {_said(answer)}")
+            raise StackError(f"cannot clear {task_ids}: {_describe(answer)}")
 
     def task_log(
         self, dag_id: str, run_id: str, task_id: str, try_number: int = 1, map_index: int = -1
@@ -248,7 +248,7 @@ class AirflowApi:
     def xcom(
         self, dag_id: str, run_id: str, task_id: str, key: str = "return_value", map_index: int = -1
     ) -> Any:
-        """Return an XCom value, or ``None`` where there is none."""
+        """Return an XCom value, or ``None`` if it does not exist."""
         answer = self.client().get(
             f"/api/v2/dags/{dag_id}/dagRuns/{run_id}/taskInstances/{task_id}/xcomEntries/{key}",
             params={"map_index": map_index},
@@ -256,9 +256,9 @@ class AirflowApi:
         if answer.status_code == 404:
             return None
         if answer.status_code != 200:
-            raise StackError(f"cannot read XCom {key} of {task_id}: {_said(answer)}")
+            raise StackError(f"cannot read XCom {key} of {task_id}: {_describe(answer)}")
         value = answer.json()["value"]
-        # The API hands out what is stored: JSON text, or where an XCom backend has put the value.
+        # The API returns the stored value, which is JSON or a reference from the XCom backend.
         with contextlib.suppress(ValueError):
             value = json.loads(value) if isinstance(value, str) else value
         if isinstance(value, str) and value.startswith("file://"):
@@ -266,7 +266,7 @@ class AirflowApi:
         return value
 
 
-def _said(answer: httpx.Response) -> str:
+def _describe(answer: httpx.Response) -> str:
     return f"{answer.status_code} {answer.text[:2000]}"
 
 

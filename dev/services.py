@@ -1,4 +1,4 @@
-"""Private PostgreSQL and Redis servers out of the system's packages, on loopback and free ports."""
+"""Temporary database and broker servers that listen on free loopback ports."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class ToolMissing(RuntimeError):
 
 
 def _unprivileged() -> str | None:
-    """Return the user to run servers as: they refuse root."""
+    """Return an unprivileged user for servers that cannot run as root."""
     if os.geteuid() != 0:
         return None
     for name in ("postgres", "nobody"):
@@ -46,14 +46,14 @@ def find_postgres() -> Path | None:
 
 
 def has_tool(name: str) -> bool:
-    """Tell whether an optional tool is there: a program, or ``postgresql`` for its server."""
+    """Return whether an optional program, or the ``postgresql`` server, is installed."""
     return find_postgres() is not None if name == "postgresql" else shutil.which(name) is not None
 
 
 class Postgres:
     """A private PostgreSQL cluster in a temporary folder.
 
-    :raises ToolMissing: where the server is not installed.
+    :raises ToolMissing: If the server is not installed.
     """
 
     def __init__(self) -> None:
@@ -135,7 +135,7 @@ class Postgres:
         self._run("pg_dump", "--no-owner", "--file", str(file), name)
 
     def load(self, name: str, file: Path) -> None:
-        """Fill an empty database with what :meth:`dump` has written."""
+        """Restore a :meth:`dump` into an empty database."""
         self._run("psql", "--quiet", "--set", "ON_ERROR_STOP=1", "--file", str(file), name)
 
     def _run(self, program: str, *arguments: str) -> None:
@@ -154,7 +154,7 @@ class Postgres:
 class Redis:
     """A private Redis server without persistence.
 
-    :raises ToolMissing: where the server is not installed.
+    :raises ToolMissing: If the server is not installed.
     """
 
     def __init__(self) -> None:

@@ -1,7 +1,7 @@
-"""A real Airflow for tests, demos and benchmarks: its own home, database, ports and processes.
+"""Launch an isolated Airflow deployment for tests, demos and benchmarks.
 
-``Stack`` runs the components of one Airflow version out of ``.venv-<version>`` and talks to them over REST
-only; the process that uses it needs no Airflow.
+``Stack`` runs the components from ``.venv-<version>`` and uses only their REST API, so the calling process
+does not need Airflow.
 """
 
 from __future__ import annotations
@@ -47,21 +47,20 @@ USERS: Mapping[str, str] = {
 class Stack(AirflowApi):
     """A running Airflow.
 
-    :param version: one of ``VERSIONS``: the environment ``.venv-<version>`` is used.
-    :param dags_folder: one folder, or several, each of which becomes a Dag bundle.
-    :param database: ``sqlite``, or ``postgresql`` for a private server, or an SQLAlchemy URL of an empty
-        database.
-    :param executor: ``LocalExecutor`` or ``CeleryExecutor`` (with a private Redis).
-    :param queues: what the Celery worker listens on; a task of another queue stays queued.
-    :param env: extra environment for all components; wins over what the stack sets.
-    :param users: user name to role (viewer, user, op, admin).
-    :param auth_manager: ``simple``, ``fab`` (an environment of its own is made), or the classpath of one in
-        *plugins_folder*, which builds on the simple one; after ``fab:`` one that builds on FAB.
-    :param home: folder for config, database and logs; a temporary one, removed at the end, where left out.
-    :param plugins_folder: where Airflow looks for plugin modules.
-    :param dag_files: names of the files in *dags_folder* to parse; all where left out.
-    :param path: what the ``base_url`` has after the host.
-    :param verbose: called with one line for each phase of the start.
+    :param version: One of ``VERSIONS``.
+    :param dags_folder: One or more folders, each of which becomes a Dag bundle.
+    :param database: ``sqlite``, ``postgresql`` for a temporary server, or a SQLAlchemy URL.
+    :param executor: ``LocalExecutor``, or ``CeleryExecutor`` with a temporary Redis.
+    :param queues: The queues that the Celery worker listens on.
+    :param env: Environment variables for all components, which override the defaults.
+    :param users: The role (viewer, user, op or admin) of each user.
+    :param auth_manager: ``simple``, ``fab``, or the classpath of a subclass in *plugins_folder*. Prefix a FAB
+        subclass with ``fab:``.
+    :param home: The Airflow home. Defaults to a temporary directory that is removed on exit.
+    :param plugins_folder: The plugins folder.
+    :param dag_files: The names of the Dag files to parse. Defaults to all.
+    :param path: The path prefix of ``base_url``.
+    :param verbose: Called with a message for each startup phase.
     """
 
     def __init__(
@@ -102,7 +101,7 @@ class Stack(AirflowApi):
         self.mark = uuid.uuid4().hex
         self._own_home = home is None
         self._extra = dict(env or {})
-        self._say = verbose or (lambda line: None)
+        self._log = verbose or (lambda line: None)
         self._services = ExitStack()
         self._postgres: Postgres | None = None
         self._components: dict[str, Component] = {}
@@ -123,13 +122,13 @@ class Stack(AirflowApi):
         self.url = f"http://127.0.0.1:{self.port}{self.path}"
         try:
             self.env = self._environment()
-            self._say("creating the database")
+            self._log("creating the database")
             self._migrate()
             if self._fab:
                 fab.create_users(self.venv, self.env, self.users, self.passwords)
             for name in self.component_names:
                 self.start(name)
-            self._say("starting " + ", ".join(self.component_names))
+            self._log("starting " + ", ".join(self.component_names))
             self.wait_healthy()
         except BaseException as error:
             self._close(failed=not isinstance(error, KeyboardInterrupt))
@@ -149,7 +148,7 @@ class Stack(AirflowApi):
             finally:
                 self._services.close()
         if failed or os.environ.get("HANDOFF_KEEP_HOME"):
-            print(f"the home of Airflow {self.version} is kept: {self.home}", file=sys.stderr)  # noqa: T201
+            print(f"Keeping the home of Airflow {self.version}: {self.home}", file=sys.stderr)  # noqa: T201
         elif self._own_home:
             shutil.rmtree(self.home, ignore_errors=True)
 
@@ -213,16 +212,16 @@ class Stack(AirflowApi):
             "DATABASE__SQL_ALCHEMY_CONN": self._database_url(),
             "DAG_PROCESSOR__DAG_BUNDLE_CONFIG_LIST": json.dumps(bundles),
             "DAG_PROCESSOR__REFRESH_INTERVAL": "5",
-            # Every half minute by default, which takes a whole core; a file that changes is parsed at once.
+            # Reparsing every 30 seconds would use a whole core. Changed files are still parsed immediately.
             "DAG_PROCESSOR__MIN_FILE_PROCESS_INTERVAL": "3600",
-            # 30 s by default: a change that comes sooner after the last one would wait for the next parse.
+            # By default, a change within 30 seconds of the previous one waits for the next parse.
             "CORE__MIN_SERIALIZED_DAG_UPDATE_INTERVAL": "0",
             "DAG_PROCESSOR__DAG_FILE_PROCESSOR_TIMEOUT": "180",
             "DAG_PROCESSOR__BUNDLE_REFRESH_CHECK_INTERVAL": "2",
             "LOGGING__BASE_LOG_FOLDER": str(home / "logs"),
             "LOGGING__COLORED_CONSOLE_LOG": "False",
             "USAGE_DATA_COLLECTION__ENABLED": "False",
-            # On a busy machine the defaults, 5 and 30 s, fail or put off tasks for no fault of theirs.
+            # The defaults of 5 and 30 seconds cause spurious failures on a busy machine.
             "WORKERS__EXECUTION_API_TIMEOUT": "60",
             "CORE__DAGBAG_IMPORT_TIMEOUT": "180",
         }
@@ -255,7 +254,7 @@ class Stack(AirflowApi):
         return self.database
 
     def _migrate(self) -> None:
-        """Let the database have Airflow's tables; those of an auth manager are beside them."""
+        """Create the tables of Airflow and its auth manager."""
         migrate = partial(self.airflow, "db", "migrate")
         template = migrated.kept(self.venv, f"{self.database} {self.auth_manager}")
         if self.database == "sqlite":
@@ -288,7 +287,7 @@ class Stack(AirflowApi):
         self._components[name] = Component(name, command, env=self.env, log=log, cwd=self.home)
 
     def stop(self, name: str) -> None:
-        """Kill one component and all its children; its end is then expected."""
+        """Kill a component and its children, and stop monitoring it."""
         component = self._components.pop(name)
         end([component])
         self._ended.append(component)
@@ -311,7 +310,7 @@ class Stack(AirflowApi):
                 )
 
     def tails(self, lines: int = 15) -> str:
-        """Return the ends of all component logs."""
+        """Return the last lines of each component's log."""
         return "\n".join(
             f"----- {name} ({component.log})\n{component.tail(lines)}"
             for name, component in self._components.items()
@@ -322,10 +321,10 @@ class Stack(AirflowApi):
     ) -> Any:
         """Poll until ``probe`` returns something true, and return that.
 
-        :param what: for the failure message.
-        :param timeout: seconds; generous, since a component that dies is noticed at once.
-        :param every: seconds between two looks; to be given for what passes again. Where left out, 0.3 at
-            first and 3 after 20 s: each look costs the api-server time that the awaited tasks need as well.
+        :param what: A description for the error message.
+        :param timeout: The timeout in seconds. A dead component is reported immediately.
+        :param every: The polling interval. Set it to observe a transient state. By default, it grows from
+            0.3 to 3 seconds to limit the load on the API server.
         """
         began = time.monotonic()
         deadline = began + timeout
@@ -358,7 +357,7 @@ class Stack(AirflowApi):
     ) -> dict[TaskKey, dict[str, Any]]:
         """Wait until each named task is in its (or one of its) expected states.
 
-        A run that has ended otherwise fails at once.
+        Raises early if the run finishes in other states.
 
         :returns: the task instances by the given keys.
         """
@@ -399,7 +398,7 @@ class Stack(AirflowApi):
             raise StackError(f"{error}\n{self.describe(dag_id, run_id)}") from None
 
     def wait_settled(self, dag_id: str, run_id: str, *, timeout: float = 180.0) -> list[dict[str, Any]]:
-        """Wait until something is parked and nothing else is on its way, or the run has ended."""
+        """Wait until the run is blocked on a request or has finished."""
 
         def settled() -> list[dict[str, Any]] | None:
             instances = self.task_instances(dag_id, run_id)
@@ -412,7 +411,7 @@ class Stack(AirflowApi):
     def reached(
         self, instances: Iterable[dict[str, Any]], expected: Expected
     ) -> dict[TaskKey, dict[str, Any]] | None:
-        """Return the named task instances where each is in its (or one of its) expected states."""
+        """Return the given task instances if all are in their expected states."""
         by_key: dict[TaskKey, dict[str, Any]] = {(t["task_id"], t["map_index"]): t for t in instances}
         by_key |= {task_id: t for (task_id, map_index), t in by_key.items() if map_index == -1}  # type: ignore[misc]
         found = {
@@ -423,7 +422,7 @@ class Stack(AirflowApi):
         return found if len(found) == len(expected) else None
 
     def is_settled(self, instances: Iterable[Mapping[str, Any]]) -> bool:
-        """Tell whether at least one task is parked and none is being run."""
+        """Return whether a task is waiting for input and no task is active."""
         states = {instance["state"] for instance in instances}
         return self.parked_state in states and not states & TASK_MOVING
 

@@ -1,4 +1,4 @@
-"""``airflow standalone``: all components under one command, on SQLite as a newcomer has it."""
+"""Launch ``airflow standalone`` with its default SQLite configuration."""
 
 from __future__ import annotations
 
@@ -17,10 +17,7 @@ from dev.stack import Stack
 
 
 class Standalone(Stack):
-    """A running ``airflow standalone``; answers are sent as they come, many at once.
-
-    :param version: as for ``Stack``.
-    """
+    """A running ``airflow standalone``. Unlike ``Stack``, it sends answers concurrently on SQLite."""
 
     def __init__(self, version: str, dags_folder: Path, **more: Any) -> None:
         ports = {
@@ -43,13 +40,13 @@ class Standalone(Stack):
         return {**super()._environment(), "AIRFLOW__API__PORT": str(self.port)}
 
     def _database_url(self) -> str:
-        # As Airflow's default: nobody waits longer for a lock than Python's own five seconds.
+        # Keep the default lock timeout of five seconds.
         return f"sqlite:///{self.home / 'airflow.db'}"
 
     def answer_many(self, dag_id: str, run_id: str, count: int, at_once: int = 8) -> dict[str, Any]:
-        """Answer all instances of the task ``choose``, and wait until nothing moves.
+        """Answer all instances of the task ``choose``, and wait for them to finish.
 
-        :returns: how many answers got 200, what else came, how many tasks resumed, and what died.
+        :returns: The HTTP status counts, the number of resumed tasks, and the components that died.
         """
         began = time.monotonic()
         with ThreadPoolExecutor(at_once) as pool:
@@ -61,7 +58,7 @@ class Standalone(Stack):
 
         def still() -> bool:
             states = {task["state"] for task in self.task_instances(dag_id, run_id)}
-            # On Airflow 3.1 and 3.2 the trigger resumes what is answered on SQLite, one after the other.
+            # On Airflow 3.1 and 3.2 with SQLite, the trigger resumes answered tasks one at a time.
             return not states & {"scheduled", "queued", "running", self.parked_state}
 
         with contextlib.suppress(StackError):  # A scheduler that has died leaves them as they are.
@@ -77,7 +74,7 @@ class Standalone(Stack):
         }
 
     def unhealthy(self) -> dict[str, Any]:
-        """Return the components that Airflow calls neither healthy nor absent, and those that have died."""
+        """Return the components that are unhealthy or have died."""
         found = self.get("monitor/health")
         parts = {
             name: part.get("status")

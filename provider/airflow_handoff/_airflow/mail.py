@@ -1,4 +1,4 @@
-"""The client of Airflow's SMTP provider, which itself sends no mail that has a text beside its HTML."""
+"""Send email through the SMTP provider's client, because its hook cannot send both text and HTML."""
 
 from __future__ import annotations
 
@@ -10,35 +10,35 @@ from airflow_handoff.exceptions import EnvironmentUnfit, HandoffError
 
 
 class MailNotSent(HandoffError, ValueError):
-    """A mail did not leave; the message names the connection and repeats nothing of the mail."""
+    """An email could not be sent. The message names the connection and omits the email's content."""
 
 
 def send(conn_id: str, message: EmailMessage, sender: str | None) -> None:
     """Send one message over the connection *conn_id*.
 
-    :param sender: the connection's own sender where ``None``.
-    :raises EnvironmentUnfit: if the SMTP provider is not installed.
-    :raises MailNotSent: if there is no sender, no such connection, or its server does not take the mail.
+    :param sender: Defaults to the connection's sender.
+    :raises EnvironmentUnfit: If the SMTP provider is not installed.
+    :raises MailNotSent: If the sender or connection is missing, or the server returns an error.
     """
     try:
         from airflow.providers.smtp.hooks.smtp import SmtpHook
     except ImportError:
         raise EnvironmentUnfit(
-            "Mails need Airflow's SMTP provider: run `pip install apache-airflow-providers-smtp`."
+            "Email requires Airflow's SMTP provider. Run `pip install apache-airflow-providers-smtp`."
         ) from None
     try:
         with SmtpHook(smtp_conn_id=conn_id) as hook:
             sender = sender or hook.from_email
             if not sender:
                 raise MailNotSent(
-                    f"pass from_email, or set it in the connection {conn_id}: mails need a sender"
+                    f"The email has no sender. Pass from_email, or set it in the connection {conn_id}."
                 )
             message["From"] = sender
             client: Any = hook._smtp_client
             client.send_message(message)
     except (OSError, AirflowException) as error:
-        # The words of a server may repeat those of the mail, with its links.
+        # The server's response could quote the email, including its signed links.
         code = getattr(error, "smtp_code", None) or getattr(error, "errno", None)
         text = str(error) if isinstance(error, AirflowException) else type(error).__name__
-        said = f"{text} {code}" if code else text
-        raise MailNotSent(f"the connection {conn_id} takes no mail: {said.rstrip('.')}") from error
+        reason = f"{text} {code}" if code else text
+        raise MailNotSent(f"Cannot send email with connection {conn_id}: {reason.rstrip('.')}") from error

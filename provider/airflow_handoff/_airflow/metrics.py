@@ -1,7 +1,7 @@
-"""Counters, gauges and timings through Airflow's own metrics, named as Airflow names its own.
+"""Emit counters, gauges and timers through Airflow's metrics backend.
 
-Where the backend knows tags, values are told apart by them; elsewhere (plain StatsD) a total is sent under
-the name and a part under the name with the tags' values appended, as in ``handoff.answers.page.approved``.
+If the backend does not support tags, each metric is sent twice: as a total, and with the tag values appended
+to its name, as in ``handoff.answers.page.approved``.
 """
 
 from __future__ import annotations
@@ -23,22 +23,22 @@ _ODD = re.compile(r"[^a-zA-Z0-9_-]")
 
 
 def are_on() -> bool:
-    """Say whether the deployment sends metrics anywhere."""
+    """Return whether a metrics backend is enabled."""
     return any(_switch(name) for name in ("statsd_on", "statsd_datadog_enabled", "otel_on"))
 
 
 def incr(name: str, tags: Tags) -> None:
-    """Count one more; never raises."""
+    """Increment a counter. Never raises."""
     _send(lambda stats, stat, kept: stats.incr(stat, tags=kept), name, tags)
 
 
 def timing(name: str, took: timedelta, tags: Tags) -> None:
-    """Add a duration to a histogram, which Airflow's backends keep in milliseconds; never raises."""
+    """Record a duration, in milliseconds. Never raises."""
     _send(lambda stats, stat, kept: stats.timing(stat, took, tags=kept), name, tags)
 
 
 def gauge(name: str, value: float, tags: Tags) -> None:
-    """Set what a number is now, of a part or, without tags, in total; never raises."""
+    """Set a gauge. Without tags, this sets the total. Never raises."""
     if tags or not _tagged():
         _send(lambda stats, stat, kept: stats.gauge(stat, value, tags=kept), name, tags, total=False)
 
@@ -79,7 +79,7 @@ def _switch(name: str, default: bool = False) -> bool:
 
 
 def _stats() -> Any:
-    """Return what sends metrics in this process: set up by Airflow, or here where Airflow does not."""
+    """Return this process's metrics client, initializing it if Airflow has not."""
     if not HAS_TASK_METRICS:
         from airflow.stats import Stats
 
@@ -90,7 +90,7 @@ def _stats() -> Any:
 
 
 def _of_tasks() -> Any:
-    """Return the SDK's metrics where the task runner has set them up."""
+    """Return the task SDK's metrics client if the task runner has initialized it."""
     from airflow.sdk.observability import stats
 
     return getattr(stats, "Stats", stats) if _is_set_up(stats) else None
@@ -112,7 +112,7 @@ def _is_set_up(stats: Any) -> bool:
 
 
 def _set_up(stats: Any) -> None:
-    """Do as Airflow's scheduler does: the api-server of 3.2 does not."""
+    """Initialize metrics as the scheduler does, because the API server of Airflow 3.2 does not."""
     from airflow.configuration import conf
     from airflow.observability.metrics import stats_utils
 

@@ -1,7 +1,7 @@
-"""Spans of OpenTelemetry, where Airflow or the deployment has set up somewhere to send them to.
+"""Emit OpenTelemetry spans if a tracer provider is configured.
 
-Airflow 3.2 and later set the global tracer provider where ``[traces] otel_on`` is true; 3.1 keeps one of its
-own. Where there is neither, nothing of OpenTelemetry is even imported.
+With ``[traces] otel_on``, Airflow 3.2 and later set the global provider, and 3.1 uses a private one. Without
+a provider, OpenTelemetry is not imported.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _NAME = "airflow_handoff"
 
 
 def recording() -> bool:
-    """Say whether this process has somewhere to send spans to."""
+    """Return whether this process exports spans."""
     return _provider() is not None
 
 
@@ -36,12 +36,12 @@ def begin(
     start: datetime | None = None,
     attributes: Attributes | None = None,
 ) -> Any:
-    """Begin a span.
+    """Start a span.
 
-    :param carrier: the parent, as Airflow keeps it of a task instance; the current span where left out.
-    :param links: ``traceparent`` of other spans.
-    :param start: when it began, if not now.
-    :returns: an OpenTelemetry ``Span``; ``None`` where nobody records, or that has failed.
+    :param carrier: The task instance's trace context. Defaults to the current span.
+    :param links: The ``traceparent`` values of related spans.
+    :param start: The start time. Defaults to now.
+    :returns: An OpenTelemetry ``Span``, or ``None`` if tracing is disabled or failed.
     """
     try:
         provider = _provider()
@@ -57,7 +57,7 @@ def begin(
             attributes=dict(attributes or {}),
         )
     except Exception:
-        log.warning("The span %s could not be begun", name, exc_info=True)
+        log.warning("The span %s could not be started", name, exc_info=True)
         return None
 
 
@@ -70,9 +70,9 @@ def event(span: Any, name: str, attributes: Attributes | None = None, at: dateti
 def end(
     span: Any, attributes: Attributes | None = None, *, at: datetime | None = None, error: str | None = None
 ) -> None:
-    """End a span of :func:`begin` and send it; never raises.
+    """End and export a span. Never raises.
 
-    :param error: a word for why the task fails; ``None`` where it does not.
+    :param error: An error code, if the task failed.
     """
     if span is None:
         return
@@ -84,7 +84,7 @@ def end(
             span.set_status(Status(StatusCode.ERROR, error))
         span.end(None if at is None else nanoseconds(at))
         flush = getattr(_provider(), "force_flush", None)
-        # The processes of tasks end without a last word; those of 3.2 and later flush once more themselves.
+        # On Airflow 3.1, task processes exit without flushing their spans.
         if flush is not None and not HAS_GLOBAL_TRACER:
             flush(5_000)
     except Exception:
@@ -92,7 +92,7 @@ def end(
 
 
 def environment(span: Any) -> dict[str, str]:
-    """Return the variables that tell a program its parent span: ``TRACEPARENT``, ``TRACESTATE``."""
+    """Return the ``TRACEPARENT`` and ``TRACESTATE`` environment variables for a child process."""
     if span is None:
         return {}
     from opentelemetry import trace
@@ -104,7 +104,7 @@ def environment(span: Any) -> dict[str, str]:
 
 
 def current() -> str | None:
-    """Return the ``traceparent`` of the span that this code runs in; ``None`` where there is none."""
+    """Return the ``traceparent`` of the current span, if there is one."""
     if not recording():
         return None
     from opentelemetry import trace
@@ -118,7 +118,7 @@ def current() -> str | None:
 
 
 def nanoseconds(at: datetime) -> int:
-    """Return a time as OpenTelemetry counts it."""
+    """Convert a datetime to nanoseconds since the epoch."""
     return int(at.timestamp() * 1_000_000) * 1_000
 
 
@@ -135,7 +135,7 @@ def _provider() -> Any:
 
 @functools.lru_cache(maxsize=1)
 def _airflows_own(pid: int) -> Any:
-    """Return a provider as Airflow 3.1 makes them, anew in each process: a fork has no sender's thread."""
+    """Create an Airflow 3.1 tracer provider per process, because a fork loses the exporter thread."""
     from airflow.configuration import conf
 
     if not conf.getboolean("traces", "otel_on", fallback=False):
@@ -145,7 +145,7 @@ def _airflows_own(pid: int) -> Any:
         trace: Any = importlib.import_module("airflow.traces.tracer")
         return made.get_otel_tracer_for_task(trace.Trace).get_otel_tracer_provider()
     except Exception:
-        log.warning("Airflow's tracer could not be set up: nothing is traced", exc_info=True)
+        log.warning("Tracing is disabled because Airflow's tracer could not be set up", exc_info=True)
         return None
 
 

@@ -1,1 +1,1 @@
-"""The only room that knows Airflow's versions and private paths, one module per seam."""
+"""Feature flags and shims for the differences between Airflow versions."""

@@ -1,4 +1,4 @@
-"""The seam to the ``airflow`` command line, to which a provider can add commands since Airflow 3.2."""
+"""Add ``airflow handoff`` to the Airflow CLI (Airflow 3.2 and later)."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from typing import Any
 
 
 def airflow_commands() -> list[Any]:
-    """Return ``airflow handoff``: everything behind it goes to the ``handoff`` command unread.
+    """Return a command that forwards its arguments to ``handoff``.
 
-    Airflow calls this for every ``airflow`` command, so nothing of ours is imported before the command runs.
+    Airflow calls this for every CLI invocation, so the implementation is imported lazily.
     """
     from airflow.cli.cli_config import ActionCommand, Arg, lazy_load_command
 
@@ -18,12 +18,12 @@ def airflow_commands() -> list[Any]:
         ("arguments",),
         nargs=argparse.REMAINDER,
         metavar="COMMAND ...",
-        help="a command of `handoff` and its options; `airflow handoff help` lists the commands",
+        help="A Handoff command and its options. Run `airflow handoff help` to list the commands",
     )
     return [
         ActionCommand(
             name="handoff",
-            help="Answer requests to people; check language SDKs",
+            help="Manage human-in-the-loop requests and non-Python tasks",
             func=lazy_load_command("airflow_handoff.cli.run_in_airflow"),
             args=(everything,),
         )

@@ -1,4 +1,4 @@
-"""Airflow's control-flow exceptions, wherever the installed version keeps them."""
+"""Airflow's control-flow exceptions, whose module depends on the version."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ try:
         DownstreamTasksSkipped,
         TaskDeferred,
     )
-except ImportError:  # Airflow 3.1 still has them in the core's own module.
+except ImportError:  # Airflow 3.1
     from airflow.exceptions import (  # type: ignore[attr-defined,no-redef]
         AirflowException,
         AirflowFailException,

@@ -1,4 +1,4 @@
-"""Reading a task's ``params``: which are the task's own, and what each of them says."""
+"""Separate a task's ``params`` from those of its Dag, and inspect them."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ if TYPE_CHECKING:
 def own_params(params: Mapping[str, Any] | None, dag: DAG | None, given: Collection[str]) -> dict[str, Param]:
     """Return the params of the task itself, without those that Airflow has merged in from the Dag.
 
-    Since Airflow 3.2 each param says where it comes from. Before, a param that was not *given* to the task
-    and equals the Dag's is taken for the Dag's.
+    Airflow 3.2 and later record each param's source. On 3.1, a param belongs to the Dag if it is not in
+    *given* and equals the Dag's param.
 
-    :param params: as the constructor got them.
-    :param given: names that the Dag author passed to the task.
+    :param params: The merged params that the constructor received.
+    :param given: The names that the Dag author passed to the task.
     """
     merged = params if isinstance(params, ParamsDict) else ParamsDict(dict(params or {}))
     entries = {name: merged.get_param(name) for name in merged}
@@ -43,10 +43,9 @@ def _same(one: Param, other: Param) -> bool:
 
 
 def refuse_value(name: str, schema: Mapping[str, Any], value: Any, reason: str) -> NoReturn:
-    """Raise what Airflow raises for a value that breaks the schema of a param.
+    """Raise Airflow's ``ParamValidationError`` for an invalid value.
 
-    :param reason: says what is wrong, where Airflow would take the value.
-    :raises ParamValidationError: always.
+    :param reason: The message to use if Airflow's own validation accepts the value.
     """
     from airflow.sdk.definitions._internal.types import NOTSET
 
@@ -56,7 +55,7 @@ def refuse_value(name: str, schema: Mapping[str, Any], value: Any, reason: str) 
 
 
 def has_default(param: Param) -> bool:
-    """Say whether *param* was given a default value, ``None`` included."""
+    """Return whether *param* has a default value, which can be ``None``."""
     from airflow.sdk.definitions._internal.types import NOTSET
 
     return param.value is not NOTSET

@@ -1,4 +1,4 @@
-"""The version switch: how a task leaves its worker until a person has answered, and comes back."""
+"""Suspend a task while it waits for input, using the mechanism of the installed Airflow version."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 #: The method name under which Airflow resumes a task only to fail it.
 FAIL_METHOD = "__fail__"
-#: Seconds for a process to end, its log to be uploaded, and the scheduler to hear of it.
+#: Seconds for a process to exit, upload its log and be reported to the scheduler.
 _NOTICED = 3
 _UNUSABLE = "event payload could not be serialized"
 
@@ -31,17 +31,16 @@ def park(
     kwargs: dict[str, Any],
     timeout: timedelta | None,
 ) -> NoReturn:
-    """Leave the worker until the request is answered or its time is up.
+    """Release the worker until the request is answered or times out.
 
-    On Airflow 3.3 and later the task waits in the state ``awaiting_input``, which needs neither a worker nor
-    a triggerer; before, it defers.
+    The task enters ``awaiting_input`` on Airflow 3.3 and later, and defers on earlier versions.
 
-    :param operator: the task that waits.
-    :param trigger: makes the trigger to wait with; called only where the task defers.
-    :param method_name: the method that gets the event.
-    :param kwargs: JSON values that the method gets besides ``event``.
-    :param timeout: how long to wait; ``None`` waits for ever. A trigger keeps its own time: the timeout of
-        ``defer`` would fail the task without asking it.
+    :param operator: The task to suspend.
+    :param trigger: Creates the trigger. Called only if the task defers.
+    :param method_name: The method to resume with.
+    :param kwargs: JSON values to pass to that method, in addition to ``event``.
+    :param timeout: The timeout, if any. A trigger must enforce it itself, because the timeout of ``defer``
+        fails the task without resuming it.
     """
     if HAS_AWAITING_INPUT:
         from airflow.sdk.exceptions import TaskAwaitingInput
@@ -51,7 +50,7 @@ def park(
 
 
 class _Named:
-    """A trigger of which only the name and the arguments are known here."""
+    """A serialized trigger whose class is not imported."""
 
     def __init__(self, classpath: str, kwargs: Mapping[str, Any]) -> None:
         self._serialized = classpath, dict(kwargs)
@@ -62,12 +61,12 @@ class _Named:
 
 
 def wait_for(classpath: str, kwargs: Mapping[str, Any], *, method_name: str, timeout: Any) -> NoReturn:
-    """Defer to a trigger that is named and not made here.
+    """Defer to a trigger without importing it.
 
-    :param classpath: of the trigger.
-    :param kwargs: its arguments.
-    :param method_name: what the task resumes with.
-    :param timeout: how long to wait; ``None`` waits for ever.
+    :param classpath: The trigger's class path.
+    :param kwargs: The trigger's arguments.
+    :param method_name: The method to resume with.
+    :param timeout: The timeout, if any.
     """
     from airflow_handoff.compat.errors import TaskDeferred
 
@@ -76,14 +75,13 @@ def wait_for(classpath: str, kwargs: Mapping[str, Any], *, method_name: str, tim
 
 
 def settle_time(*, rescheduled: bool = False) -> timedelta:
-    """Return how long a park must have stood before the task may go on: ``[handoff] settle_seconds``.
+    """Return the minimum time between suspending and resuming a task (``[handoff] settle_seconds``).
 
-    Until then the scheduler may not have seen the end of the process that parked, and would fail a task that
-    is queued again. Where Airflow does not, the default counts as 0: it stands in each ``airflow.cfg`` that
-    Airflow has made, so that only another number was chosen by somebody. Else the default grows with the time
-    after which Airflow's worker may notice the end of a process.
+    Before Airflow 3.4, the scheduler fails a task that is queued again before its previous process is
+    reported as finished. The default therefore grows with the worker's heartbeat interval. On later versions,
+    the default means no delay. It is recognized by value, because Airflow writes it to ``airflow.cfg``.
 
-    :param rescheduled: whether the task is put off and not answered: that is as fatal on every version.
+    :param rescheduled: Whether the task is being rescheduled, which needs the delay on every version.
     """
     from airflow.configuration import conf
 
@@ -101,9 +99,9 @@ def notifier_timeout() -> float:
 
 
 def unusable_answer(next_method: str, next_kwargs: Mapping[str, Any] | None) -> str | None:
-    """Say what Airflow said of an answer that it could record but not hand over; ``None`` for other resumes.
+    """Return the error if Airflow stored an answer but could not pass it to the task, or else ``None``.
 
-    Such a task is resumed under ``__fail__``, without its kwargs, though nothing is wrong with it.
+    Airflow resumes such a task with ``__fail__`` and without its kwargs.
     """
     error = (next_kwargs or {}).get("error")
     if next_method == FAIL_METHOD and isinstance(error, str) and _UNUSABLE in error:
@@ -112,15 +110,14 @@ def unusable_answer(next_method: str, next_kwargs: Mapping[str, Any] | None) -> 
 
 
 class TookTooLong(BaseException):
-    """Something was interrupted; no ``Exception``, which a loop that tries again would catch."""
+    """A timeout. It is not an ``Exception``, so that retry loops do not catch it."""
 
 
 @contextmanager
 def at_most(seconds: float) -> Iterator[None]:
-    """Interrupt what takes longer.
+    """Limit the duration of a block. This works only in the main thread, where tasks run.
 
-    :raises TookTooLong: in the middle of it. Only the main thread of a process can be interrupted; tasks run
-        there.
+    :raises TookTooLong: If the block exceeds the limit.
     """
     if not hasattr(signal, "setitimer") or threading.current_thread() is not threading.main_thread():
         yield
@@ -140,9 +137,9 @@ def at_most(seconds: float) -> Iterator[None]:
 
 @contextmanager
 def execution_timeout_paused() -> Iterator[None]:
-    """Stop the clock of ``execution_timeout`` for a while; it goes on with what was left.
+    """Pause the ``execution_timeout`` timer for the duration of a block.
 
-    The task runner keeps that clock in the process's real-time interval timer, on all versions.
+    The task runner uses the process's real-time interval timer on every version.
     """
     if not hasattr(signal, "setitimer"):
         yield
@@ -153,6 +150,6 @@ def execution_timeout_paused() -> Iterator[None]:
         yield
     finally:
         if left:
-            # Somebody may have used the alarm in between.
+            # The block might have replaced the handler.
             signal.signal(signal.SIGALRM, handler)
             signal.setitimer(signal.ITIMER_REAL, left)

@@ -1,4 +1,4 @@
-"""The standard provider's human-in-the-loop classes, as far as they are installed."""
+"""The standard provider's HITL classes, with fallbacks if it is not installed."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ try:
 except ImportError:
 
     class HITLTriggerEventError(Exception):  # type: ignore[no-redef]
-        """Stands in where the standard provider is not installed."""
+        """A fallback for when the standard provider is not installed."""
 
     class HITLTimeoutError(HITLTriggerEventError):  # type: ignore[no-redef]
-        """Stands in where the standard provider is not installed."""
+        """A fallback for when the standard provider is not installed."""
 
     class HITLRejectException(AirflowException):  # type: ignore[no-redef]
-        """Stands in where the standard provider is not installed."""
+        """A fallback for when the standard provider is not installed."""
 
 
 try:
@@ -42,23 +42,23 @@ __all__ = [
 ]
 
 _MODULE = "airflow.providers.standard.operators.hitl"
-#: Our operators by the name of the standard operator that each stands for.
+#: Handoff's operators, by the name of the standard operator that each replaces.
 OURS: dict[str, type] = {}
 
 
 def request_input() -> Any:
-    """Return the standard provider's own function, which asks inside a ``@task`` on Airflow 3.4 and later.
+    """Return the standard provider's ``request_input`` function.
 
-    :raises AttributeError: where there is none.
+    :raises AttributeError: If the installed version does not have it.
     """
     return importlib.import_module(_MODULE).request_input
 
 
 def register_virtual_subclasses(*, load: bool) -> bool:
-    """Let the standard operators' ``isinstance`` checks accept ours.
+    """Register Handoff's operators as virtual subclasses of the standard operators.
 
-    :param load: import the standard operators for it; otherwise do it only if they are imported already.
-    :returns: whether it was done.
+    :param load: Whether to import the standard operators if they are not imported yet.
+    :returns: Whether the classes were registered.
     """
     if load:
         try:

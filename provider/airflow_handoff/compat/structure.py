@@ -1,4 +1,4 @@
-"""The classes of a Dag's parts that Airflow does not export, for checks and annotations."""
+"""Private Airflow classes for Dag structure, and parse-time validation of mapped operators."""
 
 from __future__ import annotations
 
@@ -21,43 +21,45 @@ __all__ = [
     "checked_partial",
 ]
 
-#: Checks what is mapped at once, and returns the check for the time when the Dag is complete.
-Look = Callable[[Any, bool], Callable[[MappedOperator], None]]
+#: Validates the mapped arguments, and returns a second check to run when the Dag is complete.
+Validator = Callable[[Any, bool], Callable[[MappedOperator], None]]
 
 
 class CheckedPartial(OperatorPartial):
-    """An operator that is about to be mapped; what it is mapped over is checked when the Dag is parsed."""
+    """A partial operator whose mapped arguments are validated at parse time."""
 
-    look: Look
+    validator: Validator
 
     def expand(self, **mapped_kwargs: Any) -> MappedOperator:
         """Map over lists; see Airflow's ``expand``."""
-        in_dag = self._looked_at(mapped_kwargs, True)
+        in_dag = self._validate(mapped_kwargs, True)
         return _when_dag_is_complete(super().expand(**mapped_kwargs), in_dag)
 
     def expand_kwargs(self, kwargs: Any, *, strict: bool = True) -> MappedOperator:
         """Map over dictionaries of arguments; see Airflow's ``expand_kwargs``."""
-        in_dag = self._looked_at(kwargs, strict)
+        in_dag = self._validate(kwargs, strict)
         return _when_dag_is_complete(super().expand_kwargs(kwargs, strict=strict), in_dag)
 
-    def _looked_at(self, mapped: Any, strict: bool) -> Callable[[MappedOperator], None]:
-        self._expand_called = True  # also where the look raises: "never mapped" would be a second complaint
-        return self.look(mapped, strict)
+    def _validate(self, mapped: Any, strict: bool) -> Callable[[MappedOperator], None]:
+        self._expand_called = True  # Suppress the "never mapped" warning even if validation raises.
+        return self.validator(mapped, strict)
 
 
-def checked_partial(begun: OperatorPartial, look: Look) -> CheckedPartial:
-    """Let *look* see what *begun* will be mapped over."""
-    begun._expand_called = True
-    checked = CheckedPartial(operator_class=begun.operator_class, kwargs=begun.kwargs, params=begun.params)
-    checked.look = look
+def checked_partial(partial: OperatorPartial, validator: Validator) -> CheckedPartial:
+    """Add validation to a partial operator."""
+    partial._expand_called = True
+    checked = CheckedPartial(
+        operator_class=partial.operator_class, kwargs=partial.kwargs, params=partial.params
+    )
+    checked.validator = validator
     return checked
 
 
 def _when_dag_is_complete(task: MappedOperator, check: Callable[[MappedOperator], None]) -> MappedOperator:
     """Call *check* with a mapped task when its Dag is complete.
 
-    Airflow then resolves the template files of every task; a mapped one is of Airflow's own class, so the
-    check is put before that method of this one instance.
+    Airflow resolves the template files of every task at that point. A mapped task's class belongs to Airflow,
+    so the method is wrapped on the instance.
     """
     resolve = task.resolve_template_files
 

@@ -1,7 +1,6 @@
-"""The triggerer's channel to its supervisor: read a request's answer and record a timeout's default.
+"""Read answers and record timeout defaults through the triggerer's supervisor.
 
-On every Airflow version the process that runs triggers asks its supervisor, which runs the execution API in
-its own process. The channel is awaited directly; a detour through a thread costs as much again.
+The channel is awaited directly, because calling it through a thread would double the cost of a poll.
 """
 
 from __future__ import annotations
@@ -18,9 +17,9 @@ from airflow_handoff.exceptions import HandoffError
 
 @dataclass(frozen=True)
 class StoredAnswer:
-    """The answer as a request's row holds it.
+    """An answer from the ``hitl_detail`` table.
 
-    :param responded_by_user: ``{"id", "name"}`` of the person, ``None`` for a timeout's default.
+    :param responded_by_user: The user's ``id`` and ``name``, or ``None`` for a timeout default.
     """
 
     chosen_options: list[str]
@@ -50,10 +49,10 @@ async def read_answer(ti_id: UUID) -> StoredAnswer | None:
 async def record_default(
     ti_id: UUID, options: Sequence[str], params_input: dict[str, Any]
 ) -> StoredAnswer | None:
-    """Answer a request with its default, in nobody's name.
+    """Store a request's default answer, without a respondent.
 
-    :raises AlreadyAnswered: when a person was faster.
-    :raises RequestGone: when the request does not exist.
+    :raises AlreadyAnswered: If a user answered first.
+    :raises RequestGone: If the request does not exist.
     """
     from airflow.sdk.execution_time.comms import UpdateHITLDetail
 
@@ -69,7 +68,7 @@ async def _ask(message: Any) -> Any:
     try:
         if hasattr(channel, "asend"):
             return await channel.asend(message)
-        # dag.test of Airflow 3.1 and 3.2 runs triggers on a channel that only knows the blocking way.
+        # On Airflow 3.1 and 3.2, dag.test provides only a blocking channel.
         return await asyncio.to_thread(channel.send, message)
     except AirflowRuntimeError as error:
         detail: Any = error.error.detail

@@ -1,7 +1,7 @@
-"""The trigger that waits for a person where Airflow has no state for it (Airflow 3.1 and 3.2).
+"""The trigger that waits for an answer on Airflow 3.1 and 3.2.
 
-Keyword-compatible with the standard provider's ``HITLTrigger``, with the same events. All triggers of a
-triggerer share one bounded loop, so that many waiting tasks cost little.
+It has the same arguments and events as the standard provider's ``HITLTrigger``. All instances in a triggerer
+share one rate-limited polling loop.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ from airflow_handoff.triggers.polling import Pace, poller  # noqa: E402
 log = logging.getLogger(__name__)
 
 _GONE_LIMIT = 10
-#: Seconds between two reads of a request whose answer the api-server resumes at once.
+#: The fallback polling interval in seconds, used if the API server resumes tasks itself.
 SAFETY_NET = 300.0
-#: An answer that lies unread for so many seconds has not been resumed by the api-server.
+#: An answer older than this many seconds shows that the API server did not resume its task.
 NOT_RESUMED = 20.0
 
 
 def configured_pace() -> Pace:
-    """Return the pace of this triggerer as ``[handoff]`` configures it."""
+    """Return the polling settings from ``[handoff]``."""
     return Pace(
         shortest=settings.number("poke_interval"),
         longest=settings.number("poke_interval_max"),
@@ -49,7 +49,7 @@ def _utcnow() -> datetime:
 
 @dataclass
 class _Question:
-    """One waiting request, as the poll loop sees it."""
+    """A pending request in the polling loop."""
 
     ti_id: UUID
     defaults: list[str] | None
@@ -65,7 +65,7 @@ class _Question:
         return (self.timeout_datetime - _utcnow()).total_seconds()
 
     async def read(self) -> dict[str, Any] | None:
-        """Look for the answer; past the timeout, an answer that is there still wins over the default."""
+        """Poll for the answer, which takes precedence over the default even after the timeout."""
         left = self.seconds_left()
         try:
             stored = await channel.read_answer(self.ti_id)
@@ -87,7 +87,7 @@ class _Question:
     async def _time_out(self) -> dict[str, Any] | None:
         if self.defaults is None:
             return {
-                "error": "The response timeout has passed and nobody has answered.",
+                "error": "The response timeout expired without an answer.",
                 "error_type": "timeout",
             }
         try:
@@ -97,15 +97,15 @@ class _Question:
         return None if stored is None else _answered(stored)
 
     def read_failed(self, error: Exception, failures: int) -> None:
-        """Say once that reading fails; it goes on at a slower pace."""
+        """Log the first of consecutive polling errors."""
         if failures == 1:
-            log.warning("Could not look for an answer, will go on trying: %s", error)
+            log.warning("Polling for an answer failed and will be retried: %s", error)
 
     def read_hangs(self, seconds: float) -> None:
-        """Say that Airflow has not answered; only this request waits for it."""
+        """Log that a poll is stuck."""
         log.warning(
-            "Airflow has not said within %.0f s whether there is an answer: this request waits for that, "
-            "all others are looked at as before. If it stays so, restart the triggerer.",
+            "Polling for an answer did not return within %.0f s. Other requests are not affected. "
+            "If this persists, restart the triggerer.",
             seconds,
         )
 
@@ -113,31 +113,30 @@ class _Question:
 def _answered(stored: channel.StoredAnswer) -> dict[str, Any]:
     params: Any = stored.params_input
     if json_problems(params):
-        # Airflow's serialization would choke on it for ever; the operator reads text and refuses it.
+        # Airflow could never serialize this event. Send a string, which the operator reports as invalid.
         params = json.dumps(params)
     return {
         "chosen_options": stored.chosen_options,
         "params_input": params,
         "responded_at": stored.responded_at,
         "responded_by_user": stored.responded_by_user,
-        # Nobody's answer is the timeout's default, also when an earlier run of this trigger recorded it.
+        # An answer without a user is a timeout default, possibly recorded before this trigger restarted.
         "timedout": stored.responded_by_user is None,
     }
 
 
 class HITLTrigger(BaseTrigger):
-    """Waits until a request is answered or its time is up; does not judge the answer.
+    """Wait until a request is answered or times out. The operator validates the answer.
 
-    :param ti_id: the task instance whose request it is.
-    :param options: as asked; kept for compatibility.
-    :param params: the form's fields; their values go with the default.
-    :param defaults: the options to choose on timeout; ``None`` makes a timeout an error event.
-    :param multiple: as asked; kept for compatibility.
-    :param timeout_datetime: when to stop waiting; ``None`` waits for ever. Naive times are UTC.
-    :param poke_interval: seconds between two reads of a young request; ``[handoff] poke_interval`` where
-        left out.
-    :param resumed_by_server: whether the api-server has said that it resumes answered tasks at once: the
-        reads are then only a safety net, every :data:`SAFETY_NET` seconds.
+    :param ti_id: The task instance ID.
+    :param options: Accepted for compatibility with the standard trigger.
+    :param params: The form fields, whose values are submitted with *defaults*.
+    :param defaults: The options to select on timeout. If ``None``, a timeout produces an error event.
+    :param multiple: Accepted for compatibility with the standard trigger.
+    :param timeout_datetime: The deadline, if any. A naive datetime is in UTC.
+    :param poke_interval: The initial polling interval. Defaults to ``[handoff] poke_interval``.
+    :param resumed_by_server: Whether the API server resumes answered tasks. If so, the trigger polls only
+        every :data:`SAFETY_NET` seconds.
     """
 
     def __init__(
@@ -166,7 +165,7 @@ class HITLTrigger(BaseTrigger):
         self.resumed_by_server = resumed_by_server
 
     def serialize(self) -> tuple[str, dict[str, Any]]:
-        """Return the class path and the arguments, all of them in Airflow's serializable types."""
+        """Return the class path and the arguments."""
         return (
             "airflow_handoff.triggers.hitl.HITLTrigger",
             {
@@ -194,8 +193,8 @@ class HITLTrigger(BaseTrigger):
         event = await poll.wait(question, shortest=self.poke_interval, safety_net=safety_net)
         if safety_net is not None and question.not_resumed and not poll.distrusts:
             log.warning(
-                "This answer has waited for the triggerer, though the api-server said that it resumes tasks: "
-                "the triggerer looks for answers at its usual pace from now on."
+                "The API server did not resume this task after its answer. "
+                "The triggerer is switching to its normal polling rate."
             )
             poll.distrust()
         log.info("%s", _summary(event))
@@ -211,5 +210,5 @@ def _summary(event: dict[str, Any]) -> str:
     if "error" in event:
         return f"Stopped waiting: {event['error']}"
     if event["timedout"]:
-        return f"The response timeout has passed; going on with the default {event['chosen_options']}"
+        return f"The response timeout expired. Using the default {event['chosen_options']}"
     return f"Answered by {event['responded_by_user']['name']} with {event['chosen_options']}"

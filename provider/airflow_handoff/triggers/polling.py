@@ -1,8 +1,7 @@
-"""One loop that reads on behalf of everything that waits in an event loop, at a bounded rate.
+"""A rate-limited polling loop that all pending requests in a triggerer share.
 
-A read costs a triggerer far more than waiting does, so the number of reads a second is what has to be
-bounded, not the number of waiting requests. Whoever has waited longest *for its pace* is read next: a young
-request is read often, an old one seldom, and when there are more than the rate allows all slow down alike.
+Polling dominates the triggerer's CPU time, so the total rate is limited. The request that is most overdue,
+relative to its interval, is polled next. Under load, all requests therefore slow down proportionally.
 """
 
 from __future__ import annotations
@@ -21,27 +20,26 @@ _Result = TypeVar("_Result", covariant=True)
 
 _GROWTH = 15.0
 _JITTER = 0.2
-#: Seconds after which a read that has not returned is told and left to itself.
+#: Seconds after which a poll is reported as stuck and left running in the background.
 HANGS_AFTER = 30.0
-#: While so many reads hang, no other one is begun.
+#: Polling stops while this many polls are stuck.
 MOST_HANGING = 8
-#: Reads a second at most for all that wait only with a safety net, so that a thousand cost next to nothing.
+#: The total rate limit for fallback polls.
 NETS_PER_SECOND = 0.5
-#: Part of a triggerer's time that reads may take. After each of them Airflow looks through all its triggers,
-#: which with a thousand takes longer than the read.
+#: The fraction of a triggerer's time available for polling. This includes Airflow's scan of all triggers
+#: after each poll, which takes longer than the poll if there are a thousand.
 SHARE = 0.08
-#: Seconds of pause for each read at most, however long it took: deadlines wait for it, too.
+#: The maximum pause after a poll in seconds. Longer pauses would delay timeouts.
 LONGEST_PAUSE = 0.5
 
 
 @dataclass(frozen=True)
 class Pace:
-    """How often to read.
+    """Polling settings.
 
-    :param shortest: seconds between two reads of a request that was asked just now.
-    :param longest: seconds between two reads of one that has waited long; in between, a fifteenth of its age.
-    :param per_second: reads a second at most, for all waiting requests together; fewer where they would take
-        more than :data:`SHARE` of the triggerer's time.
+    :param shortest: The interval for a new request, in seconds.
+    :param longest: The maximum interval. Up to this value, the interval is 1/15 of the request's age.
+    :param per_second: The total rate limit, which is reduced if polling exceeds :data:`SHARE`.
     """
 
     shortest: float = 3.0
@@ -49,29 +47,29 @@ class Pace:
     per_second: float = 6.0
 
     def interval(self, age: float, failures: int = 0) -> float:
-        """Return the seconds between two reads.
+        """Return the polling interval in seconds.
 
-        :param age: seconds for which this process has been waiting.
-        :param failures: failed reads since the last good one; each doubles the shortest interval.
+        :param age: Seconds since this process started waiting.
+        :param failures: The number of consecutive errors. Each doubles the minimum interval.
         """
         shortest = max(self.shortest * 2.0 ** min(failures, 16), 0.0)
         return min(max(shortest, age / _GROWTH), max(self.longest, self.shortest))
 
 
 class Request(Protocol[_Result]):
-    """What can be waited for."""
+    """A request that can be polled."""
 
     def seconds_left(self) -> float | None:
-        """Return the seconds until the deadline, negative after it, or ``None`` where there is none."""
+        """Return the seconds until the deadline, which can be negative, or ``None`` without a deadline."""
 
     async def read(self) -> _Result | None:
-        """Look once, and return the outcome or ``None`` to go on waiting."""
+        """Poll once, and return the outcome or ``None`` to keep waiting."""
 
     def read_failed(self, error: Exception, failures: int) -> None:
-        """Hear that a read raised; it is tried again."""
+        """Handle a polling error. The poll is retried."""
 
     def read_hangs(self, seconds: float) -> None:
-        """Hear that a read has not returned; it is waited for, and no other one is begun meanwhile."""
+        """Handle a stuck poll. The request is not polled again until it returns."""
 
 
 @dataclass(eq=False)
@@ -95,9 +93,9 @@ class _Waiting(Generic[T]):
         self.deadline = None if left is None else self.since + left
 
     def plan(self, now: float) -> None:
-        """Set what lies ahead; after a read, a deadline that has passed is not urgent twice."""
+        """Schedule the next poll. An expired deadline gives priority only once."""
         self.interval = max(self.pace.interval(now - self.since, self.failures) * self.spread, 1e-3)
-        # Asked again each time: the deadline is wall-clock time.
+        # Recompute it each time, because the deadline is in wall-clock time.
         left = self.request.seconds_left()
         self.deadline = now + left if left is not None and left > 0 else None
 
@@ -114,10 +112,10 @@ class _Waiting(Generic[T]):
 
 
 class Poller:
-    """Reads for all requests that wait in one event loop; runs only while there are any.
+    """Polls all pending requests of an event loop, and runs only while there are any.
 
-    :param pace: how often to read.
-    :param clock: seconds, monotonic.
+    :param pace: The polling settings.
+    :param clock: A monotonic clock, in seconds.
     """
 
     def __init__(self, pace: Pace, clock: Callable[[], float]) -> None:
@@ -128,19 +126,19 @@ class Poller:
         self._changed = asyncio.Event()
         self._not_before = self._nets_not_before = clock()
         self._hanging: set[asyncio.Task[None]] = set()
-        #: Whether an answer was found that somebody else should have resumed.
+        #: Whether the API server has failed to resume an answered task.
         self.distrusts = False
 
     async def wait(
         self, request: Request[T], *, shortest: float | None = None, safety_net: float | None = None
     ) -> T:
-        """Return the outcome of a request as soon as a read brings one.
+        """Poll a request until it has an outcome, and return that.
 
-        Cancelling the wait never interrupts a read: the loop owns it, and its result is dropped.
+        Cancellation does not interrupt a running poll; its result is discarded.
 
-        :param shortest: seconds; overrides the pace's for this request.
-        :param safety_net: seconds between two reads while somebody else resumes what is answered; more where
-            :data:`NETS_PER_SECOND` is not enough for all.
+        :param shortest: Overrides the initial interval for this request.
+        :param safety_net: The fallback interval to use while the API server resumes tasks, subject to
+            :data:`NETS_PER_SECOND`.
         """
         now = self._clock()
         pace = self._pace if shortest is None else replace(self._pace, shortest=shortest)
@@ -153,7 +151,7 @@ class Poller:
             copy_context(),
             pace,
             since=now,
-            # The first read comes somewhere within the first interval, so that a restart is no stampede.
+            # Randomize the first poll to spread the load after a restart.
             last=now - random.uniform(0.2, 1.0) * pace.shortest,  # noqa: S311
             net=net,
         )
@@ -167,7 +165,7 @@ class Poller:
             self._changed.set()
 
     def distrust(self) -> None:
-        """Read for everybody at the usual pace from now on: nobody else resumes what is answered."""
+        """Switch all requests from fallback polling to normal polling."""
         self.distrusts = True
         now = self._clock()
         for waiting in self._waiting:
@@ -176,13 +174,13 @@ class Poller:
         self._changed.set()
 
     def _lift(self, waiting: _Waiting[Any]) -> None:
-        """Read for one request at the usual pace from now on."""
+        """Switch one request to normal polling."""
         waiting.pace = self._pace
         waiting.net = False
 
     def _ensure_running(self) -> None:
         if self._waiting and (self._task is None or self._task.done()):
-            # An empty context: the loop serves many tasks and must not log in the name of the first.
+            # Use an empty context, so that the shared loop does not write to the first task's log.
             self._task = Context().run(self._start)
             self._task.add_done_callback(self._ended)
 
@@ -190,7 +188,7 @@ class Poller:
         return asyncio.create_task(self._run(), name="handoff-poller")
 
     def _ended(self, task: asyncio.Task[None]) -> None:
-        # Whatever ended the loop, nobody who still waits is forgotten.
+        # Restart the loop if it stopped while requests are pending.
         loop = asyncio.get_running_loop()
         if self._waiting and not loop.is_closed():
             loop.call_later(1.0, self._ensure_running)
@@ -204,7 +202,7 @@ class Poller:
                 continue
             able = [waiting for waiting in self._waiting if not waiting.hangs]
             if not able or len(self._hanging) >= MOST_HANGING:
-                # Each read would only join them; one that returns sets the event.
+                # New polls would get stuck too. A poll that returns sets the event.
                 await self._changed.wait()
                 continue
             due = [waiting for waiting in able if waiting.due(self._nets_not_before) <= now]
@@ -216,14 +214,14 @@ class Poller:
     async def _sleep(self, seconds: float) -> None:
         try:
             await asyncio.wait_for(self._changed.wait(), seconds)
-        except asyncio.TimeoutError:  # the builtin one only from Python 3.11 on
+        except asyncio.TimeoutError:  # Differs from the builtin on Python 3.10.
             return
 
     async def _read_up_to_two(self, chosen: list[_Waiting[Any]]) -> None:
-        """Read for the first, and for the second of two that are due, then plan the pause after them.
+        """Poll up to two requests, then schedule the next pause.
 
-        The second read follows at once: only so it takes as long as a read takes the triggerer, what Airflow
-        does after the first included.
+        The second poll starts immediately, so its duration includes Airflow's work after the first and
+        measures the full cost of a poll.
         """
         began = before = self._clock()
         reads = 0
@@ -242,7 +240,7 @@ class Poller:
         self._not_before = began + reads * pause
 
     async def _read(self, waiting: _Waiting[Any]) -> None:
-        """Read for one request; leave a read that does not return to itself, never cancelled."""
+        """Poll one request, leaving the poll running in the background if it gets stuck."""
         reading = asyncio.create_task(self._read_once(waiting))
         self._hanging.add(reading)
         reading.add_done_callback(self._hanging.discard)
@@ -265,7 +263,7 @@ class Poller:
         waiting.last = self._clock()
         left = waiting.request.seconds_left()
         if waiting.net and left is not None and left <= 0:
-            # Nobody else ends what has timed out: a read that failed is tried again soon.
+            # Only the trigger handles timeouts, so a failed poll must be retried soon.
             self._lift(waiting)
         waiting.plan(waiting.last)
         if waiting.hangs:
@@ -277,9 +275,9 @@ _pollers: WeakKeyDictionary[asyncio.AbstractEventLoop, Poller] = WeakKeyDictiona
 
 
 def poller(pace: Callable[[], Pace]) -> Poller:
-    """Return the running event loop's one poller.
+    """Return the poller of the running event loop.
 
-    :param pace: asked once, when the loop's first request waits.
+    :param pace: Called once, when the poller is created.
     """
     loop = asyncio.get_running_loop()
     if loop not in _pollers:
