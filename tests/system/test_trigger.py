@@ -55,7 +55,7 @@ def test_case_deadline_race_and_default_replayed_while_nobody_looks(stack):
         return
     # What the trigger says is told to the task it waits for.
     assert "Answered by alice with ['yes']" in stack.task_log("trigger_restart", RUN_ID, "answered")
-    assert "going on with the default ['no']" in stack.task_log("trigger_restart", RUN_ID, "late")
+    assert "default ['no']" in stack.task_log("trigger_restart", RUN_ID, "late")
 
 
 def _scheduler_seen_at(stack):

@@ -265,7 +265,7 @@ def test_failing_reads_are_logged_once(row: Row, caplog: pytest.LogCaptureFixtur
     with caplog.at_level(logging.INFO, "airflow_handoff.triggers.hitl"):
         answered_after(row, 1, a_trigger())
     assert [r.getMessage() for r in caplog.records if r.levelno >= logging.WARNING] == [
-        "Could not look for an answer, will go on trying: the server is away"
+        "Polling for an answer failed and will be retried: the server is away"
     ]
 
 
@@ -338,4 +338,4 @@ def test_a_trigger_is_a_safety_net_where_the_api_server_resumes(row: Row, caplog
         assert (await again)["chosen_options"] == ["no"]
 
     run(scenario())
-    assert "has waited for the triggerer" in caplog.text
+    assert "did not resume" in caplog.text
