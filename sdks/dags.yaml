@@ -1,46 +1,47 @@
-# What a Dag and its tasks can say about themselves where they are written in another language than Python.
-# scripts/generate.py makes each SDK's options of it. The names are those of Airflow's own arguments; `key` is that of
-# Airflow's schema of serialized Dags where it differs. Moments and durations are numbers of seconds there.
+# The options of native Dags and their tasks, from which scripts/generate.py generates the code of each SDK.
+# The names are Airflow's argument names. `key` is the name in a serialized Dag, if it differs.
+# Timestamps and durations are serialized as seconds.
 dag:
-  description: {type: text, says: "Shown beside the Dag's name."}
-  display_name: {type: text, key: dag_display_name, says: "Shown in place of the Dag's id."}
-  doc_md: {type: text, says: "Markdown, shown on the Dag's page."}
-  tags: {type: texts, says: "Words by which people find the Dag."}
-  start_date: {type: moment, says: "No run is scheduled for a time before this one."}
-  end_date: {type: moment, says: "No run is scheduled for a time after this one."}
-  catchup: {type: flag, says: "Whether runs that were missed since the start date are made up for."}
-  max_active_runs: {type: count, says: "How many runs may go on at once."}
-  max_active_tasks: {type: count, says: "How many tasks of one run may go on at once."}
-  max_consecutive_failed_dag_runs: {type: count, says: "After so many failed runs in a row the Dag is paused."}
-  dagrun_timeout: {type: duration, says: "How long a run may take."}
-  fail_fast: {type: flag, says: "Whether the first failure ends the run."}
-  is_paused_upon_creation: {type: flag, says: "Whether the Dag is paused when Airflow sees it for the first time."}
+  description: {type: text, says: "The description that is shown next to the Dag's name."}
+  display_name: {type: text, key: dag_display_name, says: "The name that the UI shows instead of the Dag ID."}
+  doc_md: {type: text, says: "Markdown documentation for the Dag's page."}
+  tags: {type: texts, says: "Tags for filtering Dags in the UI."}
+  start_date: {type: moment, says: "The earliest time for which a run is scheduled."}
+  end_date: {type: moment, says: "The latest time for which a run is scheduled."}
+  catchup: {type: flag, says: "Whether to schedule the runs that were missed since the start date."}
+  max_active_runs: {type: count, says: "The maximum number of concurrent runs."}
+  max_active_tasks: {type: count, says: "The maximum number of concurrent tasks in one run."}
+  max_consecutive_failed_dag_runs: {type: count, says: "The number of consecutive failed runs after which the Dag is paused."}
+  dagrun_timeout: {type: duration, says: "The maximum duration of a run."}
+  fail_fast: {type: flag, says: "Whether the first task failure stops the run."}
+  is_paused_upon_creation: {type: flag, says: "Whether the Dag is paused when it is first parsed."}
 task:
-  display_name: {type: text, key: _task_display_name, says: "Shown in place of the task's id."}
-  doc_md: {type: text, says: "Markdown, shown on the task's page."}
-  owner: {type: text, says: "Who looks after the task."}
-  queue: {type: text, says: "The queue, which `[sdk] queue_to_coordinator` leads to a coordinator; by default the one of the Dag."}
-  retries: {type: count, says: "How often a failed task is tried again."}
-  retry_delay: {type: duration, says: "How long a retry waits."}
-  max_retry_delay: {type: duration, says: "The longest delay that an exponential backoff comes to."}
-  retry_exponential_backoff: {type: number, says: "The factor by which each delay is longer than the one before."}
-  execution_timeout: {type: duration, says: "How long one try may take."}
-  trigger_rule: {type: text, says: "When the task runs: `all_success`, `one_failed`, `none_failed`, ..."}
-  depends_on_past: {type: flag, says: "Whether the task waits for its success in the run before."}
-  wait_for_downstream: {type: flag, says: "Whether it also waits for the tasks behind that one."}
-  pool: {type: text, says: "The pool that the task takes slots of."}
-  pool_slots: {type: count, says: "How many slots it takes."}
-  priority_weight: {type: count, says: "Tasks of a higher weight start first."}
+  display_name: {type: text, key: _task_display_name, says: "The name that the UI shows instead of the task ID."}
+  doc_md: {type: text, says: "Markdown documentation for the task's page."}
+  owner: {type: text, says: "The owner of the task."}
+  queue: {type: text, says: "The queue, which `[sdk] queue_to_coordinator` maps to a coordinator. Defaults to the Dag's queue."}
+  retries: {type: count, says: "How many times a failed task is retried."}
+  retry_delay: {type: duration, says: "The delay before a retry."}
+  max_retry_delay: {type: duration, says: "The maximum delay with exponential backoff."}
+  retry_exponential_backoff: {type: number, says: "The factor by which the delay grows with each retry."}
+  execution_timeout: {type: duration, says: "The maximum duration of one try."}
+  trigger_rule: {type: text, says: "The condition for running the task, such as `all_success`, `one_failed` or `none_failed`."}
+  depends_on_past: {type: flag, says: "Whether the task must have succeeded in the previous run."}
+  wait_for_downstream: {type: flag, says: "Whether its direct downstream tasks must also have succeeded in the previous run."}
+  pool: {type: text, says: "The pool in which the task runs."}
+  pool_slots: {type: count, says: "The number of pool slots that the task uses."}
+  priority_weight: {type: count, says: "The task's priority. Tasks with a higher weight start first."}
   on_failure_fail_dagrun: {type: flag, says: "Whether the failure of a teardown task fails the run."}
-  max_active_tis_per_dag: {type: count, says: "How many instances may run at once, in all runs."}
-  max_active_tis_per_dagrun: {type: count, says: "How many instances may run at once, in one run."}
-# How Airflow stores the parts of a Dag. Each SDK has a function for each; `$word` is one of its arguments.
+  max_active_tis_per_dag: {type: count, says: "The maximum number of concurrent instances across all runs."}
+  max_active_tis_per_dagrun: {type: count, says: "The maximum number of concurrent instances in one run."}
+# Fragments of a serialized Dag. Each becomes a function in every SDK, and `$word` becomes a parameter.
 stored:
-  # Airflow takes any text for these, and then never runs the task or the Dag.
+  # Airflow accepts any string for these, and then never runs the task or the Dag.
   rules: [all_success, all_failed, all_done, all_done_min_one_success, all_done_setup_success, one_success, one_failed, one_done, none_failed, none_skipped, always, none_failed_min_one_success, all_skipped]
   presets: ["@once", "@continuous", "@hourly", "@daily", "@weekly", "@monthly", "@quarterly", "@yearly"]
   param: {__class: airflow.sdk.definitions.param.Param, default: $value, description: $description, schema: $schema, source: null}
-  task: {task_id: $id, task_type: $kind, _task_module: airflow_handoff_sdk, ui_color: "#fff", ui_fgcolor: "#000", template_fields: [], is_stub: true, downstream_task_ids: $behind}
+  # Any task can call `follow`. The scheduler reads its decision after a clear only with `_can_skip_downstream`.
+  task: {task_id: $id, task_type: $kind, _task_module: airflow_handoff_sdk, ui_color: "#fff", ui_fgcolor: "#000", template_fields: [], is_stub: true, _can_skip_downstream: true, downstream_task_ids: $downstream}
   mapped: {_is_mapped: true, _disallow_kwargs_override: false, _expand_input_attr: op_kwargs_expand_input, op_kwargs_expand_input: {type: dict-of-lists, value: $lists}, partial_kwargs: $options}
   result: {__type: xcomref, __var: {task_id: $id, key: return_value}}
   group: {_group_id: $id, group_display_name: "", prefix_group_id: true, tooltip: "", ui_color: CornflowerBlue, ui_fgcolor: "#000", children: $children, upstream_group_ids: [], downstream_group_ids: [], upstream_task_ids: [], downstream_task_ids: []}

@@ -1,137 +1,194 @@
-# What a task can do, and by which names in each SDK. Both have every line: tests/unit/sdks/test_operations.py
-# fails where a name is gone, or where an SDK has a public name that is on no line.
-- do: register a task
+# Task operations and their names in each SDK. An empty list means that the SDK has no dedicated API.
+# tests/unit/sdks/test_operations.py compares this file with the sources.
+- do: Register a task
   python: [task, Task]
   rust: [Tasks::new, Tasks::task, Tasks::run, Tasks::manifest]
-- do: resume after a deferral
+  go: [New, Tasks.Task, Tasks.Run, Typed, Returning, WithArguments]
+- do: Resume after a deferral
   python: [Task.resume]
   rust: [Tasks::resume]
-- do: decide about errors
+  go: [Tasks.Resume]
+- do: Set a retry policy
   python: [Task.retry_policy, Retry, Fail]
   rust: [Tasks::retry_policy, Decision]
-- do: skip
+  go: [Tasks.RetryPolicy]
+- do: Skip the task
   python: [Skip]
   rust: [TaskError::skip]
-- do: fail for good
+  go: [Skip]
+- do: Fail without retries
   python: [Fail]
   rust: [TaskError::fail]
-- do: fail with a text
+  go: [Fail]
+- do: Fail with a message
   python: [SdkError]
-  rust: [TaskError::message]
-- do: retry, also after a delay of its own
+  rust: [TaskError::message, Fallible, TaskError::boxed]
+  go: [Function]
+- do: Retry, optionally with a custom delay
   python: [Retry]
   rust: [TaskError::retry, TaskError::retry_after]
-- do: wait for a trigger, with moments and durations among its arguments
+  go: [Retry, RetryAfter]
+- do: Defer to a trigger
   python: [defer]
   rust: [Context::defer, Defer::new, Defer::trigger_kwargs, Defer::kwargs, Defer::timeout, Defer::until, Defer::for_duration, TriggerMoment, TriggerDuration]
-- do: see that the trigger failed
+  go: [Defer, DeferUntil]
+- do: Detect a failed trigger
   python: [TriggerFailed]
   rust: [TriggerFailed]
-- do: run again at a moment or after a delay
+  go: [ErrTriggerFailed]
+- do: Reschedule
   python: [reschedule]
   rust: [Context::reschedule, When]
-- do: ask a person, with a form
+  go: [Reschedule]
+- do: Request human input
   python: [ask_human]
   rust: [Context::ask_human, Question::new, Question::options, Question::body, Question::defaults, Question::multiple, Question::field, Question::form, Question::assigned_to, Question::timeout, Field::new, Field::value, Field::description, Field::schema]
-- do: read the answer
+  go: [Context.AskHuman, Question]
+- do: Read the answer
   python: [Answer, Answer.choice]
   rust: [Answer, Answer::choice, Answer::field]
-- do: see that nobody answered
+  go: [Answer, Answer.Choice]
+- do: Detect a request that timed out
   python: [HumanTimeout]
   rust: [HumanTimeout]
-- do: find the context
+  go: [ErrFail]
+- do: Get the context
   python: [Context, current_context]
   rust: [Context]
-- do: know the run
+  go: [Context]
+- do: Identify the task instance
   python: [Context.ti_id, Context.dag_id, Context.task_id, Context.run_id, Context.try_number, Context.max_tries, Context.map_index, Context.should_retry, Context.reschedule_count, Context.dag_run, Context.logical_date]
   rust: [Context::ti_id, Context::dag_id, Context::task_id, Context::run_id, Context::try_number, Context::max_tries, Context::map_index, Context::should_retry, Context::reschedule_count, Context::dag_run, Context::logical_date]
-- do: read the configuration of the run
+  go: [Context]
+- do: Read the run's conf
   python: [Context.conf]
   rust: [Context::conf]
-- do: read all that the supervisor said
+  go: []
+- do: Read the startup message
   python: [Context.startup]
   rust: [Context::startup]
-- do: read an XCom, of an instance, of another run, of earlier runs
+  go: [Context.Startup]
+- do: Pull an XCom
   python: [XComs.pull]
   rust: [Context::xcom, XCom::get, XCom::key, XCom::map_index, XCom::run, XCom::include_prior_dates]
-- do: read the XComs of all instances
+  go: [Pull, Context.XComInto, Context.XCom]
+- do: Pull the XComs of all mapped instances
   python: [XComs.pull_all]
   rust: [XCom::all]
-- do: write an XCom
+  go: []
+- do: Push an XCom
   python: [XComs.push, XComs.push_result]
   rust: [Context::push]
-- do: remove an XCom
+  go: [Context.Push]
+- do: Delete an XCom
   python: [XComs.delete]
   rust: [Context::delete_xcom]
-- do: read a variable
+  go: []
+- do: Read a variable
   python: [Variables.get]
   rust: [Context::variable, Context::variable_if_set]
-- do: read a variable as JSON
+  go: [Context.Variable]
+- do: Read a JSON variable
   python: [Variables.get]
   rust: [Context::variable_json, Context::variable_json_if_set]
-- do: write a variable, as text or JSON
+  go: []
+- do: Set a variable
   python: [Variables.set]
   rust: [Context::set_variable, Context::set_variable_json]
-- do: remove a variable
+  go: [Context.SetVariable]
+- do: Delete a variable
   python: [Variables.delete]
   rust: [Context::delete_variable]
-- do: list variables
+  go: [Context.DeleteVariable]
+- do: List variables
   python: [Variables.keys]
   rust: [Context::variable_keys]
-- do: read a connection
+  go: []
+- do: Read a connection
   python: [Context.connection, Connection]
   rust: [Context::connection, ConnectionResult]
-- do: read a connection's extra as JSON
+  go: [Context.Connection]
+- do: Parse a connection's extra
   python: [Connection.extra_json]
   rust: [ConnectionResult::extra_json]
-- do: keep values with the task, until a moment
+  go: []
+- do: Use the task state store
   python: [Context.state, TaskStore.get, TaskStore.set, TaskStore.delete, TaskStore.clear]
   rust: [Context::state, TaskStore::get, TaskStore::set, TaskStore::delete, TaskStore::clear]
-- do: keep values with an asset
+  go: [Context.State, TaskStore]
+- do: Use an asset's state store
   python: [Context.asset_state, AssetStore.get, AssetStore.set, AssetStore.delete, AssetStore.clear]
   rust: [Context::asset_state, AssetStore::get, AssetStore::set, AssetStore::delete, AssetStore::clear]
-- do: look an asset up
+  go: [Context.AssetState, AssetStore]
+- do: Look up an asset
   python: [Assets.get]
   rust: [Context::asset, AssetRef]
-- do: make an asset event, with a partition, through an alias
+  go: []
+- do: Emit an asset event
   python: [Assets.emit]
   rust: [Context::emit, Context::emit_event, Emission::of, Emission::extra, Emission::partition_key, Emission::alias]
-- do: read asset events, by time, through an alias
+  go: [Context.Emit]
+- do: Read asset events
   python: [Assets.events]
   rust: [Context::asset_events, Context::alias_events, AssetEvents::after, AssetEvents::before, AssetEvents::limit, AssetEvents::newest_first, AssetEvents::get]
-- do: hide a value in the log
+  go: [Context.AssetEvents, Context.AliasEvents]
+- do: Mask a secret in the log
   python: [Context.mask_secret]
   rust: [Context::mask_secret]
-- do: name a mapped instance
+  go: []
+- do: Label a mapped instance
   python: [Context.set_map_index_label]
   rust: [Context::set_map_index_label]
-- do: write the run's note
+  go: [Context.SetMapIndexLabel]
+- do: Set the run's note
   python: [Context.set_run_note]
   rust: [Context::set_run_note]
-- do: skip downstream tasks
+  go: [Context.SetRunNote]
+- do: Skip downstream tasks
   python: [Context.skip_downstream]
   rust: [Context::skip_downstream, Downstream]
-- do: send any other request
+  go: []
+- do: Send any other request
   python: [Context.request]
   rust: [Context::client, Client::request, Client::ask]
-- do: see what was refused
+  go: [Ask, Context.Request]
+- do: Handle an error response
   python: [SupervisorError, NotFound, ApiServerError]
   rust: [Error, Error::is_not_found]
-- do: see that the channel is gone
+  go: [Refused, IsNotFound]
+- do: Detect a lost connection
   python: [ConnectionLost]
   rust: [Error]
-- do: see that a value is not JSON, or does not fit
+  go: [ErrConnectionLost]
+- do: Detect an invalid value
   python: [NotJsonSafe, BindingError]
   rust: [Error, TaskResult]
-- do: define a whole Dag
+  go: []
+- do: Define a native Dag
   python: [dag, Param, TaskGroup, Asset, Context.dag]
   rust: [Dag::new, Dag::schedule, Schedule, Dag::timezone, Dag::param, Dag::param_with, Dag::task, Dag::group, Dag::run, Group::task, Group::group, Tasks::dag]
-- do: say what a task of it is given, and what comes before it
+  go: [NewDag, Dag.Task, Dag.Group, Dag.Run, Tasks.Dag]
+- do: Set arguments and dependencies
   python: [task]
   rust: [Argument, DagTask::arg, DagTask::expand, DagTask::after, DagTask::as_setup, DagTask::as_teardown, DagTask::inlet, DagTask::outlet, DagTask::resume, DagTask::retry_policy]
-- do: choose in it what runs next, or let a person do so
+  go: [DagTask.Arg, DagTask.Expand, DagTask.After, DagTask.Inlet, DagTask.Outlet]
+- do: Branch or request an approval
   python: [Context.follow]
   rust: [Dag::branch, Dag::approval, Context::follow]
-- do: read its params
+  go: [Dag.Branch, Dag.Approval, Context.Follow]
+- do: Read Dag params
   python: [Context.params]
   rust: [Context::param]
+  go: [Context.Param]
+- do: Clean up after cancellation
+  python: []
+  rust: [Context::cancellation, CancellationToken::is_cancelled, CancellationToken::check, CancellationToken::sleep, CancellationToken::cancel, Cancelled, Tasks::grace_period]
+  go: [Context, Tasks.GracePeriod]
+- do: Write dates, decimals and UUIDs
+  python: [XComs.push]
+  rust: [DateTime, Date, TimeDelta, Decimal, Uuid]
+  go: [DateTime, Date, TimeDelta, Decimal, UUID]
+- do: Unit-test a task
+  python: [TestContext]
+  rust: [TestContext::new, TestContext::param, TestContext::xcom, TestContext::keyed_xcom, TestContext::variable, TestContext::connection, TestContext::build]
+  go: [NewTestContext]

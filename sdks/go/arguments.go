@@ -1,79 +1,138 @@
 package airflowhandoff
 
 import (
-	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
+
+	"airflowhandoff/internal/codec"
 )
 
-// WithArguments makes the body of a task of a function that takes the arguments of the task's call in the Dag.
+// Typed adapts a function with typed arguments and a typed result to a Function.
 //
-// A is a struct. Arguments find its fields by name, without regard to case and underscores. A field that the call leaves
-// out has its value in defaults; where that is zero the task fails, unless the field's json tag says omitempty.
+// A is a struct or a pointer to one. The task's arguments are matched to its fields by name, ignoring case and
+// underscores. A missing argument fails the task, unless the field is a pointer or is tagged omitempty.
+func Typed[A, R any](function func(*Context, A) (R, error)) Function {
+	var zero A
+	return binding(function, zero, codec.Exact)
+}
+
+// Returning adapts a function without arguments and with a typed result to a Function.
+func Returning[R any](function func(*Context) (R, error)) Function {
+	return func(ctx *Context) (any, error) { return function(ctx) }
+}
+
+// WithArguments is like Typed, but the non-zero fields of defaults are used for missing arguments.
+// Numbers in fields of type any are float64, as with encoding/json.
 func WithArguments[A any](function func(*Context, A) (any, error), defaults A) Function {
+	return binding(function, defaults, codec.Floats)
+}
+
+func binding[A, R any](function func(*Context, A) (R, error), defaults A, mode codec.Mode) Function {
 	return func(ctx *Context) (any, error) {
 		arguments := defaults
-		if err := ctx.bind(reflect.ValueOf(&arguments).Elem()); err != nil {
-			return nil, fmt.Errorf("the task's arguments: %w", err)
+		into := reflect.ValueOf(&arguments).Elem()
+		if into.Kind() == reflect.Pointer {
+			copied := reflect.New(into.Type().Elem())
+			if !into.IsNil() {
+				copied.Elem().Set(into.Elem())
+			}
+			into.Set(copied)
+			into = copied.Elem()
+		}
+		if into.Kind() != reflect.Struct {
+			return nil, fmt.Errorf("the arguments of a task must be a struct, got %s", into.Type())
+		}
+		if err := ctx.bind(into, mode); err != nil {
+			return nil, fmt.Errorf("invalid task arguments: %w", err)
 		}
 		return function(ctx, arguments)
 	}
 }
 
-func folded(name string) string {
-	return strings.ToLower(strings.ReplaceAll(name, "_", ""))
-}
-
-// bind sets the fields of a struct.
-func (c *Context) bind(into reflect.Value) error {
+// bind sets the fields of a struct from the task's arguments.
+func (c *Context) bind(into reflect.Value, mode codec.Mode) error {
 	c.bound = true
-	fields, needed := map[string]reflect.Value{}, map[string]string{}
-	for _, field := range reflect.VisibleFields(into.Type()) {
-		if !field.IsExported() || field.Anonymous {
-			continue
-		}
-		name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
-		if name == "" {
-			name = field.Name
-		}
-		value := into.FieldByIndex(field.Index)
-		fields[folded(name)] = value
-		if value.IsZero() && !strings.Contains(options, "omitempty") {
-			needed[folded(name)] = name
-		}
-	}
-	items, err := c.items()
+	arguments, err := c.arguments()
 	if err != nil {
 		return err
 	}
-	for _, each := range slices.Concat(c.server.ArgBindings, items) {
-		binding, _ := each.(map[string]any)
-		name, _ := binding["name"].(string)
-		field, found := fields[folded(name)]
-		if !found {
+	fields := codec.Fields(into.Type())
+	values := make([]codec.Raw, len(fields))
+	for name, value := range arguments {
+		if n := codec.Find(fields, name); n >= 0 {
+			if values[n], err = codec.Append(nil, value); err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+		} else if c.resumed == nil { // a resume function may ignore the event
 			return fmt.Errorf("%s has no field for %q", into.Type(), name)
 		}
-		value := binding["value"]
-		if binding["kind"] == "xcom" {
-			var err error
-			task, _ := binding["task_id"].(string)
-			if value, err = c.resultOf(task); err != nil {
+	}
+	for n, field := range fields {
+		if err := bindField(into, field, values[n], mode); err != nil {
+			return fmt.Errorf("%s: %w", field.Name, err)
+		}
+	}
+	return nil
+}
+
+func bindField(into reflect.Value, field codec.Field, value codec.Raw, mode codec.Mode) error {
+	target, err := field.In(into)
+	if err != nil {
+		return err
+	}
+	optional := field.Optional() || !target.IsZero() || target.Kind() == reflect.Pointer
+	if value != nil {
+		err = value.Decode(target.Addr().Interface(), mode)
+	} else {
+		err = fmt.Errorf("the argument is missing and has no default")
+	}
+	if optional && value.IsNil() {
+		return nil
+	}
+	return err
+}
+
+// arguments returns the arguments of the function that is about to run, and fetches those that are XComs.
+func (c *Context) arguments() (_ object, err error) {
+	if c.resumed != nil {
+		return c.resumed.Kwargs, nil
+	}
+	arguments := object{}
+	for _, each := range c.server.ArgBindings {
+		binding, _ := each.(object)
+		name, _ := binding["name"].(string)
+		arguments[name] = binding["value"]
+		if task, _ := binding["task_id"].(string); binding["kind"] == "xcom" {
+			if arguments[name], err = c.resultOf(task); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return arguments, c.addMappedArguments(arguments)
+}
+
+// addMappedArguments adds the items that belong to this instance of a mapped task in a native Dag.
+func (c *Context) addMappedArguments(arguments object) (err error) {
+	task := c.dag.find(c.TaskID)
+	if task == nil {
+		return nil
+	}
+	index, expanded := int(c.MapIndex), slices.Clone(task.expanded)
+	slices.Reverse(expanded) // as in Airflow, the last list varies fastest
+	for _, each := range expanded {
+		source := each.items
+		if other, isTask := source.(*DagTask); isTask {
+			if source, err = c.resultOf(other.id); err != nil {
 				return err
 			}
 		}
-		data, err := json.Marshal(value)
-		if err == nil {
-			err = json.Unmarshal(data, field.Addr().Interface())
+		var items []codec.Raw
+		if convert(source, &items, codec.Exact) != nil || len(items) == 0 {
+			return fmt.Errorf("%s: expected a list to expand over", each.name)
 		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-		delete(needed, folded(name))
-	}
-	for _, name := range needed {
-		return fmt.Errorf("%s is missing, and has no default", name)
+		arguments[each.name] = items[index%len(items)]
+		index /= len(items)
 	}
 	return nil
 }

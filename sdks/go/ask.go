@@ -10,23 +10,30 @@ import (
 // Ask sends a message and returns its reply: Ask(ctx, messages.GetDagRunState{DagID: "sales", RunID: ctx.RunID}).
 func Ask[R any](ctx *Context, request messages.Request[R]) (R, error) {
 	var reply R
-	message := reflect.ValueOf(request)
-	fields := fieldsOf(message)
-	if _, found := message.Type().FieldByName("RenderedMapIndex"); found && ctx.label != "" {
-		fields["rendered_map_index"] = ctx.label // Airflow forgets it where the end of a task leaves it out
+	raw, err := ctx.send(request)
+	if err != nil {
+		return reply, err
 	}
-	body, err := ctx.client.request(message.Type().Name(), fields)
-	if err == nil {
-		fill(reflect.ValueOf(&reply).Elem(), body)
-	}
+	body, err := raw.decode()
+	fill(reflect.ValueOf(&reply).Elem(), body)
 	return reply, err
+}
+
+// send sends a struct of the messages package and returns the undecoded reply.
+func (c *Context) send(request any) (fields, error) {
+	message := reflect.Indirect(reflect.ValueOf(request))
+	body := fieldsOf(message)
+	if c.label != "" && message.FieldByName("RenderedMapIndex").IsValid() {
+		body["rendered_map_index"] = c.label // Airflow resets the label if the terminal message omits it
+	}
+	return c.client.request(message.Type().Name(), body)
 }
 
 func nameOf(field reflect.StructField) (name string, optional bool) {
 	return strings.CutSuffix(field.Tag.Get("json"), ",omitempty")
 }
 
-// fieldsOf returns what a message says.
+// fieldsOf returns the fields of a message, without the optional ones that are not set.
 func fieldsOf(message reflect.Value) map[string]any {
 	fields := map[string]any{}
 	for n := range message.NumField() {
@@ -43,7 +50,8 @@ func fieldsOf(message reflect.Value) map[string]any {
 	return fields
 }
 
-// fill sets what came over the wire. Replies are read leniently: null, and what does not fit, change nothing.
+// fill copies a decoded reply into a struct. Nulls and unexpected types are ignored, so newer supervisors keep
+// working.
 func fill(into reflect.Value, value any) {
 	if value == nil {
 		return

@@ -7,7 +7,7 @@ states:
   failed: {supported: true, since: '3.3', sdk_version: 0.1.0}
   up_for_retry: {supported: true, since: '3.3', sdk_version: 0.1.0, note: only while should_retry}
   skipped: {supported: true, since: '3.3', sdk_version: 0.1.0}
-  deferred: {supported: false}
+  deferred: {supported: true, since: '3.3', sdk_version: 0.2.0}
   up_for_reschedule: {supported: true, since: '3.3', sdk_version: 0.1.0}
   awaiting_input: {supported: true, since: '3.3', sdk_version: 0.1.0}
   removed: {supported: true, since: '3.3', sdk_version: 0.1.0, note: a task that the program does not register}
@@ -20,10 +20,10 @@ capabilities:
   variable-read-write: {supported: true, since: '3.3', sdk_version: 0.1.0}
   self-contained-bundle: {supported: true, since: '3.3', sdk_version: 0.1.0, note: handoff bundle pack}
   retry-policy: {supported: true, since: '3.3', sdk_version: 0.1.0}
-  task-state-store: {supported: false}
-  asset-state-store: {supported: false}
-  asset-event-emit: {supported: false}
-  asset-event-read: {supported: false}
+  task-state-store: {supported: true, since: '3.3', sdk_version: 0.2.0}
+  asset-state-store: {supported: true, since: '3.3', sdk_version: 0.2.0}
+  asset-event-emit: {supported: true, since: '3.3', sdk_version: 0.2.0}
+  asset-event-read: {supported: true, since: '3.3', sdk_version: 0.2.0}
   native-dag-authoring: {supported: true, since: '3.4', sdk_version: 0.1.0}
   task-args: {supported: true, since: '3.4', sdk_version: 0.1.0}
   dag-params: {supported: true, since: '3.4', sdk_version: 0.1.0}

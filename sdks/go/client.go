@@ -8,13 +8,19 @@ import (
 	"io"
 	"math"
 	"net"
+	"strings"
 	"sync"
+
+	"github.com/tinylib/msgp/msgp"
+
+	"airflowhandoff/internal/codec"
 )
 
-// ErrConnectionLost says that the supervisor is gone, or no longer makes sense; nothing can be asked any more.
-var ErrConnectionLost = errors.New("the channel to the supervisor is lost")
+// ErrConnectionLost means that the supervisor closed the connection or violated the protocol.
+// All later requests fail too.
+var ErrConnectionLost = errors.New("lost the connection to the supervisor")
 
-// Refused is what the supervisor says where it does not fulfil a request.
+// Refused is an error response from the supervisor.
 type Refused struct {
 	Request string // the type of the request
 	Code    string // such as VARIABLE_NOT_FOUND or API_SERVER_ERROR
@@ -22,104 +28,142 @@ type Refused struct {
 }
 
 func (r *Refused) Error() string {
-	return fmt.Sprintf("%s was refused: %s %v", r.Request, r.Code, r.Detail)
+	return fmt.Sprintf("%s failed: %s %v", r.Request, r.Code, r.Detail)
 }
 
-// IsNotFound says whether an error means that something is missing, and not that it could not be read.
+// IsNotFound reports whether an error means that the requested object does not exist.
 func IsNotFound(err error) bool {
 	var refused *Refused
-	if !errors.As(err, &refused) {
-		return false
-	}
-	switch refused.Code {
-	case "VARIABLE_NOT_FOUND", "CONNECTION_NOT_FOUND", "XCOM_NOT_FOUND", "ASSET_NOT_FOUND":
-		return true
-	}
-	return false
+	return errors.As(err, &refused) && strings.HasSuffix(refused.Code, "_NOT_FOUND")
 }
 
-type client struct {
-	turn   sync.Mutex
-	conn   net.Conn
-	reader *bufio.Reader
-	number int64
-	broken error
-}
+// fields is the body of a message. Its values stay encoded until the caller provides their type.
+type fields map[string]codec.Raw
 
-func newClient(conn net.Conn) *client {
-	return &client{conn: conn, reader: bufio.NewReaderSize(conn, 1<<16)}
-}
-
-// read returns the array in the next frame.
-func (c *client) read() ([]any, error) {
-	var length [4]byte
-	if _, err := io.ReadFull(c.reader, length[:]); err != nil {
-		return nil, fmt.Errorf("%w: %v", ErrConnectionLost, err)
+func (f fields) decode() (body object, err error) {
+	if f == nil {
+		return nil, nil
 	}
-	data := make([]byte, binary.BigEndian.Uint32(length[:]))
-	if _, err := io.ReadFull(c.reader, data); err != nil {
-		return nil, fmt.Errorf("%w: %v", ErrConnectionLost, err)
-	}
-	value, err := decode(data)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %v", ErrConnectionLost, err)
-	}
-	frame, ok := value.([]any)
-	if !ok || len(frame) < 2 {
-		return nil, fmt.Errorf("%w: a frame that is no array of two", ErrConnectionLost)
-	}
-	return frame, nil
-}
-
-// request sends a message and returns the body of its reply; one at a time, in whatever goroutine.
-func (c *client) request(kind string, fields map[string]any) (map[string]any, error) {
-	c.turn.Lock()
-	defer c.turn.Unlock()
-	if c.broken != nil {
-		return nil, c.broken
-	}
-	body := map[string]any{"type": kind}
-	for name, value := range fields {
-		body[name] = value
-	}
-	c.number++
-	payload, err := encode(make([]byte, 4, 256), []any{c.number, body})
-	if err != nil {
-		return nil, err
-	}
-	if len(payload)-4 > math.MaxUint32 {
-		return nil, fmt.Errorf("%s is larger than a frame can be", kind)
-	}
-	binary.BigEndian.PutUint32(payload, uint32(len(payload)-4))
-	if _, err := c.conn.Write(payload); err != nil {
-		c.broken = fmt.Errorf("%w: %v", ErrConnectionLost, err)
-		return nil, c.broken
-	}
-	for {
-		frame, err := c.read()
-		if err != nil {
-			c.broken = err
+	body = make(object, len(f))
+	for name, raw := range f {
+		if body[name], err = raw.Any(); err != nil {
 			return nil, err
 		}
-		if frame[0] == c.number { // others are answers that nobody waits for any more
-			return answer(kind, frame)
-		}
-	}
-}
-
-func answer(kind string, frame []any) (map[string]any, error) {
-	if len(frame) > 2 && frame[2] != nil {
-		return nil, refusal(kind, frame[2])
-	}
-	body, _ := frame[1].(map[string]any)
-	if body["type"] == "ErrorResponse" {
-		return nil, refusal(kind, body)
 	}
 	return body, nil
 }
 
-func refusal(kind string, found any) error {
-	body, _ := found.(map[string]any)
-	code, _ := body["error"].(string)
-	return &Refused{Request: kind, Code: code, Detail: body["detail"]}
+func (f fields) text(name string) string {
+	text, _, _ := msgp.ReadStringBytes(f[name])
+	return text
+}
+
+// client sends one request at a time, from any goroutine.
+type client struct {
+	mutex    sync.Mutex
+	exchange func(object) (fields, error)
+}
+
+// request adds the type to body, sends it and returns the body of the reply.
+func (c *client) request(kind string, body object) (fields, error) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	body["type"] = kind
+	return c.exchange(body)
+}
+
+// channel is the connection to the supervisor.
+type channel struct {
+	conn   net.Conn
+	reader *bufio.Reader
+	lastID int64
+	broken error
+}
+
+func newChannel(conn net.Conn) *channel {
+	return &channel{conn: conn, reader: bufio.NewReaderSize(conn, 1<<16)}
+}
+
+type frame struct {
+	id      int64
+	body    fields
+	failure codec.Raw
+}
+
+func (c *channel) fail(err error) error {
+	c.broken = fmt.Errorf("%w: %v", ErrConnectionLost, err)
+	return c.broken
+}
+
+func (c *channel) read() (frame, error) {
+	var length [4]byte
+	if _, err := io.ReadFull(c.reader, length[:]); err != nil {
+		return frame{}, c.fail(err)
+	}
+	data := make([]byte, binary.BigEndian.Uint32(length[:]))
+	if _, err := io.ReadFull(c.reader, data); err != nil {
+		return frame{}, c.fail(err)
+	}
+	parsed, err := parseFrame(data)
+	if err != nil {
+		return frame{}, c.fail(err)
+	}
+	return parsed, nil
+}
+
+func parseFrame(data []byte) (parsed frame, err error) {
+	size, data, err := msgp.ReadArrayHeaderBytes(data)
+	if err != nil || size < 2 {
+		return parsed, errors.New("invalid frame: expected [id, body, error]")
+	}
+	if parsed.id, data, err = msgp.ReadInt64Bytes(data); err == nil {
+		parsed.body, data, err = codec.Split(data)
+	}
+	parsed.failure = data
+	for ; size > 2 && err == nil; size-- {
+		data, err = msgp.Skip(data)
+	}
+	if err == nil && len(data) > 0 {
+		err = fmt.Errorf("invalid frame: %d trailing bytes", len(data))
+	}
+	return parsed, err
+}
+
+func (c *channel) exchange(request object) (fields, error) {
+	if c.broken != nil {
+		return nil, c.broken
+	}
+	c.lastID++
+	kind := request["type"].(string)
+	payload, err := codec.Append(msgp.AppendInt64(msgp.AppendArrayHeader(make([]byte, 4, 256), 2), c.lastID), request)
+	if err != nil {
+		return nil, err
+	}
+	if int64(len(payload)-4) > math.MaxUint32 {
+		return nil, fmt.Errorf("%s exceeds the maximum frame size of 4 GiB", kind)
+	}
+	binary.BigEndian.PutUint32(payload, uint32(len(payload)-4))
+	if _, err := c.conn.Write(payload); err != nil {
+		return nil, c.fail(err)
+	}
+	for {
+		reply, err := c.read()
+		if err != nil {
+			return nil, err
+		}
+		if reply.id == c.lastID { // duplicate and unsolicited replies are ignored
+			return reply.result(kind)
+		}
+	}
+}
+
+func (f frame) result(kind string) (fields, error) {
+	body := f.body
+	if !f.failure.IsNil() {
+		body, _, _ = codec.Split(f.failure)
+	} else if body.text("type") != "ErrorResponse" {
+		return body, nil
+	}
+	detail, _ := body["detail"].Any()
+	return nil, &Refused{Request: kind, Code: body.text("error"), Detail: detail}
 }

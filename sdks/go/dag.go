@@ -1,9 +1,7 @@
 package airflowhandoff
 
 import (
-	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -11,13 +9,13 @@ import (
 	"time"
 	"unicode"
 
-	"airflowhandoff/messages"
+	"airflowhandoff/internal/codec"
 )
 
 type object = map[string]any
 
-// Dag is a whole Dag: what runs, when, and in which order. A mistake in it is an import error in Airflow, with the
-// line that it stands on.
+// Dag defines a native Dag: its schedule, tasks and dependencies. Airflow shows errors in the definition as import
+// errors, with their source line.
 type Dag struct {
 	id       string
 	options  object
@@ -31,7 +29,7 @@ type Dag struct {
 	problems []string
 }
 
-// DagTask is a task of a Dag. Given to another task as an argument it stands for its result.
+// DagTask is a task of a Dag. As an argument of another task, it represents the task's return value.
 type DagTask struct {
 	dag             *Dag
 	id              string
@@ -41,7 +39,9 @@ type DagTask struct {
 	expanded        []expansion
 	inlets, outlets []string
 	function        Function
+	branches        bool
 	policy          Policy
+	resumes         map[string]Function
 }
 
 type expansion struct {
@@ -49,23 +49,23 @@ type expansion struct {
 	items any // a list, or a *DagTask
 }
 
-// Group gathers tasks, which Airflow shows as one; their ids begin with that of the group.
+// Group is a task group. The IDs of its tasks are prefixed with the group's ID.
 type Group struct {
 	dag *Dag
 	id  string
 }
 
-// Asset is data that tasks read and update, by its name or URI.
+// Asset is the name or URI of an asset.
 type Asset string
 
-// NewDag begins a Dag without tasks, which runs when it is triggered.
+// NewDag creates a Dag with no tasks and no schedule.
 func NewDag(id string) *Dag {
 	dag := &Dag{id: id, options: object{}, schedule: storedNever(), defaults: object{}, timezone: "UTC", params: []any{}}
 	dag.checkID(id)
 	return dag
 }
 
-// Schedule says when the Dag runs: a cron expression or a preset such as @daily.
+// Schedule sets the schedule to a cron expression or a preset such as @daily.
 func (d *Dag) Schedule(cron string) *Dag {
 	switch cron {
 	case "@once":
@@ -74,20 +74,20 @@ func (d *Dag) Schedule(cron string) *Dag {
 		d.schedule = storedContinuous()
 	default:
 		if fields := len(strings.Fields(cron)); fields < 5 || fields > 7 {
-			d.oneOf(storedPresets(), cron, "schedule", "is no cron expression, and")
+			d.oneOf(storedPresets(), cron, "schedule", "a cron expression or one of")
 		}
 		d.schedule = storedCron(cron, d.timezone)
 	}
 	return d
 }
 
-// ScheduleEvery has the Dag run so long after the run before.
+// ScheduleEvery schedules the Dag at a fixed interval.
 func (d *Dag) ScheduleEvery(pause time.Duration) *Dag {
 	d.schedule = storedEvery(pause.Seconds())
 	return d
 }
 
-// ScheduleAssets has the Dag run when each of these assets has been updated.
+// ScheduleAssets schedules the Dag to run when all of the assets have been updated.
 func (d *Dag) ScheduleAssets(assets ...Asset) *Dag {
 	var objects []any
 	for _, asset := range assets {
@@ -98,7 +98,7 @@ func (d *Dag) ScheduleAssets(assets ...Asset) *Dag {
 	return d
 }
 
-// Timezone says where the schedule's clock hangs, such as Europe/Berlin; UTC by default.
+// Timezone sets the time zone of the schedule, such as Europe/Berlin. The default is UTC.
 func (d *Dag) Timezone(name string) *Dag {
 	d.timezone = name
 	if values, _ := d.schedule["__var"].(object); values["timezone"] != nil {
@@ -107,20 +107,22 @@ func (d *Dag) Timezone(name string) *Dag {
 	return d
 }
 
-// Param declares what a run may be triggered with. Tasks read it with Context.Param.
+// Param declares a Dag param and its default value. Tasks read it with Context.Param.
 func (d *Dag) Param(name string, value any) *Dag {
 	return d.ParamWith(name, value, object{})
 }
 
-// ParamWith declares a param whose value has to fit a JSON schema; "description" in it is shown in the form.
+// ParamWith declares a param with a JSON schema. The trigger form shows the schema's "description".
 func (d *Dag) ParamWith(name string, value any, schema map[string]any) *Dag {
-	plain, err := plainValue(value)
+	plain, err := codec.Normalize(object{"default": value, "schema": schema})
 	if err != nil {
-		d.problem("the param " + name + ": " + err.Error())
+		d.problem("invalid param " + name + ": " + err.Error())
 		return d
 	}
-	d.defaults[name] = plain
-	d.params = append(d.params, []any{name, storedParam(encoded(plain), schema["description"], encoded(schema))})
+	param := plain.(object)
+	d.defaults[name] = param["default"]
+	d.params = append(d.params,
+		[]any{name, storedParam(encoded(param["default"]), schema["description"], encoded(param["schema"]))})
 	return d
 }
 
@@ -128,31 +130,38 @@ func (d *Dag) ParamWith(name string, value any, schema map[string]any) *Dag {
 func (d *Dag) Task(id string, function Function) *DagTask {
 	d.checkID(id)
 	if d.find(id) != nil {
-		d.problem("two tasks are called " + id)
+		d.problem("duplicate task ID " + id)
 	}
-	task := &DagTask{dag: d, id: id, options: object{}, function: function}
+	task := &DagTask{dag: d, id: id, options: object{}, function: function, resumes: map[string]Function{}}
 	d.tasks = append(d.tasks, task)
 	return task
 }
 
-// Branch adds a task that chooses: it returns the id, or a []string, of those right behind it that run.
+// Branch adds a branching task. The function returns the ID of the direct downstream task to run, a slice of IDs,
+// or nil to skip them all.
 func (d *Dag) Branch(id string, function Function) *DagTask {
-	return d.Task(id, func(ctx *Context) (any, error) {
+	task := d.Task(id, branching(function))
+	task.branches = true
+	return task
+}
+
+func branching(function Function) Function {
+	return func(ctx *Context) (any, error) {
 		chosen, err := function(ctx)
 		if err != nil {
 			return nil, err
 		}
-		ids, _ := chosen.([]string)
-		if one, single := chosen.(string); single {
-			ids = []string{one}
+		ids := make([]string, 1)
+		if convert(chosen, &ids[0], codec.Exact) != nil && convert(chosen, &ids, codec.Exact) != nil {
+			return nil, fmt.Errorf("a branch must return a task ID or a slice of task IDs, got %T", chosen)
 		}
 		return chosen, ctx.Follow(ids...)
-	})
+	}
 }
 
-// Approval adds a task that asks a person for a yes: after a no, nothing right behind it runs.
+// Approval adds an approval task. If the request is rejected, its direct downstream tasks are skipped.
 //
-// The question may quote what came before; it is put together anew when the answer is there.
+// The question can include upstream results. It is built again when the task resumes.
 func (d *Dag) Approval(id string, question func(*Context) (Question, error)) *DagTask {
 	return d.Task(id, func(ctx *Context) (any, error) {
 		asked, err := question(ctx)
@@ -168,7 +177,7 @@ func (d *Dag) Approval(id string, question func(*Context) (Question, error)) *Da
 	})
 }
 
-// Group gathers tasks under a name.
+// Group adds a task group.
 func (d *Dag) Group(id string) *Group {
 	d.groups = append(d.groups, id)
 	return &Group{d, id}
@@ -180,33 +189,35 @@ func (g *Group) Task(id string, function Function) *DagTask { return g.dag.Task(
 // Group adds a group to the group.
 func (g *Group) Group(id string) *Group { return g.dag.Group(g.id + "." + id) }
 
-// Run does what Airflow started this program for and returns the exit code; see Tasks.Run.
+// Run runs a program that consists of this Dag and returns the exit code. See Tasks.Run.
 func (d *Dag) Run() int { return New().Dag(d).Run() }
 
-// Arg gives the task an argument: a value, or another task, whose result it is and behind which it runs then.
+// Arg passes an argument to the task. If the value is a task, it becomes an upstream task and its result is passed.
 func (d *DagTask) Arg(name string, value any) *DagTask {
-	if other, found := value.(*DagTask); found {
+	if other, _ := value.(*DagTask); other != nil {
 		d.After(other)
 		d.bindings = append(d.bindings, object{"name": name, "kind": "xcom", "task_id": other.id})
 		return d
 	}
-	plain, err := plainValue(value)
+	plain, err := codec.Normalize(value)
 	if err != nil {
-		d.dag.problem("the argument " + name + ": " + err.Error())
+		d.dag.problem("invalid argument " + name + ": " + err.Error())
 	}
 	d.bindings = append(d.bindings, object{"name": name, "kind": "literal", "value": plain})
 	return d
 }
 
-// Expand runs the task once for each item of a list, which is an argument as in Arg; after several calls once for each
-// combination, in which the last list changes fastest.
+// Expand maps the task over a list or over the result of another task. Multiple calls create the cross product, in
+// which the last list varies fastest.
 func (d *DagTask) Expand(name string, items any) *DagTask {
-	if other, found := items.(*DagTask); found {
+	if other, _ := items.(*DagTask); other != nil {
 		d.After(other)
 	} else {
-		plain, err := plainValue(items)
-		if _, list := plain.([]any); err != nil || !list {
-			d.dag.problem(name + ": a list was expected to expand over")
+		plain, err := codec.Normalize(items)
+		if err != nil {
+			d.dag.problem("invalid argument " + name + ": " + err.Error())
+		} else if _, list := plain.([]any); !list {
+			d.dag.problem(name + ": expected a list to expand over")
 		}
 		items = plain
 	}
@@ -214,11 +225,11 @@ func (d *DagTask) Expand(name string, items any) *DagTask {
 	return d
 }
 
-// After runs the task behind others.
+// After adds upstream tasks.
 func (d *DagTask) After(others ...*DagTask) *DagTask {
 	for _, other := range others {
 		if other.dag != d.dag {
-			d.dag.problem(other.id + " is a task of another Dag")
+			d.dag.problem(other.id + " belongs to another Dag")
 		}
 		if !slices.Contains(d.upstream, other.id) {
 			d.upstream = append(d.upstream, other.id)
@@ -227,10 +238,10 @@ func (d *DagTask) After(others ...*DagTask) *DagTask {
 	return d
 }
 
-// AsSetup lets the task prepare something for those behind it: it is cleared with them.
+// AsSetup marks the task as a setup task, which is cleared together with its downstream tasks.
 func (d *DagTask) AsSetup() *DagTask { return d.set("is_setup", true) }
 
-// AsTeardown lets the task clean up after setup tasks, whatever became of the tasks in between.
+// AsTeardown marks the task as the teardown of the setup tasks. It runs even if the tasks in between fail.
 func (d *DagTask) AsTeardown(setups ...*DagTask) *DagTask {
 	for _, setup := range setups {
 		d.After(setup.AsSetup())
@@ -238,19 +249,19 @@ func (d *DagTask) AsTeardown(setups ...*DagTask) *DagTask {
 	return d.set("is_teardown", true).TriggerRule("all_done_setup_success")
 }
 
-// Inlet says that the task reads an asset.
+// Inlet declares that the task reads an asset.
 func (d *DagTask) Inlet(asset Asset) *DagTask {
 	d.inlets = append(d.inlets, string(asset))
 	return d
 }
 
-// Outlet says that the task updates an asset: its success is an event of it.
+// Outlet declares that the task updates an asset. Each success creates an asset event.
 func (d *DagTask) Outlet(asset Asset) *DagTask {
 	d.outlets = append(d.outlets, string(asset))
 	return d
 }
 
-// RetryPolicy lets a function decide what becomes of an error of the task.
+// RetryPolicy sets the retry policy of the task.
 func (d *DagTask) RetryPolicy(policy Policy) *DagTask {
 	d.policy = policy
 	return d
@@ -259,67 +270,86 @@ func (d *DagTask) RetryPolicy(policy Policy) *DagTask {
 // Dag adds a Dag with its tasks.
 func (t *Tasks) Dag(dag *Dag) *Tasks {
 	if slices.ContainsFunc(t.dags, func(other *Dag) bool { return other.id == dag.id }) {
-		dag.problem("two Dags are called " + dag.id)
+		dag.problem("duplicate Dag ID " + dag.id)
 	}
 	t.dags = append(t.dags, dag)
 	for _, task := range dag.tasks {
-		if t.functions[dag.id+"\x00"+task.id] == nil { // a second one is a problem of the Dag already
+		if t.functions[dag.id+"\x00"+task.id] == nil { // duplicates are reported as import errors
 			t.Task(dag.id, task.id, task.function).RetryPolicy(dag.id, task.id, task.policy)
+			for name, function := range task.resumes {
+				if task.branches {
+					function = branching(function)
+				}
+				t.Resume(dag.id, task.id, name, function)
+			}
 		}
 	}
 	return t
 }
 
-// Param reads a param of a Dag that is written in Go, as the run was triggered with it.
+// Param decodes a param of a native Dag: the value that the run was triggered with, or the default.
 func (c *Context) Param(name string, into any) error {
-	if c.dag == nil || c.dag.defaults[name] == nil {
-		return fmt.Errorf("the Dag declares no param %q here", name)
+	if c.dag == nil {
+		return fmt.Errorf("cannot read the param %q: this program does not define the Dag", name)
 	}
-	value := c.dag.defaults[name]
-	if given := c.server.DagRun.Conf[name]; given != nil {
+	value, declared := c.dag.defaults[name]
+	if !declared {
+		return fmt.Errorf("the Dag has no param %q", name)
+	}
+	// A null overrides the default only if the variable can hold it.
+	if given, found := c.server.DagRun.Conf[name]; given != nil || found && convert(nil, into, codec.Floats) == nil {
 		value = given
 	}
-	data, err := json.Marshal(value)
-	if err == nil {
-		err = json.Unmarshal(data, into)
+	if err := convert(value, into, codec.Floats); err != nil {
+		return fmt.Errorf("cannot read the param %q: %w", name, err)
 	}
-	return err
+	return nil
 }
 
-// Follow lets only these run of the tasks right behind this one, in a Dag that is written in Go.
+// Follow skips the direct downstream tasks in a native Dag, except for the chosen ones, their descendants and teardowns.
+// The skipped tasks stay skipped if they are cleared.
 func (c *Context) Follow(chosen ...string) error {
 	if c.dag == nil {
-		return fmt.Errorf("the Dag is not written in Go")
+		return fmt.Errorf("cannot follow a branch: this program does not define the Dag")
 	}
-	known := c.dag.behind(c.TaskID)
+	known := c.dag.downstream(c.TaskID)
 	reached, waiting := map[string]bool{}, chosen
 	for len(waiting) > 0 {
 		id := waiting[0]
 		waiting = waiting[1:]
 		if !reached[id] {
 			reached[id] = true
-			waiting = append(slices.Clone(waiting), c.dag.behind(id)...)
+			waiting = append(slices.Clone(waiting), c.dag.downstream(id)...)
 		}
 	}
 	for _, id := range chosen {
 		if !slices.Contains(known, id) {
-			return fmt.Errorf("%q was chosen, and behind %s come %s", id, c.TaskID, strings.Join(known, ", "))
+			return fmt.Errorf("cannot follow %q: the direct downstream tasks of %s are %s", id, c.TaskID,
+				strings.Join(known, ", "))
 		}
 	}
-	var left []any
-	for _, id := range known {
-		if !reached[id] && c.dag.find(id).options["is_teardown"] == nil {
-			left = append(left, id)
-		}
-	}
-	if left == nil {
-		return nil
-	}
-	_, err := Ask(c, messages.SkipDownstreamTasks{Tasks: left})
-	return err
+	return c.skip(slices.DeleteFunc(known, func(id string) bool {
+		return reached[id] || c.dag.find(id).options["is_teardown"] != nil
+	}))
 }
 
-// -- for the Dag processor
+// skip records the decision in the XCom that the scheduler checks after a clear, and then skips the tasks.
+func (c *Context) skip(ids []string) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	c.effects.Lock()
+	defer c.effects.Unlock()
+	c.effects.skipped = append(c.effects.skipped, ids...)
+	followed := slices.DeleteFunc(c.dag.downstream(c.TaskID), func(id string) bool {
+		return slices.Contains(c.effects.skipped, id)
+	})
+	if err := c.Push("skipmixin_key", object{"skipped": c.effects.skipped, "followed": followed}); err != nil {
+		return err
+	}
+	_, err := c.client.request("SkipDownstreamTasks", object{"tasks": ids})
+	return err
+}
 
 func (d *Dag) set(name string, value any) *Dag {
 	d.options[name] = value
@@ -328,15 +358,15 @@ func (d *Dag) set(name string, value any) *Dag {
 
 func (d *DagTask) set(name string, value any) *DagTask {
 	if text, _ := value.(string); name == "trigger_rule" {
-		d.dag.oneOf(storedRules(), text, name, "is")
+		d.dag.oneOf(storedRules(), text, name, "one of")
 	}
 	d.options[name] = value
 	return d
 }
 
-func seconds(moment time.Time) float64 { return float64(moment.UnixMicro()) / 1e6 }
+func seconds(at time.Time) float64 { return float64(at.UnixMicro()) / 1e6 }
 
-// problem notes a mistake with the line of the program that makes it.
+// problem records an import error with the line of the first caller outside this package.
 func (d *Dag) problem(text string) {
 	_, here, _, _ := runtime.Caller(0)
 	for skip := 1; ; skip++ {
@@ -348,7 +378,11 @@ func (d *Dag) problem(text string) {
 	}
 }
 
+// find returns a task, or nil if the task or the Dag itself does not exist.
 func (d *Dag) find(id string) *DagTask {
+	if d == nil {
+		return nil
+	}
 	for _, task := range d.tasks {
 		if task.id == id {
 			return task
@@ -362,23 +396,23 @@ func (d *Dag) checkID(id string) {
 		return !unicode.IsLetter(each) && !unicode.IsDigit(each) && !strings.ContainsRune("_.-", each)
 	}
 	if id == "" || strings.ContainsFunc(id, wrong) {
-		d.problem(fmt.Sprintf("%q: an id has letters, digits, dashes, dots and underscores", id))
+		d.problem(fmt.Sprintf("invalid ID %q: use only letters, digits, dashes, dots and underscores", id))
 	}
 }
 
-func (d *Dag) oneOf(known []any, value, name, said string) {
+func (d *Dag) oneOf(known []any, value, name, expected string) {
 	if !slices.Contains(known, any(value)) {
 		words := strings.Fields(strings.Trim(fmt.Sprint(known), "[]"))
-		d.problem(fmt.Sprintf("%s: %q %s none of %s", name, value, said, strings.Join(words, ", ")))
+		d.problem(fmt.Sprintf("invalid %s %q: expected %s %s", name, value, expected, strings.Join(words, ", ")))
 	}
 }
 
-// check refuses tasks that could never begin, or not be told apart.
+// check reports dependency cycles and conflicts between task and group IDs.
 func (d *Dag) check() {
 	left := []string{}
 	for _, task := range d.tasks {
 		if slices.Contains(d.groups, task.id) {
-			d.problems = append(d.problems, "a task and a group are called "+task.id)
+			d.problems = append(d.problems, "a task and a task group have the same ID "+task.id)
 		}
 		left = append(left, task.id)
 	}
@@ -392,11 +426,11 @@ func (d *Dag) check() {
 		left = slices.Delete(left, free, free+1)
 	}
 	if len(left) > 0 {
-		d.problems = append(d.problems, "each of these tasks waits for another one: "+strings.Join(left, ", "))
+		d.problems = append(d.problems, "a dependency cycle blocks these tasks: "+strings.Join(left, ", "))
 	}
 }
 
-func (d *Dag) behind(id string) []string {
+func (d *Dag) downstream(id string) []string {
 	found := []string{}
 	for _, task := range d.tasks {
 		if slices.Contains(task.upstream, id) {
@@ -404,152 +438,4 @@ func (d *Dag) behind(id string) []string {
 		}
 	}
 	return found
-}
-
-// parsed returns what a Dag processor is told.
-func (t *Tasks) parsed(file, relative string) object {
-	queue := os.Getenv("AIRFLOW_HANDOFF_QUEUE") // a coordinator says which queue leads to it
-	if queue == "" {
-		queue = "go"
-	}
-	dags, problems := []any{}, []string{}
-	for _, dag := range t.dags {
-		dag.check()
-		problems = append(problems, dag.problems...)
-		dags = append(dags, object{"data": dag.serialized(file, relative, queue)})
-	}
-	result := object{"fileloc": file, "serialized_dags": dags}
-	if len(problems) > 0 {
-		result["serialized_dags"] = []any{}
-		result["import_errors"] = object{relative: strings.Join(problems, "\n")}
-	}
-	return result
-}
-
-func relativeTo(bundle, file string) string {
-	if relative, err := filepath.Rel(bundle, file); err == nil {
-		return relative
-	}
-	return file
-}
-
-func (d *Dag) serialized(file, relative, queue string) object {
-	tasks := []any{}
-	for _, task := range d.tasks {
-		tasks = append(tasks, object{"__type": "operator", "__var": task.serialized(queue)})
-	}
-	return object{"__version": 3, "dag": merged(d.options, object{
-		"dag_id": d.id, "fileloc": file, "relative_fileloc": relative, "timezone": d.timezone, "timetable": d.schedule,
-		"params": d.params, "tasks": tasks, "task_group": d.group(""), "edge_info": object{},
-		"dag_dependencies": d.dependencies()})}
-}
-
-func (d *DagTask) serialized(queue string) object {
-	options := merged(object{"queue": queue}, d.options)
-	for name, assets := range map[string][]string{"inlets": d.inlets, "outlets": d.outlets} {
-		listed := []any{}
-		for _, asset := range assets {
-			listed = append(listed, storedAsset(asset))
-		}
-		if len(listed) > 0 {
-			options[name] = listed
-		}
-	}
-	downstream := d.dag.behind(d.id)
-	slices.Sort(downstream)
-	body := storedTask(d.id, "GoTask", downstream)
-	if d.bindings != nil {
-		body["_arg_bindings"] = d.bindings
-	}
-	if d.expanded == nil {
-		return merged(body, options)
-	}
-	lists := object{}
-	for _, each := range d.expanded {
-		lists[each.name] = each.items
-	}
-	partial := object{}
-	for name, value := range options { // by the name and with the type of the argument
-		switch name {
-		case "execution_timeout", "retry_delay", "max_retry_delay":
-			value = object{"__type": "timedelta", "__var": value}
-		}
-		partial[strings.TrimPrefix(name, "_")] = value
-	}
-	return merged(body, storedMapped(encoded(lists), partial))
-}
-
-func (d *Dag) group(id string) object {
-	inside := func(other string) bool {
-		parent := other[:max(0, strings.LastIndex(other, "."))]
-		if !slices.Contains(d.groups, parent) {
-			parent = ""
-		}
-		return parent == id
-	}
-	children := object{}
-	for _, task := range d.tasks {
-		if inside(task.id) {
-			children[task.id] = []any{"operator", task.id}
-		}
-	}
-	for _, other := range d.groups {
-		if inside(other) {
-			children[other] = []any{"taskgroup", d.group(other)}
-		}
-	}
-	var name any
-	if id != "" {
-		name = id
-	}
-	return storedGroup(name, children)
-}
-
-// dependencies returns what Airflow's graph of assets and Dags shows.
-func (d *Dag) dependencies() []any {
-	found := []any{}
-	edge := func(source, target, name string) {
-		key, _ := json.Marshal(object{"name": name, "uri": name})
-		found = append(found, storedDependency(source, target, name, string(key)))
-	}
-	for _, asset := range d.assets {
-		edge("asset", d.id, asset)
-	}
-	for _, task := range d.tasks {
-		for _, asset := range task.outlets {
-			edge(d.id, "asset", asset)
-		}
-	}
-	return found
-}
-
-func merged(into, more object) object {
-	found := object{}
-	for _, each := range []object{into, more} {
-		for name, value := range each {
-			found[name] = value
-		}
-	}
-	return found
-}
-
-// encoded returns a value as Airflow serializes one: every mapping says what it is.
-func encoded(value any) any {
-	switch value := value.(type) {
-	case *DagTask:
-		return storedResult(value.id)
-	case object:
-		inner := object{}
-		for name, item := range value {
-			inner[name] = encoded(item)
-		}
-		return object{"__type": "dict", "__var": inner}
-	case []any:
-		items := []any{}
-		for _, item := range value {
-			items = append(items, encoded(item))
-		}
-		return items
-	}
-	return value
 }

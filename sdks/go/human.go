@@ -2,27 +2,27 @@ package airflowhandoff
 
 import (
 	"fmt"
-	"strconv"
 	"time"
 
+	"airflowhandoff/internal/codec"
 	"airflowhandoff/messages"
 )
 
-// Question is what a person is asked.
+// Question is a human-in-the-loop request.
 type Question struct {
 	Subject  string
 	Body     string   // Markdown
-	Options  []string // OK where there are none
-	Defaults []string // count as chosen when the time is up; without them the task fails then
+	Options  []string // defaults to OK
+	Defaults []string // chosen on timeout; without them, a timeout fails the task
 	Timeout  time.Duration
-	Params   map[string]any // fields of a form, with the values that they begin with
+	Params   map[string]any // form fields and their initial values
 }
 
-// Answer is what a person chose, or the defaults where nobody did in time.
+// Answer is the user's response, or the defaults if the request timed out.
 type Answer struct {
 	Options  []string
 	Params   map[string]any
-	By       string // the name of who answered
+	By       string // the name of the user who answered
 	TimedOut bool
 }
 
@@ -34,33 +34,35 @@ func (a Answer) Choice() string {
 	return a.Options[0]
 }
 
-// The dispatch key of a task that waits for an answer, and what is kept with it.
+// The next_method of a task that is awaiting input, and the keys of its next_kwargs.
 const (
-	asked   = "handoff_sdk.ask_human"
-	answers = "handoff_sdk_answers"
-	subject = "handoff_sdk_subject"
+	askMethod  = "handoff_sdk.ask_human"
+	answersKey = "handoff_sdk_answers"
+	subjectKey = "handoff_sdk_subject"
+	resumeKey  = "handoff_sdk_resume"
 )
 
-// replayed returns the answers that this attempt has had so far.
+// replayed returns the answers that this try has received.
 func replayed(server messages.TIRunContext) []any {
-	if server.NextMethod != asked {
+	if server.NextMethod != askMethod {
 		return nil
 	}
 	kwargs, _ := server.NextKwargs.(map[string]any)
-	before, _ := kwargs[answers].([]any)
-	return append(before, map[string]any{"subject": kwargs[subject], "event": kwargs["event"]})
+	before, _ := kwargs[answersKey].([]any)
+	return append(before, map[string]any{"subject": kwargs[subjectKey], "event": kwargs["event"]})
 }
 
-// AskHuman asks a person and returns the answer.
+// AskHuman requests input from a user and returns the answer.
 //
-// The process ends while the question waits. When the answer is there the function runs again from its start, in a new
-// process, and this call returns. So hand its error on, and keep what comes before it cheap and repeatable.
+// The first call returns an error that the task must return: it makes the process exit while the request is pending.
+// After the answer, the function runs again from the start in a new process, and this call returns the answer. Code
+// before the call must therefore be cheap and safe to repeat.
 func (c *Context) AskHuman(question Question) (Answer, error) {
 	if c.answered < len(c.answers) {
 		known, _ := c.answers[c.answered].(map[string]any)
 		c.answered++
 		if known["subject"] != question.Subject {
-			return Answer{}, fmt.Errorf("question %d was %q and is now %q: a function that asks must ask the same questions "+
+			return Answer{}, fmt.Errorf("question %d changed from %q to %q: a task must ask the same questions "+
 				"in the same order each time it runs", c.answered, known["subject"], question.Subject)
 		}
 		event, _ := known["event"].(map[string]any)
@@ -72,27 +74,27 @@ func (c *Context) AskHuman(question Question) (Answer, error) {
 	detail := messages.CreateHITLDetailPayload{TIID: c.id, Subject: question.Subject, Body: question.Body,
 		Options: question.Options, Defaults: question.Defaults, Params: map[string]any{}, AssignedUsers: []messages.HITLUser{}}
 	for name, value := range question.Params {
-		plain, err := plainValue(value)
+		plain, err := codec.Normalize(value)
 		if err != nil {
-			return Answer{}, err
+			return Answer{}, fmt.Errorf("invalid form field %q: %w", name, err)
 		}
 		detail.Params[name] = map[string]any{"value": plain, "description": nil, "schema": map[string]any{}}
 	}
 	if _, err := Ask(c, detail); err != nil {
 		return Answer{}, err
 	}
-	message := messages.AwaitInputTask{NextMethod: asked, NextKwargs: map[string]any{
-		answers: append([]any{}, c.answers...), subject: question.Subject}}
-	if question.Timeout > 0 {
-		message.Timeout = "PT" + strconv.FormatFloat(question.Timeout.Seconds(), 'f', -1, 64) + "S"
+	message := messages.AwaitInputTask{NextMethod: askMethod, Timeout: isoTimeout(question.Timeout),
+		NextKwargs: object{answersKey: c.answers, subjectKey: question.Subject}}
+	if c.resumed != nil {
+		message.NextKwargs[resumeKey] = c.resumed
 	}
-	return Answer{}, &ending{kind: "asked", reason: "a person is asked", await: message}
+	return Answer{}, &outcome{reason: "the task is awaiting input", suspend: message}
 }
 
 func answerOf(question Question, event map[string]any) (Answer, error) {
 	if reason, failed := event["error"].(string); failed {
-		// A decision and no fault: asking again from the start would undo it.
-		return Answer{}, Fail(fmt.Sprintf("nobody answered %q: %s", question.Subject, reason))
+		// A timeout is final, because a retry would ask the question again.
+		return Answer{}, Fail(fmt.Sprintf("the request %q was not answered: %s", question.Subject, reason))
 	}
 	found := Answer{TimedOut: event["timedout"] == true}
 	found.Params, _ = event["params_input"].(map[string]any)

@@ -4,93 +4,136 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"os"
-	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 )
 
+const sdkLogger = "airflowhandoff"
+
 var (
-	sinkTurn sync.Mutex
-	sink     io.Writer // nil until the channel stands; what is logged before waits in early
-	early    bytes.Buffer
-	between  = regexp.MustCompile(`[\s,]+`)
-	levels   = map[string]slog.Level{"debug": slog.LevelDebug, "info": slog.LevelInfo, "warning": slog.LevelWarn,
+	sinkMutex     sync.Mutex
+	sink          io.Writer // nil until the log socket is connected
+	buffered      bytes.Buffer
+	initialLogger = slog.Default()
+	levels        = map[string]slog.Level{"debug": slog.LevelDebug, "info": slog.LevelInfo, "warning": slog.LevelWarn,
 		"error": slog.LevelError, "critical": slog.LevelError + 4, "notset": slog.LevelDebug - 4}
+	// Airflow's log reader uses these names itself. An attribute with one of them gets a trailing underscore.
+	reservedKeys = []string{"event", "level", "logger", "timestamp", "msg", "target", "self", "positional_args"}
 )
 
-// Logger returns a logger whose records go to the task log under a name; attributes become fields.
+// Logger returns a named logger that writes to the task log. Attributes become fields, and groups become
+// dotted prefixes.
 func Logger(name string) *slog.Logger {
-	return slog.New(&handler{name: name, least: threshold(name)})
+	return slog.New(&handler{name: name, level: threshold(name), fields: object{}})
 }
 
 type handler struct {
 	name   string
-	least  slog.Level
-	fields []slog.Attr
+	level  slog.Level
+	fields object
 	prefix string
 }
 
-func (h *handler) Enabled(_ context.Context, level slog.Level) bool { return level >= h.least }
+func (h *handler) Enabled(_ context.Context, level slog.Level) bool { return level >= h.level }
 
 func (h *handler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	copied := *h
-	copied.fields = append(append([]slog.Attr{}, h.fields...), attrs...)
+	copied.fields = maps.Clone(h.fields)
+	for _, attr := range attrs {
+		addAttr(copied.fields, h.prefix, attr)
+	}
 	return &copied
 }
 
 func (h *handler) WithGroup(name string) slog.Handler {
 	copied := *h
-	copied.prefix += name + "."
+	if name != "" {
+		copied.prefix += name + "."
+	}
 	return &copied
 }
 
 func (h *handler) Handle(_ context.Context, record slog.Record) error {
-	line := map[string]any{}
-	add := func(attr slog.Attr) bool {
-		value := attr.Value.Resolve().Any()
-		if err, ok := value.(error); ok {
-			value = err.Error()
-		}
-		line[h.prefix+attr.Key] = value
+	line := maps.Clone(h.fields)
+	record.Attrs(func(attr slog.Attr) bool {
+		addAttr(line, h.prefix, attr)
 		return true
-	}
-	for _, attr := range h.fields {
-		add(attr)
-	}
-	record.Attrs(add)
+	})
 	line["event"], line["logger"], line["level"] = record.Message, h.name, levelName(record.Level)
-	line["timestamp"] = record.Time.Format(time.RFC3339Nano)
-	var text bytes.Buffer
-	encoder := json.NewEncoder(&text)
-	encoder.SetEscapeHTML(false)
-	if encoder.Encode(line) != nil { // a field that is no JSON does not cost the record
-		text.Reset()
-		_ = encoder.Encode(map[string]any{"event": record.Message, "logger": h.name, "level": line["level"]})
+	if !record.Time.IsZero() {
+		line["timestamp"] = record.Time.Format(time.RFC3339Nano)
 	}
-	return emit(text.Bytes())
+	text, err := json.Marshal(line)
+	if err != nil {
+		return err
+	}
+	return emit(append(text, '\n'))
+}
+
+func addAttr(line object, prefix string, attr slog.Attr) {
+	value := attr.Value.Resolve()
+	if value.Kind() == slog.KindGroup {
+		if attr.Key != "" {
+			prefix += attr.Key + "."
+		}
+		for _, member := range value.Group() {
+			addAttr(line, prefix, member)
+		}
+	} else if attr.Key != "" || value.Any() != nil {
+		key := prefix + attr.Key
+		if slices.Contains(reservedKeys, key) {
+			key += "_"
+		}
+		line[key] = logValue(value.Any())
+	}
+}
+
+// logValue returns a value as JSON, or as a string if JSON cannot represent it.
+func logValue(value any) any {
+	switch value.(type) {
+	case string, bool, int64, uint64:
+		return value
+	case error:
+		return fmt.Sprint(value)
+	}
+	text, err := json.Marshal(value)
+	switch {
+	case err == nil:
+		return json.RawMessage(text)
+	case strings.Contains(err.Error(), "cycle"): // fmt would overflow the stack
+		return err.Error()
+	}
+	return fmt.Sprintf("%+v", value)
 }
 
 func emit(line []byte) error {
-	sinkTurn.Lock()
-	defer sinkTurn.Unlock()
+	sinkMutex.Lock()
+	defer sinkMutex.Unlock()
 	if sink == nil {
-		early.Write(line)
+		buffered.Write(line)
 		return nil
 	}
 	_, err := sink.Write(line)
 	return err
 }
 
-// connectLogs sends what was logged so far, and everything from now on.
+// connectLogs flushes the buffered records and sends later ones directly. It also captures the default logger,
+// unless the program has replaced it.
 func connectLogs(to io.Writer) error {
-	sinkTurn.Lock()
-	defer sinkTurn.Unlock()
+	if slog.Default() == initialLogger {
+		slog.SetDefault(Logger("task"))
+	}
+	sinkMutex.Lock()
+	defer sinkMutex.Unlock()
 	sink = to
-	_, err := to.Write(early.Bytes())
+	_, err := buffered.WriteTo(to)
 	return err
 }
 
@@ -108,14 +151,14 @@ func levelName(level slog.Level) string {
 	return "debug"
 }
 
-// threshold returns the level of a logger: of the longest name in Airflow's list that it begins with, or the global one.
+// threshold returns the level of the longest matching name in [logging] namespace_levels, or the global level.
 func threshold(logger string) slog.Level {
 	found, ok := levels[strings.ToLower(os.Getenv("AIRFLOW__LOGGING__LOGGING_LEVEL"))]
 	if !ok {
 		found = slog.LevelInfo
 	}
 	longest := -1
-	for _, item := range between.Split(os.Getenv("AIRFLOW__LOGGING__NAMESPACE_LEVELS"), -1) {
+	for _, item := range strings.Fields(strings.ReplaceAll(os.Getenv("AIRFLOW__LOGGING__NAMESPACE_LEVELS"), ",", " ")) {
 		name, level, _ := strings.Cut(item, "=")
 		value, known := levels[strings.ToLower(level)]
 		if known && len(name) > longest && (logger == name || strings.HasPrefix(logger, name+".")) {

@@ -1,6 +1,6 @@
 // Package airflowhandoff runs Airflow tasks that are written in Go.
 //
-// A program registers functions and ends in Run; Airflow starts it once for each try of a task.
+// A program registers task functions and then calls Run. Airflow starts one process for each try of a task.
 package airflowhandoff
 
 import (
@@ -16,79 +16,57 @@ import (
 	"airflowhandoff/messages"
 )
 
-// SchemaVersion is the newest supervisor schema that this SDK speaks.
+// SchemaVersion is the newest supervisor schema that this SDK supports.
 const SchemaVersion = messages.SchemaVersion
 
-// OldestSchemaVersion is spoken, too: all that Airflow 3.3 knows.
+// OldestSchemaVersion is the oldest supported schema, which Airflow 3.3 uses.
 const OldestSchemaVersion = messages.OldestSchemaVersion
 
 // Version is the release of this SDK.
-const Version = "0.1.0"
+const Version = "0.2.0"
 
-// Function is the body of a task; what it returns is the task's XCom, nil is none.
+// Function implements a task. A result other than nil is stored as the task's XCom. See also Typed and Returning.
 type Function func(*Context) (any, error)
 
-// Policy looks at the error of a task and returns Retry, Fail, or nil to leave it to Airflow.
+// Policy decides how to handle a task's error. It returns Retry, Fail, or nil for Airflow's default behavior.
 type Policy func(error, *Context) error
 
-// Tasks is what a program can run.
+// Tasks is the set of tasks that a program implements.
 type Tasks struct {
 	functions map[string]Function
 	policies  map[string]Policy
 	order     [][2]string
 	dags      []*Dag
+	resumes   map[[3]string]Function
+	grace     time.Duration
 }
 
 // New returns an empty set of tasks.
 func New() *Tasks {
-	return &Tasks{functions: map[string]Function{}, policies: map[string]Policy{}}
+	return &Tasks{functions: map[string]Function{}, policies: map[string]Policy{}, resumes: map[[3]string]Function{},
+		grace: defaultGracePeriod}
 }
 
-// Task registers the body of a task; it panics where the task has one already.
+// Task registers the function of a task. It panics if the task is already registered.
 func (t *Tasks) Task(dagID, taskID string, function Function) *Tasks {
 	key := dagID + "\x00" + taskID
 	if t.functions[key] != nil {
-		panic(fmt.Sprintf("two functions for the task %s.%s", dagID, taskID))
+		panic(fmt.Sprintf("task %s.%s is already registered", dagID, taskID))
 	}
 	t.functions[key] = function
 	t.order = append(t.order, [2]string{dagID, taskID})
 	return t
 }
 
-// RetryPolicy registers who decides about the errors of a task.
+// RetryPolicy sets the retry policy of a task.
 func (t *Tasks) RetryPolicy(dagID, taskID string, policy Policy) *Tasks {
 	t.policies[dagID+"\x00"+taskID] = policy
 	return t
 }
 
-type ending struct {
-	kind   string
-	reason string
-	after  *time.Duration
-	at     time.Time
-	await  messages.AwaitInputTask
-}
-
-func (e *ending) Error() string { return e.reason }
-
-// Skip is returned to end the task as skipped.
-func Skip(reason string) error { return &ending{kind: "skipped", reason: reason} }
-
-// Fail is returned to end the task as failed, whatever retries remain.
-func Fail(reason string) error { return &ending{kind: "failed", reason: reason} }
-
-// Retry is returned to try again, with the delay that the task has in the Dag.
-func Retry(reason string) error { return &ending{kind: "retry", reason: reason} }
-
-// RetryAfter is returned to try again after a delay.
-func RetryAfter(after time.Duration, reason string) error {
-	return &ending{kind: "retry", reason: reason, after: &after}
-}
-
-// Reschedule is returned to run again at a moment, as the same try.
-func Reschedule(at time.Time) error { return &ending{kind: "reschedule", at: at} }
-
-// Run does what the command line says and returns the exit code: os.Exit(tasks.Run()).
+// Run runs the task that Airflow requests and returns the exit code: os.Exit(tasks.Run()).
+//
+// With --airflow-metadata it prints the bundle manifest instead, and with --airflow-dags the serialized Dags.
 func (t *Tasks) Run() int {
 	var comm, logs string
 	for _, argument := range os.Args[1:] {
@@ -111,12 +89,15 @@ func (t *Tasks) Run() int {
 		}
 	}
 	if comm == "" || logs == "" {
-		fmt.Fprintln(os.Stderr, "this program is started by Airflow, with --comm=HOST:PORT --logs=HOST:PORT; "+
-			"`handoff run --task DAG.TASK -- PROGRAM` tries it without")
+		fmt.Fprintln(os.Stderr, "Airflow starts this program with --comm=HOST:PORT --logs=HOST:PORT. "+
+			"To run a task locally, use `handoff run --task DAG.TASK -- PROGRAM`.")
 		return 2
 	}
 	if err := t.serve(comm, logs); err != nil {
 		fmt.Fprintln(os.Stderr, err)
+		if err == errTerminated {
+			return exitTerminated
+		}
 		return 1
 	}
 	return 0
@@ -135,12 +116,17 @@ func (t *Tasks) serve(comm, logs string) error {
 	if err := connectLogs(logsConn); err != nil {
 		return err
 	}
-	client := newClient(commConn)
-	frame, err := client.read()
+	parent := cancelOnSIGTERM(t.grace)
+	channel := newChannel(commConn)
+	client := &client{exchange: channel.exchange}
+	first, err := channel.read()
 	if err != nil {
 		return err
 	}
-	startup, _ := frame[1].(map[string]any)
+	startup, err := first.body.decode()
+	if err != nil {
+		return err
+	}
 	if startup["type"] == "DagFileParseRequest" {
 		file, _ := startup["file"].(string)
 		bundle, _ := startup["bundle_path"].(string)
@@ -150,72 +136,51 @@ func (t *Tasks) serve(comm, logs string) error {
 	if startup["type"] != "StartupDetails" {
 		return fmt.Errorf("expected StartupDetails as the first frame, got %v", startup["type"])
 	}
-	ctx := newContext(client, startup)
+	ctx := newContext(parent, client, startup)
 	for _, dag := range t.dags {
 		if dag.id == ctx.DagID {
 			ctx.dag = dag
 		}
 	}
-	_, err = Ask(ctx, t.outcome(ctx))
+	message := t.execute(ctx)
+	if message == nil {
+		return errTerminated
+	}
+	_, err = ctx.send(message)
 	return err
 }
 
-// terminal is a message that ends a task.
-type terminal = messages.Request[messages.Nothing]
-
-// outcome runs the task and returns the message that ends it.
-func (t *Tasks) outcome(ctx *Context) terminal {
-	key := ctx.DagID + "\x00" + ctx.TaskID
+// execute runs the task and returns its terminal message. It returns nil if the task was cancelled, because the
+// supervisor then decides the state, and a partial result must not be stored.
+func (t *Tasks) execute(ctx *Context) terminal {
+	key, parent := ctx.DagID+"\x00"+ctx.TaskID, ctx.Context
 	function := t.functions[key]
 	if function == nil {
-		Logger("airflowhandoff").Error("no function for this task", "dag", ctx.DagID, "task", ctx.TaskID)
+		Logger(sdkLogger).Error("No function is registered for this task.", "dag", ctx.DagID, "task", ctx.TaskID)
 		return state("removed")
+	}
+	if ctx.resumed != nil {
+		function = t.resume
 	}
 	err := clearXComs(ctx)
 	if err == nil {
 		err = call(function, ctx)
 	}
-	if err == nil {
-		return messages.SucceedTask{EndDate: now(), TaskOutlets: ctx.outlets(),
-			OutletEvents: []map[string]any{}} // Airflow refuses null
+	if parent.Err() != nil {
+		return nil
 	}
-	var end *ending
-	if !errors.As(err, &end) {
-		Logger("airflowhandoff").Error("the task function failed", "error", err)
-		if policy := t.policies[key]; policy != nil {
-			errors.As(policy(err, ctx), &end)
+	if err == nil {
+		return success(ctx)
+	}
+	result := &outcome{kind: ErrRetry}
+	if !errors.As(err, &result) {
+		Logger(sdkLogger).Error("The task function failed.", "error", err)
+		if policy := t.policies[key]; policy != nil && errors.As(policy(err, ctx), &result) {
+			err = result
 		}
 	}
-	if end == nil {
-		end = &ending{kind: "retry", reason: err.Error()}
-	}
-	return end.message(ctx)
+	return result.report(ctx, err.Error())
 }
-
-func (e *ending) message(ctx *Context) terminal {
-	switch {
-	case e.kind == "asked":
-		return e.await
-	case e.kind == "reschedule":
-		return messages.RescheduleTask{EndDate: now(), RescheduleDate: e.at}
-	case e.kind == "skipped":
-		return state("skipped")
-	case e.kind == "failed", !ctx.ShouldRetry: // Airflow would take a retry even where none is left, for ever
-		return state("failed")
-	}
-	retry := messages.RetryTask{EndDate: now(), RetryReason: e.reason}
-	if e.after != nil {
-		seconds := e.after.Seconds()
-		retry.RetryDelaySeconds = &seconds
-	}
-	return retry
-}
-
-func state(name string) terminal {
-	return messages.TaskState{State: name, EndDate: now()}
-}
-
-func now() time.Time { return time.Now().UTC() }
 
 func clearXComs(ctx *Context) error {
 	for _, key := range ctx.server.XComKeysToClear {
@@ -231,32 +196,34 @@ func clearXComs(ctx *Context) error {
 func call(function Function, ctx *Context) (err error) {
 	defer func() {
 		if panicked := recover(); panicked != nil {
-			Logger("airflowhandoff").Error("the task function panicked", "stack", string(debug.Stack()))
+			Logger(sdkLogger).Error("The task function panicked.", "stack", string(debug.Stack()))
 			err = fmt.Errorf("panic: %v", panicked)
 		}
 	}()
+	parent := ctx.Context // the function may replace the field
 	result, err := function(ctx)
 	for _, each := range ctx.server.ArgBindings {
 		binding, _ := each.(map[string]any)
-		if binding["kind"] == "literal" && binding["from_default"] != true && !ctx.bound {
-			Logger("airflowhandoff").Warn("the task takes no arguments: see WithArguments", "given", binding["name"])
+		if binding["kind"] == "literal" && binding["from_default"] != true && !ctx.bound && ctx.resumed == nil {
+			Logger(sdkLogger).Warn("The task function ignores an argument. Register it with Typed or WithArguments.",
+				"given", binding["name"])
 		}
 	}
-	if err != nil || result == nil {
+	if err != nil || parent.Err() != nil {
 		return err
 	}
 	return ctx.pushResult(result)
 }
 
-// manifest returns what the packer puts into the bundle.
+// manifest returns the bundle manifest as YAML.
 func (t *Tasks) manifest() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "airflow_bundle_metadata_version: \"1.0\"\nsdk:\n  language: go\n  version: %q\n", Version)
-	spoken, entrypoint := OldestSchemaVersion, ""
-	if len(t.dags) > 0 { // an Airflow that takes whole Dags speaks the newest, and only there has a task its arguments
-		spoken, entrypoint = SchemaVersion, "entrypoint_path: main.go\n"
+	schema, entrypoint := OldestSchemaVersion, ""
+	if len(t.dags) > 0 { // native Dags require Airflow 3.4, and task arguments require its schema
+		schema, entrypoint = SchemaVersion, "entrypoint_path: main.go\n"
 	}
-	fmt.Fprintf(&text, "  supervisor_schema_version: %q\n  newest_schema_version: %q\n%sdags:\n", spoken, SchemaVersion,
+	fmt.Fprintf(&text, "  supervisor_schema_version: %q\n  newest_schema_version: %q\n%sdags:\n", schema, SchemaVersion,
 		entrypoint)
 	shown := map[string]bool{}
 	for _, each := range t.order {

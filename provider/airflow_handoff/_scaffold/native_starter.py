@@ -1,4 +1,4 @@
-"""A starter project that is a whole Dag in another language."""
+"""The project templates of ``handoff init`` for native Dags."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ struct Rows {{
     rows: Vec<i64>,
 }}
 
-fn total(_: &Context, given: Rows) -> TaskResult<i64> {{
-    Ok(given.rows.iter().sum())
+fn total(_: &Context, args: Rows) -> TaskResult<i64> {{
+    Ok(args.rows.iter().sum())
 }}
 
 fn question(ctx: &Context) -> TaskResult<Question> {{
@@ -41,6 +41,17 @@ fn main() -> ExitCode {{
     dag.task("publish", publish).after(approved);
     dag.run()
 }}
+
+#[cfg(test)]
+mod tests {{
+    use airflow_handoff_sdk::testing::TestContext;
+
+    #[test]
+    fn extracts_up_to_the_limit() {{
+        let ctx = TestContext::new().param("limit", 2).build();
+        assert_eq!(super::extract(&ctx).unwrap(), [1, 2]);
+    }}
+}}
 """
 _GO = """package main
 
@@ -52,7 +63,7 @@ import (
 	handoff "airflowhandoff"
 )
 
-func extract(ctx *handoff.Context) (any, error) {{
+func extract(ctx *handoff.Context) ([]int, error) {{
 	var limit int
 	err := ctx.Param("limit", &limit)
 	rows := make([]int, limit)
@@ -62,11 +73,9 @@ func extract(ctx *handoff.Context) (any, error) {{
 	return rows, err
 }}
 
-type given struct{{ Rows []int }}
-
-func total(_ *handoff.Context, given given) (any, error) {{
+func total(_ *handoff.Context, args struct{{ Rows []int }}) (int, error) {{
 	sum := 0
-	for _, row := range given.Rows {{
+	for _, row := range args.Rows {{
 		sum += row
 	}}
 	return sum, nil
@@ -86,14 +95,37 @@ func publish(*handoff.Context) (any, error) {{
 func main() {{
 	dag := handoff.NewDag("{project}").Schedule("@daily").Param("limit", 3).
 		StartDate(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
-	rows := dag.Task("extract", extract).Retries(2)
-	total := dag.Task("total", handoff.WithArguments(total, given{{}})).Arg("rows", rows)
+	rows := dag.Task("extract", handoff.Returning(extract)).Retries(2)
+	total := dag.Task("total", handoff.Typed(total)).Arg("rows", rows)
 	approved := dag.Approval("approve", question).After(total)
 	dag.Task("publish", publish).After(approved)
 	os.Exit(dag.Run())
 }}
 """
-_PYTHON = '''"""A whole Dag; the Python that runs it needs no Airflow."""
+_GO_TEST = """package main
+
+import (
+	"slices"
+	"testing"
+
+	handoff "airflowhandoff"
+)
+
+func TestExtract(t *testing.T) {{
+	ctx := handoff.NewTestContext(handoff.TestInputs{{Params: map[string]any{{"limit": 2}}}})
+	if got, err := extract(ctx); err != nil || !slices.Equal(got, []int{{1, 2}}) {{
+		t.Errorf("got %v, %v", got, err)
+	}}
+}}
+"""
+_PYTHON_TEST = """from airflow_handoff_sdk import TestContext
+from main import extract
+
+
+def test_extract():
+    assert TestContext(params={{"limit": 2}}).run(extract) == [1, 2]
+"""
+_PYTHON = '''"""A native Dag, which runs in a Python environment without Airflow."""
 
 import logging
 
@@ -102,37 +134,41 @@ from airflow_handoff_sdk import ask_human, dag, task
 log = logging.getLogger(__name__)
 
 
-@dag(schedule="@daily", start_date="2026-01-01", params={{"limit": 3}})
-def {project}():
-    @task(retries=2)
-    def extract(ctx):
-        return list(range(1, ctx.params["limit"] + 1))
+@task(retries=2)
+def extract(ctx):
+    return list(range(1, ctx.params["limit"] + 1))
 
-    @task
-    def total(rows: list):
-        return sum(rows)
 
-    @task.branch
-    def approve(ctx):
-        answer = ask_human(f"Publish {{ctx.xcom.pull('total')}}?", ["Approve", "Reject"])
-        return ["publish"] if answer.choice == "Approve" else []
+@task
+def total(rows: list):
+    return sum(rows)
 
-    @task
-    def publish():
-        log.info("published")
 
+@task.branch
+def approve(ctx):
+    answer = ask_human(f"Publish {{ctx.xcom.pull('total')}}?", ["Approve", "Reject"])
+    return ["publish"] if answer.choice == "Approve" else []
+
+
+@task
+def publish():
+    log.info("published")
+
+
+@dag(dag_id="{project}", schedule="@daily", start_date="2026-01-01", params={{"limit": 3}})
+def pipeline():
     total(extract()) >> approve() >> publish()
 
 
-{project}()
+pipeline()
 '''
-#: What takes the place of the functions of a starter project, by its language.
+#: The files that replace those of the regular template. The main source file comes first.
 SOURCES: Mapping[str, Mapping[str, str]] = {
     "rust": {"src/main.rs": _RUST},
-    "go": {"main.go": _GO},
-    "python": {"main.py": _PYTHON},
+    "go": {"main.go": _GO, "main_test.go": _GO_TEST},
+    "python": {"main.py": _PYTHON, "test_tasks.py": _PYTHON_TEST},
 }
-#: What makes the program; the last line of each puts the bundle where Airflow looks for Dags.
+#: The commands that pack the program into the Dags folder.
 _PACK = """{program} --airflow-metadata > {project}.yaml
 handoff bundle pack {program} --metadata {project}.yaml --source {source} -o dags/{project}"""
 _BUILD: Mapping[str, str] = {
@@ -144,20 +180,20 @@ _BUILD: Mapping[str, str] = {
 }
 README = """# {project}
 
-A whole Dag in {title}: no Python file speaks for it. Build it, and put it into a folder of Dags:
+A native Dag in {title}, which needs no Airflow Dag file. Build it and pack it into the `dags` folder:
 
 ```shell
 {build}
 ```
 
-Run it here and now; the question is answered in the terminal:
+Run the unit test with `{test}`. To run the Dag locally and answer its approval in the terminal, use:
 
 ```shell
 handoff test dags/{project} --interactive
 ```
 
-Airflow 3.4 or later finds it in `dags`, where that is its Dags folder (`AIRFLOW__CORE__DAGS_FOLDER`). Its
-configuration says who asks programs for their Dags, and runs their tasks:
+To run it in Airflow 3.4 or later, use `dags` as the Dags folder (`AIRFLOW__CORE__DAGS_FOLDER`), and configure
+a coordinator that parses the program and runs its tasks:
 
 ```ini
 [sdk]

@@ -1,4 +1,4 @@
-"""A case: what the supervisor has and does, which task runs, and what must be seen."""
+"""Conformance cases: the supervisor's data and behavior, the task to run, and the expected result."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from airflow_handoff.capabilities.document import load_yaml
 from airflow_handoff.conformance.target import TASKS
 from airflow_handoff.exceptions import ConformanceError
 
-#: Where the cases of the kit lie: one YAML file each, ``<area>/<name>.yaml``.
+#: The directory of the cases, with one file each: ``<area>/<name>.yaml``.
 CASES = Path(__file__).with_name("cases")
-#: Seconds that a case may take, start of the runtime included, unless it says otherwise.
+#: The default timeout of a case in seconds, including the program's startup.
 DEFAULT_LIMIT = 20.0
 
 
@@ -25,10 +25,10 @@ class _Strict(BaseModel):
 
 
 class Holdings(_Strict):
-    """What the supervisor has when the task starts.
+    """The supervisor's data when the task starts.
 
-    :param xcoms: by task id, then by key; ``task_id[2]`` is an instance of a mapped task.
-    :param asset_events: ``extra`` of each past event, oldest first, by the asset's name.
+    :param xcoms: by task ID and key. ``task_id[2]`` is an instance of a mapped task.
+    :param asset_events: the ``extra`` of each past event, oldest first, by asset name.
     """
 
     variables: dict[str, str | None] = {}
@@ -41,16 +41,16 @@ class Holdings(_Strict):
 
 
 class Misbehaviour(_Strict):
-    """What the supervisor does wrong, or slowly, when a request comes.
+    """A fault or delay that the supervisor injects when it receives a request.
 
-    :param on: the type of the request; ``StartupDetails`` for the first frame.
-    :param nth: which of them, from 1; every one by default.
-    :param do: ``slow`` waits ``seconds``; ``split`` sends byte by byte; ``error`` refuses in the third
-        element; ``error_body`` refuses in the body; ``twice`` sends the reply twice; ``stray`` first sends a
-        reply that nobody asked for; ``silence`` never replies; ``close`` closes the channel; ``garbage``
-        sends bytes that are no MessagePack; ``extend`` adds ``body`` to the reply; ``replace`` sends
-        ``body``; ``reverse`` holds ``count`` requests and answers the last one first; ``signal`` sends TERM
-        to the runtime and replies; ``abort`` sends TERM and never replies.
+    :param on: the type of the request, or ``StartupDetails`` for the first frame.
+    :param nth: which occurrence is affected, starting at 1. Defaults to all.
+    :param do: ``slow`` waits ``seconds``; ``split`` sends one byte at a time; ``error`` returns an error in
+        the third element; ``error_body`` returns it in the body; ``twice`` duplicates the reply; ``stray``
+        sends an unsolicited reply first; ``silence`` never replies; ``close`` closes the connection;
+        ``garbage`` sends invalid MessagePack; ``extend`` adds ``body`` to the reply; ``replace`` sends
+        ``body``; ``reverse`` collects ``count`` requests and replies in reverse order; ``signal`` sends
+        SIGTERM and replies; ``abort`` sends SIGTERM and never replies.
     """
 
     on: str
@@ -67,19 +67,19 @@ class Misbehaviour(_Strict):
 
 
 class Expected(_Strict):
-    """What must be seen; a map asks for these keys and says nothing of others.
+    """The expected result. A map matches if the listed keys match; other keys are ignored.
 
-    :param messages: in this order, others between them allowed.
-    :param never: none of the messages is like one of these.
-    :param end: the last message that says how the task ended; ``None`` where none may come.
-    :param logs: records, in this order, others between them allowed.
-    :param never_logs: none of the records is like one of these.
-    :param exit: ``zero``, ``nonzero`` or ``any``.
-    :param holdings: what the supervisor has in the end.
-    :param exits_within: seconds between the reply to the last message, or the signal, and the end of the
-        process.
-    :param logs_stay_open: the log channel is open until the last message was answered.
-    :param count: how often a type of message comes.
+    :param messages: messages that must occur in this order, possibly with others in between.
+    :param never: patterns that no message may match.
+    :param end: the terminal message, or ``none`` if there must not be one.
+    :param logs: log records that must occur in this order, possibly with others in between.
+    :param never_logs: patterns that no log record may match.
+    :param exit: the exit code. It must be zero after any accepted terminal message, because Airflow 3.3
+        otherwise overrides a reported ``failed``, ``skipped`` or ``removed`` state.
+    :param holdings: the supervisor's data after the run.
+    :param exits_within: the maximum seconds from the last reply, or the signal, until the process exits.
+    :param logs_stay_open: whether the log socket must stay open until the last reply.
+    :param count: the number of messages of each type.
     """
 
     messages: list[dict[str, Any]] = []
@@ -95,11 +95,11 @@ class Expected(_Strict):
 
 
 class Resume(_Strict):
-    """How a task that waits goes on, in a new process.
+    """How a suspended task is resumed in a new process.
 
-    :param event: what the trigger or the person brings.
-    :param error: the trigger failed with this text instead.
-    :param method: in place of the name that the task gave.
+    :param event: the trigger's payload or the user's answer.
+    :param error: if set, the trigger fails with this message.
+    :param method: overrides the task's ``next_method``.
     """
 
     event: Any = None
@@ -108,25 +108,24 @@ class Resume(_Strict):
 
 
 class Case(_Strict):
-    """One case.
+    """One conformance case.
 
-    :param name: ``area/name``, where its file lies.
-    :param why: what goes wrong for users where it fails.
-    :param spec: the section of the docs that asks for it.
+    :param name: ``area/name``, from the path of its file.
+    :param why: the behavior that it checks, and why that matters.
+    :param spec: the section of the docs that specifies the behavior.
     :param proves: the dimension.
-    :param negative: something is refused, missing or broken in it.
-    :param tier: of the dimension, unless the case says otherwise.
-    :param optional: a target need not have the task; then the case says nothing.
-    :param since: the oldest supervisor schema in which it makes sense.
-    :param kind: ``run`` runs a task; ``dags`` asks for the Dags that the program defines; ``desk`` runs the
-        artifact's Dag as ``handoff test`` does; ``bundle`` looks at the artifact; ``moved`` runs it
-        elsewhere.
-    :param task: the task id of the target.
-    :param start: changes of the startup details: keys of ``ti``, of ``ti_context``, or ``conf``.
-    :param resume: the task waits; another process resumes it, of which ``then`` speaks.
-    :param then: what must be seen of the second process.
-    :param env: further environment of the runtime.
-    :param limit: seconds for everything.
+    :param negative: whether it tests an error condition.
+    :param tier: defaults to the tier of the dimension.
+    :param optional: whether the case is skipped if the target does not implement the task.
+    :param since: the oldest supervisor schema to which it applies.
+    :param kind: ``run`` runs a task; ``dags`` parses the program's native Dags; ``desk`` runs the bundle's
+        Dag as ``handoff test`` does; ``bundle`` inspects the bundle; ``moved`` runs it in another directory.
+    :param task: the ID of the target's task.
+    :param start: overrides for the startup message: keys of ``ti`` or ``ti_context``, or ``conf``.
+    :param resume: how a second process resumes the task.
+    :param then: the expected result of the second process.
+    :param env: additional environment variables for the program.
+    :param limit: the overall timeout in seconds.
     """
 
     name: str
@@ -150,7 +149,7 @@ class Case(_Strict):
 
     @property
     def area(self) -> str:
-        """The folder that it lies in."""
+        """The name of the case's directory."""
         return self.name.partition("/")[0]
 
     @cached_property
@@ -159,7 +158,7 @@ class Case(_Strict):
         return (CASES / f"{self.name}.yaml").read_text(encoding="utf-8")
 
     def with_patience(self, times: float) -> Case:
-        """Return the case with every time that it allows the program so many times as long."""
+        """Return a copy with all timeouts multiplied by ``times``."""
 
         def longer(expected: Expected) -> Expected:
             within = expected.exits_within
@@ -170,26 +169,26 @@ class Case(_Strict):
 
 
 def parse_case(name: str, data: Any) -> Case:
-    """Type one case.
+    """Validate one case.
 
     :param name: ``area/name``.
-    :raises ConformanceError: where it is not one, or proves a dimension that nobody knows.
+    :raises ConformanceError: if the case is invalid or refers to an unknown dimension.
     """
     if not isinstance(data, Mapping):
-        raise ConformanceError(f"{name}: a case is a map, and {type(data).__name__} was found")
+        raise ConformanceError(f"{name}: expected a map, got {type(data).__name__}")
     dimension = known_dimensions().by_name.get(str(data.get("proves")))
     if dimension is None:
-        raise ConformanceError(f"{name}: `proves` names no dimension: {data.get('proves')!r}")
+        raise ConformanceError(f"{name}: `proves`: unknown dimension {data.get('proves')!r}")
     try:
-        return Case.model_validate({"tier": dimension.tier, **_grown(data), "name": name})
+        return Case.model_validate({"tier": dimension.tier, **_expanded(data), "name": name})
     except ValidationError as error:
         first = error.errors()[0]
         where = ".".join(map(str, first["loc"]))
         raise ConformanceError(f"{name}: `{where}`: {first['msg']}") from None
 
 
-def _grown(value: Any) -> Any:
-    """Replace ``$repeat: [text, times]``, ``$range`` and ``$nest``, which stand for what is too long."""
+def _expanded(value: Any) -> Any:
+    """Expand ``$repeat: [text, times]``, ``$range`` and ``$nest``, which abbreviate large values."""
     if isinstance(value, dict):
         if set(value) == {"$repeat"}:
             text, times = value["$repeat"]
@@ -201,17 +200,17 @@ def _grown(value: Any) -> Any:
             for _ in range(value["$nest"]):
                 nested = [nested]
             return nested
-        return {key: _grown(item) for key, item in value.items()}
+        return {key: _expanded(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [_grown(item) for item in value]
+        return [_expanded(item) for item in value]
     return value
 
 
 @lru_cache(maxsize=4)
 def load_cases(folder: Path = CASES) -> tuple[Case, ...]:
-    """Return every case, by name.
+    """Return all cases, sorted by name.
 
-    :raises ConformanceError: where a file is not a case.
+    :raises ConformanceError: if a file is not a valid case.
     """
     found = []
     for path in sorted(folder.glob("*/*.yaml")):
@@ -221,15 +220,15 @@ def load_cases(folder: Path = CASES) -> tuple[Case, ...]:
 
 
 def choose(cases: Iterable[Case], only: Iterable[str]) -> tuple[Case, ...]:
-    """Return the cases of some areas, dimensions, tiers or names; all where none is asked for.
+    """Filter cases by area, dimension, tier or name. An empty filter selects all cases.
 
-    :raises ConformanceError: where a choice matches nothing.
+    :raises ConformanceError: if a filter matches nothing.
     """
     cases, only = tuple(cases), tuple(only)
     for choice in only:
         if not any(_is(case, choice) for case in cases):
             areas = ", ".join(sorted({case.area for case in cases}))
-            raise ConformanceError(f"no case, area or dimension is called {choice!r}; the areas are: {areas}")
+            raise ConformanceError(f"Unknown case, area or dimension {choice!r}. The areas are: {areas}")
     return tuple(case for case in cases if not only or any(_is(case, choice) for choice in only))
 
 
@@ -238,9 +237,9 @@ def _is(case: Case, choice: str) -> bool:
 
 
 def needed_tasks(cases: Iterable[Case], schema: str) -> dict[str, dict[str, tuple[str, ...]]]:
-    """Return what a target's tasks are for: task id to dimensions, by the strictest tier that needs the task.
+    """Return the dimensions that each task proves, grouped by the strictest tier that needs the task.
 
-    :param schema: a task that only later ones know stands under the first of these, in place of a tier.
+    :param schema: a task that needs a later schema is grouped under that schema instead of a tier.
     """
     found: dict[str, list[Case]] = {}
     for case in cases:
@@ -248,8 +247,12 @@ def needed_tasks(cases: Iterable[Case], schema: str) -> dict[str, dict[str, tupl
             found.setdefault(case.task, []).append(case)
     tiers: dict[str, dict[str, tuple[str, ...]]] = {tier: {} for tier in TIERS}
     for task in TASKS:
-        spoken = [case for case in found[task] if (case.since or "") <= schema]
-        place = min((case.tier for case in spoken), key=TIERS.index) if spoken else found[task][0].since or ""
-        shown = dict.fromkeys(case.proves for case in spoken or found[task] if not case.optional)
-        tiers.setdefault(place, {})[task] = tuple(shown)
+        applicable = [case for case in found[task] if (case.since or "") <= schema]
+        group = (
+            min((case.tier for case in applicable), key=TIERS.index)
+            if applicable
+            else found[task][0].since or ""
+        )
+        shown = dict.fromkeys(case.proves for case in applicable or found[task] if not case.optional)
+        tiers.setdefault(group, {})[task] = tuple(shown)
     return tiers

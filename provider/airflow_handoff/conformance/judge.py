@@ -1,4 +1,4 @@
-"""What a record says of a case: the list of what is wrong, empty where it passes."""
+"""Compares the record of a run with the expectations of a case."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _STREAMS = ("logs", "stdout", "stderr")
 
 
 def problems(expected: Expected, record: Record) -> list[str]:
-    """Return what is wrong, one line each, the most telling first."""
+    """Return one line for each unmet expectation, most informative first."""
     return list(_problems(expected, record))
 
 
@@ -30,7 +30,7 @@ def _problems(expected: Expected, record: Record) -> Iterator[str]:
     for key, value in expected.holdings.items():
         wrong = mismatch(value, record.holdings.get(key), key)
         if wrong:
-            yield f"in the end, {wrong}"
+            yield f"after the run, {wrong}"
     yield from _exit(expected, record)
 
 
@@ -39,15 +39,15 @@ def _messages(expected: Expected, record: Record) -> Iterator[str]:
     missing = missing_from(expected.messages, requests)
     if missing:
         index, reason = missing
-        yield f"message {index + 1}, {short(expected.messages[index])}, did not come: {reason}"
+        yield f"message {index + 1}, {short(expected.messages[index])}, was not received: {reason}"
     for unwanted in expected.never:
         found = next((body for body in requests if mismatch(unwanted, body) is None), None)
         if found:
-            yield f"a message like {short(unwanted)} may not come, and came: {short(found)}"
+            yield f"expected no message like {short(unwanted)}, got {short(found)}"
     counted = Counter(body.get("type") for body in requests if isinstance(body, dict))
     for name, times in expected.count.items():
         if counted[name] != times:
-            yield f"{name} was expected {times} times and came {counted[name]} times"
+            yield f"expected {times} {name} messages, got {counted[name]}"
 
 
 def _end(expected: Expected, record: Record) -> Iterator[str]:
@@ -56,13 +56,13 @@ def _end(expected: Expected, record: Record) -> Iterator[str]:
     sent = [body for body in record.requests if isinstance(body, dict) and body.get("type") in _TERMINAL]
     if expected.end == "none":
         if sent:
-            yield f"the task may not say how it ended, and said {short(sent[-1])}"
+            yield f"expected no terminal message, got {short(sent[-1])}"
     elif not sent:
-        yield f"the task never said how it ended; {short(expected.end)} was expected"
+        yield f"the task sent no terminal message; expected {short(expected.end)}"
     else:
         wrong = mismatch(expected.end, sent[-1])
         if wrong:
-            yield f"the end of the task: {wrong}"
+            yield f"wrong terminal message: {wrong}"
 
 
 def _logs(expected: Expected, record: Record, stream: str) -> Iterator[str]:
@@ -72,12 +72,12 @@ def _logs(expected: Expected, record: Record, stream: str) -> Iterator[str]:
     if missing:
         index, reason = missing
         if stream == "logs" and record.dropped:
-            yield f"Airflow drops a line of the log: {record.dropped}"
-        yield f"the record {short(wanted[index])} did not come on {stream}: {reason}"
+            yield f"Airflow would drop a log line: {record.dropped}"
+        yield f"the record {short(wanted[index])} was not received on {stream}: {reason}"
     for unwanted in expected.never_logs:
-        came = next((entry for entry in found if mismatch(unwanted, entry) is None), None)
-        if came:
-            yield f"a record like {short(unwanted)} may not come, and came: {short(came['event'])}"
+        received = next((entry for entry in found if mismatch(unwanted, entry) is None), None)
+        if received:
+            yield f"expected no record like {short(unwanted)}, got {short(received['event'])}"
 
 
 def _exit(expected: Expected, record: Record) -> Iterator[str]:
@@ -85,13 +85,13 @@ def _exit(expected: Expected, record: Record) -> Iterator[str]:
     if record.startup_failed:
         return
     if expected.exit == "zero" and code != 0 and not record.stopped:
-        yield f"exit code 0 was expected and {code} came"
+        yield f"expected exit code 0, got {code}"
     if expected.exit == "nonzero" and code == 0 and not record.stopped:
-        yield "an exit code other than 0 was expected and 0 came"
+        yield "expected a non-zero exit code, got 0"
     if record.settled_at is None or record.exited_at is None:
         return
     lingered = record.exited_at - record.settled_at
     if expected.exits_within is not None and lingered > expected.exits_within:
-        yield f"the process was to end within {expected.exits_within:g} s and took {lingered:.1f} s"
+        yield f"the process must exit within {expected.exits_within:g} s, but took {lingered:.1f} s"
     if expected.logs_stay_open and (record.logs_ended_at or 0.0) < record.settled_at:
-        yield "the log channel was closed before the last message was answered"
+        yield "the log socket was closed before the reply to the last message"

@@ -1,4 +1,4 @@
-"""The kit as tests of an SDK: subclass it, name the command, and each case is a test of pytest."""
+"""Runs the conformance test suite under pytest, with one test for each case."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from airflow_handoff.conformance.verdict import RED, Judged, Report
 
 
 class ConformanceSuite:
-    """Base of a test class: every case runs once, side by side, when the first result is asked for.
+    """A base class for tests. All cases run once, in parallel, when the first result is needed.
 
-    :cvar command: the target's program and arguments; relative names are relative to the working directory.
-    :cvar manifest: ``capabilities.yaml``; without it every failure is red.
-    :cvar bundle: the artifact, for the cases that look at it.
-    :cvar only: areas, dimensions or cases; all by default.
-    :cvar env: further environment of the target.
-    :cvar patience: how many times as long as the cases say the target may take, on a slow machine.
+    :cvar command: the target program and its arguments. Relative paths start at the working directory.
+    :cvar manifest: the capability manifest. Without one, every failing case fails its test.
+    :cvar bundle: the bundle, for the cases that inspect it.
+    :cvar only: the areas, dimensions or cases to run. Defaults to all.
+    :cvar env: additional environment variables for the target.
+    :cvar patience: a multiplier for all timeouts, for slow machines.
     """
 
     command: ClassVar[Sequence[str]] = ()
@@ -32,21 +32,21 @@ class ConformanceSuite:
     _done: ClassVar[Report]
 
     def pytest_generate_tests(self, metafunc: Any) -> None:
-        """Make a test of each case."""
+        """Generate one test for each case."""
         if "conformance_case" in metafunc.fixturenames:
             metafunc.parametrize("conformance_case", [case.name for case in load_cases()])
 
     def test_case(self, conformance_case: str) -> None:
-        """The case is as the manifest says."""
+        """The result of the case agrees with the manifest."""
         judged = self._verdict(conformance_case)
         if judged is not None and judged.verdict in RED:
             raise AssertionError("\n".join(case_lines(judged)))
 
     def test_every_claim_is_proven(self) -> None:
-        """No claim is without a case that ran."""
+        """At least one case ran for every claimed capability."""
         unproven = self._report().unproven
         if unproven:
-            raise AssertionError(f"claimed, and no case could show it: {', '.join(unproven)}")
+            raise AssertionError(f"No case ran for these claimed capabilities: {', '.join(unproven)}")
 
     def _verdict(self, name: str) -> Judged | None:
         return next((one for one in self._report().judged if one.result.case.name == name), None)

@@ -1,4 +1,4 @@
-"""Verdicts: what the results of the cases say of what an SDK claims."""
+"""Compares the results of the cases with the capabilities that an SDK claims."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from airflow_handoff.conformance.runner import CaseResult
 from airflow_handoff.exceptions import ConformanceError
 from airflow_handoff.textfile import read_written
 
-#: The name of the list of known failures, beside the target or the manifest.
+#: The file that lists known failures, in the directory of the target or the manifest.
 KNOWN = "known_failing.txt"
 
 
 class Verdict(Enum):
-    """What is said of one case."""
+    """The verdict on one case. The values appear in JSON reports."""
 
     PASS = "pass"  # noqa: S105  -- no password
     FAIL = "fail"
@@ -38,24 +38,24 @@ RED = frozenset({Verdict.FAIL, Verdict.STALE, Verdict.UNPROVEN, Verdict.FAULT})
 
 @dataclass(frozen=True)
 class Known:
-    """One line of the list of known failures.
+    """An entry in the list of known failures.
 
-    :param pattern: a case's name; ``*`` stands for any characters.
-    :param reason: what stands behind ``#``.
+    :param pattern: the name of a case, in which ``*`` is a wildcard.
+    :param reason: the comment after ``#``.
     """
 
     pattern: str
     reason: str = ""
 
     def fits(self, name: str) -> bool:
-        """Say whether a case is meant."""
+        """Return whether the pattern matches a case."""
         return fnmatch.fnmatchcase(name, self.pattern)
 
 
 def read_known(path: Path, cases: Sequence[Case]) -> tuple[Known, ...]:
-    """Read a list of known failures: a case or a pattern a line, the reason behind ``#``.
+    """Read a list of known failures: one case or pattern per line, with the reason after ``#``.
 
-    :raises ConformanceError: where a line fits no case.
+    :raises ConformanceError: if a line matches no case.
     """
     found = []
     for number, line in enumerate(read_written(path).splitlines(), 1):
@@ -64,7 +64,7 @@ def read_known(path: Path, cases: Sequence[Case]) -> tuple[Known, ...]:
             continue
         known = Known(pattern.strip(), reason.strip())
         if not any(known.fits(case.name) for case in cases):
-            raise ConformanceError(f"{path}:{number}: no case is called {known.pattern!r}; remove the line")
+            raise ConformanceError(f"{path}:{number}: no case matches {known.pattern!r}; remove the line")
         found.append(known)
     return tuple(found)
 
@@ -80,13 +80,13 @@ class Judged:
 
 @dataclass(frozen=True)
 class Report:
-    """All verdicts of one run.
+    """The verdicts of one run.
 
-    :param sdk: the manifest's name, or ``target`` where there is none.
-    :param sdk_version: the release that ran.
-    :param claims: whether each dimension is claimed; ``None`` where there is no manifest.
-    :param complete: all cases ran, so that what is missing can be told.
-    :param seconds: from the first start to the last end.
+    :param sdk: the SDK's name from the manifest, or ``target`` without a manifest.
+    :param sdk_version: the version that was tested.
+    :param claims: whether each dimension is claimed, or ``None`` without a manifest.
+    :param complete: whether all cases ran, which is required to detect unproven claims.
+    :param seconds: the duration of the run.
     """
 
     sdk: str
@@ -99,32 +99,32 @@ class Report:
 
     @property
     def unproven(self) -> tuple[str, ...]:
-        """What is claimed, and no case showed."""
+        """The claimed dimensions for which no case ran."""
         if not self.complete or self.claims is None:
             return ()
         shown = {one.result.case.proves for one in self.judged if one.result.outcome in ("passed", "failed")}
         return tuple(name for name, claimed in self.claims.items() if claimed and name not in shown)
 
     def why_unproven(self, name: str) -> str:
-        """Say what a claimed dimension needs before a case can show it."""
+        """Explain why no case ran for a claimed dimension."""
         reasons = {text for one in self.judged if one.result.case.proves == name for text in one.reasons}
-        return "; ".join(sorted(reasons)) or "no case is about it, so leave it unclaimed in this manifest"
+        return "; ".join(sorted(reasons)) or "no case covers it, so leave it unclaimed in this manifest"
 
     @property
     def red(self) -> tuple[Judged, ...]:
-        """Everything that is not as it should be."""
+        """The verdicts that fail the run."""
         return tuple(one for one in self.judged if one.verdict in RED)
 
     @property
     def exit_code(self) -> int:
-        """0: all is well; 1: the target or its manifest is wrong; 3: the kit itself is."""
+        """0 for success, 1 if the target or its manifest is wrong, 3 for an error in the suite itself."""
         if any(one.verdict is Verdict.FAULT for one in self.judged):
             return 3
         return 1 if self.red or self.unproven else 0
 
     @cached_property
     def tiers(self) -> dict[str, dict[str, int]]:
-        """How many cases of each tier there are of each verdict."""
+        """The number of cases by tier and verdict."""
         table = {tier: dict.fromkeys((verdict.value for verdict in Verdict), 0) for tier in TIERS}
         for one in self.judged:
             table[one.result.case.tier][one.verdict.value] += 1
@@ -136,10 +136,10 @@ class Report:
         return proofs(one.result for one in self.judged)
 
     def evidence(self, supervisor: str, date: str) -> Evidence:
-        """Return what is written beside the manifest.
+        """Return the evidence that is stored next to the manifest.
 
-        :param supervisor: who supervised.
-        :param date: the day, ISO 8601.
+        :param supervisor: the name and version of the supervisor.
+        :param date: the date in ISO 8601 format.
         """
         return Evidence(self.sdk, self.sdk_version, self.schema, supervisor, self.dimensions, date)
 
@@ -165,10 +165,10 @@ def judge(
     complete: bool = True,
     seconds: float = 0.0,
 ) -> Report:
-    """Compare what the cases showed with what is claimed.
+    """Compare the results with the claims.
 
-    :param claims: whether each dimension is claimed; without it only passing and failing is told.
-    :param known: failures that are known; each must fail.
+    :param claims: whether each dimension is claimed. Without it, cases only pass or fail.
+    :param known: the known failures, each of which must still fail.
     :param complete: whether all cases ran.
     """
     stale = _stale(results, claims) if complete and claims is not None else frozenset()
@@ -198,14 +198,14 @@ def _judged(
     if listed is not None:
         if result.outcome == "failed":
             return Judged(result, Verdict.KNOWN, (listed.reason or "listed", *result.problems))
-        return Judged(result, Verdict.FAIL, (f"it passes and is a known failure: remove {listed.pattern!r}",))
+        return Judged(result, Verdict.FAIL, (f"this known failure now passes: remove {listed.pattern!r}",))
     if result.outcome == "failed":
         claimed = claims is None or claims.get(name, False)
         return Judged(result, Verdict.FAIL if claimed else Verdict.UNCLAIMED, result.problems)
     if name in stale:
         dimension = known_dimensions().by_name[name]
         reason = (
-            f"`{name}` is not claimed and all its cases pass: write `supported: true` in {dimension.section}"
+            f"`{name}` is not claimed, but all its cases pass: set `supported: true` in {dimension.section}"
         )
         return Judged(result, Verdict.STALE, (reason,))
     return Judged(result, Verdict.PASS)

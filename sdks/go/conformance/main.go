@@ -1,4 +1,4 @@
-// The target of the conformance kit: what each task does stands in `handoff conformance tasks`.
+// The target program for the conformance test suite. `handoff conformance tasks` describes each task.
 package main
 
 import (
@@ -97,7 +97,7 @@ func policy(err error, _ *handoff.Context) error {
 	return nil
 }
 
-func say(logger string, records ...string) handoff.Function {
+func logs(logger string, records ...string) handoff.Function {
 	return func(*handoff.Context) (any, error) {
 		for _, record := range records {
 			handoff.Logger(logger).Info(record)
@@ -129,7 +129,7 @@ func pair(ctx *handoff.Context, given letterAndNumber) (any, error) {
 	return []any{given.Letter, given.Number}, ctx.SetMapIndexLabel(fmt.Sprint(given.Letter, given.Number))
 }
 
-// dags are a whole Dag, and one that waits for its asset.
+// dags returns a native Dag, and a second one that is scheduled on its asset.
 func dags() (*handoff.Dag, *handoff.Dag) {
 	dag := handoff.NewDag("conformance_dag").Schedule("@daily").Tags("kit").Param("limit", 3).
 		StartDate(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
@@ -170,19 +170,85 @@ func dags() (*handoff.Dag, *handoff.Dag) {
 	return dag, waiting
 }
 
+type order struct {
+	Amount int             `json:"amount"`
+	Price  handoff.Decimal `json:"price"`
+	Due    handoff.Date    `json:"due"`
+}
+
+type typedValues struct {
+	DateTime  *handoff.DateTime  `json:"datetime"`
+	Date      *handoff.Date      `json:"date"`
+	TimeDelta *handoff.TimeDelta `json:"timedelta"`
+	Decimal   *handoff.Decimal   `json:"decimal"`
+	UUID      *handoff.UUID      `json:"uuid"`
+	Integers  *[]int64           `json:"integers"`
+	Unsigned  *uint64            `json:"unsigned"`
+	String    *string            `json:"string"`
+	Order     *order             `json:"order"`
+}
+
+type store interface {
+	Get(key string, into any) (bool, error)
+	Set(key string, value any) error
+	Delete(key string) error
+	Clear() error
+}
+
+func addStoreTasks(tasks *handoff.Tasks, name, key string, open func(*handoff.Context) store) {
+	get := func(ctx *handoff.Context) (any, error) {
+		var value any = "none"
+		_, err := open(ctx).Get(key, &value)
+		return value, err
+	}
+	tasks.Task(dag, name, func(ctx *handoff.Context) (any, error) {
+		state, count := open(ctx), 0
+		if _, err := state.Get(key, &count); err != nil {
+			return nil, err
+		}
+		if err := errors.Join(state.Set(key, count+1), state.Set("gone", true), state.Delete("gone")); err != nil {
+			return nil, err
+		}
+		return get(ctx)
+	})
+	tasks.Task(dag, name+"_get", get)
+	tasks.Task(dag, name+"_clear", func(ctx *handoff.Context) (any, error) { return nil, open(ctx).Clear() })
+}
+
+var report = handoff.AssetRef{Name: "report"}
+
+func assetRead(ctx *handoff.Context) (rows []any, err error) {
+	events, err := ctx.AssetEvents(report, handoff.EventQuery{})
+	for _, event := range events {
+		rows = append(rows, event.Extra["rows"])
+	}
+	return rows, err
+}
+
+func woken(_ *handoff.Context, args struct{ Kept, Event any }) ([]any, error) {
+	return []any{args.Kept, args.Event}, nil
+}
+
+func cleanUp(ctx *handoff.Context) (any, error) {
+	defer handoff.Logger("conformance.cleanup").Info("cleaned up")
+	_, err := ctx.Variable("ready")
+	<-ctx.Done()
+	return "partial", err
+}
+
 func main() {
-	whole, waiting := dags()
+	native, waiting := dags()
 	handoff.Logger("conformance.load").Info("loading")
-	tasks := handoff.New().Dag(whole).Dag(waiting)
+	tasks := handoff.New().Dag(native).Dag(waiting)
 	run := func(taskID string, function handoff.Function) { tasks.Task(dag, taskID, function) }
-	gives := func(value any, err error) handoff.Function {
+	returns := func(value any, err error) handoff.Function {
 		return func(*handoff.Context) (any, error) { return value, err }
 	}
-	run("succeed", gives(nil, nil))
+	run("succeed", returns(nil, nil))
 	run("fail", func(*handoff.Context) (any, error) { panic("broken on purpose") })
-	run("fail_for_good", gives(nil, handoff.Fail("never again")))
-	run("skip", gives(nil, handoff.Skip("nothing to do")))
-	run("retry_later", gives(nil, handoff.RetryAfter(90*time.Second, "busy")))
+	run("fail_for_good", returns(nil, handoff.Fail("never again")))
+	run("skip", returns(nil, handoff.Skip("nothing to do")))
+	run("retry_later", returns(nil, handoff.RetryAfter(90*time.Second, "busy")))
 	run("retry_policy", func(ctx *handoff.Context) (any, error) {
 		text, err := ctx.Variable("error")
 		if err == nil {
@@ -213,8 +279,8 @@ func main() {
 		index := int64(2)
 		return ctx.XCom("mapped", handoff.XComQuery{MapIndex: &index})
 	})
-	run("return_list", gives([]int{1, 2, 3}, nil))
-	run("return_number", gives(5, nil))
+	run("return_list", returns([]int{1, 2, 3}, nil))
+	run("return_number", returns(5, nil))
 	run("variable_roundtrip", variableRoundtrip)
 	run("variable_default", func(ctx *handoff.Context) (any, error) { return orNone(ctx.Variable("missing")) })
 	run("variable_get", func(ctx *handoff.Context) (any, error) { return ctx.Variable("source") })
@@ -240,13 +306,13 @@ func main() {
 		handoff.Logger("conformance.fields").Info("fields", "rows", 3, "who", "Grüße")
 		return nil, nil
 	})
-	run("log_text", say("conformance.text", "Grüße, 世界 🚀", "two\nlines"))
+	run("log_text", logs("conformance.text", "Grüße, 世界 🚀", "two\nlines"))
 	many := make([]string, 500)
 	for n := range many {
 		many[n] = fmt.Sprintf("record %d", n)
 	}
-	run("log_order", say("conformance.order", many...))
-	run("log_long", say("conformance.long", strings.Repeat("x", 200_000)))
+	run("log_order", logs("conformance.order", many...))
+	run("log_long", logs("conformance.long", strings.Repeat("x", 200_000)))
 	run("log_output", func(*handoff.Context) (any, error) {
 		fmt.Println("to stdout")
 		fmt.Fprintln(os.Stderr, "to stderr")
@@ -260,5 +326,19 @@ func main() {
 		return nil, nil
 	})
 	run("arguments", handoff.WithArguments(arguments, given{Ratio: 0.5}))
+	run("clean_up", cleanUp)
+	run("typed_values", handoff.Returning(func(ctx *handoff.Context) (typedValues, error) {
+		values, _, err := handoff.Pull[typedValues](ctx, "upstream", handoff.XComQuery{})
+		return values, err
+	}))
+	run("defer", returns(nil, handoff.Defer(handoff.Deferral{Trigger: "example.Trigger", Resume: "woken",
+		TriggerKwargs: map[string]any{"moment": 1}, Kwargs: map[string]any{"kept": []int{1, 2}}, Timeout: 5 * time.Second})))
+	tasks.Resume(dag, "defer", "woken", handoff.Typed(woken))
+	addStoreTasks(tasks, "task_store", "cursor", func(ctx *handoff.Context) store { return ctx.State() })
+	addStoreTasks(tasks, "asset_store", "mark", func(ctx *handoff.Context) store { return ctx.AssetState(report) })
+	run("asset_emit", func(ctx *handoff.Context) (any, error) {
+		return nil, ctx.Emit(report, handoff.AssetEvent{Extra: map[string]int{"rows": 3}})
+	})
+	run("asset_read", handoff.Returning(assetRead))
 	os.Exit(tasks.Run())
 }

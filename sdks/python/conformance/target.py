@@ -1,4 +1,4 @@
-"""The target of the conformance kit: what each task does stands in ``handoff conformance tasks``."""
+"""The target program for the conformance test suite. ``handoff conformance tasks`` describes each task."""
 
 from __future__ import annotations
 
@@ -23,6 +23,25 @@ from airflow_handoff_sdk import (
 
 DAG = "conformance"
 logging.getLogger("conformance.load").info("loading")
+
+
+@task(DAG)
+def typed_values(ctx):
+    """Convert the upstream XCom as an annotated argument would be, and return it."""
+    from dataclasses import make_dataclass
+    from datetime import date, datetime, timedelta
+    from decimal import Decimal
+    from typing import List, Optional
+    from uuid import UUID
+
+    from airflow_handoff_sdk.conversion import convert
+
+    types = {
+        "datetime": datetime, "date": date, "timedelta": timedelta, "decimal": Decimal, "uuid": UUID,
+        "integers": List[int], "unsigned": int, "string": str,
+        "order": make_dataclass("Order", [("amount", int), ("price", Decimal), ("due", date)]),
+    }  # fmt: skip
+    return {name: convert(value, Optional[types[name]]) for name, value in ctx.xcom.pull("upstream").items()}
 
 
 @task(DAG)

@@ -110,7 +110,7 @@ class Signals(unittest.TestCase):
         """The handler may raise where its thread has the turn, in Python 3.8 even so that it keeps it."""
         client = Client(self.near)
         self.assertTrue(self.interrupted(lambda: client.request({"type": "GetVariable", "n": 1}), 0.02))
-        client._turn.acquire()
+        client._lock.acquire()
         client.settle()
         other = threading.Thread(target=client.request, args=({"type": "GetVariable", "n": 2},), daemon=True)
         other.start()

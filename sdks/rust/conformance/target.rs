@@ -1,11 +1,11 @@
-//! The target of the conformance kit: what each task does stands in `handoff conformance tasks`.
+//! The target program for the conformance test suite. `handoff conformance tasks` describes each task.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use airflow_handoff_sdk::{
-    AssetRef, Context, Dag, Decision, Defer, Question, TaskError, TaskResult, Tasks, Value,
+    python, AssetRef, Context, Dag, Decision, Defer, Question, TaskError, TaskResult, Tasks, Value,
 };
 use serde::{Deserialize, Serialize};
 
@@ -241,6 +241,45 @@ fn sleep(ctx: &Context) -> TaskResult<()> {
     Ok(())
 }
 
+struct Cleanup;
+
+impl Drop for Cleanup {
+    fn drop(&mut self) {
+        tracing::info!(target: "conformance.cleanup", "cleaned up");
+    }
+}
+
+fn clean_up(ctx: &Context) -> TaskResult<&'static str> {
+    let _guard = Cleanup;
+    ctx.variable("ready")?;
+    let _ = ctx.cancellation().sleep(Duration::from_secs(60));
+    Ok("partial")
+}
+
+#[derive(Serialize, Deserialize)]
+struct Order {
+    amount: i64,
+    price: python::Decimal,
+    due: python::Date,
+}
+
+#[derive(Serialize, Deserialize)]
+struct TypedValues {
+    datetime: Option<python::DateTime>,
+    date: Option<python::Date>,
+    timedelta: Option<python::TimeDelta>,
+    decimal: Option<python::Decimal>,
+    uuid: Option<python::Uuid>,
+    integers: Option<Vec<i64>>,
+    unsigned: Option<u64>,
+    string: Option<String>,
+    order: Option<Order>,
+}
+
+fn typed_values(ctx: &Context) -> TaskResult<Option<TypedValues>> {
+    Ok(ctx.xcom("upstream").get()?)
+}
+
 #[derive(Deserialize)]
 struct Arguments {
     name: String,
@@ -274,7 +313,7 @@ struct Pair {
     number: i64,
 }
 
-/// A whole Dag, and one that waits for its asset.
+/// Returns a native Dag, and a second one that is scheduled on its asset.
 fn dags() -> [Dag; 2] {
     let dag = Dag::new("conformance_dag")
         .schedule("@daily")
@@ -349,5 +388,7 @@ fn main() -> ExitCode {
         .task(DAG, "log_output", log_output)
         .task(DAG, "sleep", sleep)
         .task(DAG, "arguments", arguments)
+        .task(DAG, "clean_up", clean_up)
+        .task(DAG, "typed_values", typed_values)
         .run()
 }

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 #[cfg(doc)]
 use crate::client::Client;
-use crate::context::{optional, Context};
+use crate::context::{stored_value, Context};
 use crate::error::Error;
 use crate::messages::*;
 use crate::time;
@@ -22,7 +22,7 @@ pub enum AssetRef<'a> {
 }
 
 impl<'a> AssetRef<'a> {
-    /// What it is called, by a name or by its URI.
+    /// Returns the name or URI.
     pub(crate) fn text(&self) -> &'a str {
         match self {
             AssetRef::Name(text) | AssetRef::Uri(text) => text,
@@ -30,7 +30,7 @@ impl<'a> AssetRef<'a> {
     }
 }
 
-/// What [`Context::emit_event`] records.
+/// An asset event for [`Context::emit_event`].
 #[derive(Debug, Clone)]
 pub struct Emission<'a> {
     asset: AssetRef<'a>,
@@ -40,33 +40,33 @@ pub struct Emission<'a> {
 }
 
 impl<'a> Emission<'a> {
-    /// An event of an asset.
+    /// Creates an event for an asset.
     pub fn of(asset: AssetRef<'a>) -> Self {
         Emission { asset, extra: Ok(Value::Nil), partition_key: None, alias: None }
     }
 
-    /// Set what the event carries; a mapping.
+    /// Sets the event's extra from a map or struct.
     pub fn extra(mut self, extra: &impl Serialize) -> Self {
         self.extra = Value::from_json(extra);
         self
     }
 
-    /// Set the partition that the event is about.
+    /// Sets the event's partition key.
     ///
-    /// Airflow 3.3 leaves it out of events through an alias: those have the partition of the run.
+    /// Airflow 3.3 ignores it for events that are emitted through an alias, and uses the run's partition.
     pub fn partition_key(mut self, key: &'a str) -> Self {
         self.partition_key = Some(key);
         self
     }
 
-    /// Record it through an alias, which the task declares as an outlet.
+    /// Emits the event through an asset alias that the task declares as an outlet.
     pub fn alias(mut self, alias: &'a str) -> Self {
         self.alias = Some(alias);
         self
     }
 }
 
-/// Selects events of an asset or of an alias; ends in [`get`](AssetEvents::get).
+/// A query for the events of an asset or alias. Run it with [`get`](AssetEvents::get).
 #[derive(Clone)]
 pub struct AssetEvents<'a> {
     context: &'a Context,
@@ -84,34 +84,34 @@ enum Source<'a> {
 }
 
 impl AssetEvents<'_> {
-    /// Only those at this moment or later.
+    /// Selects events at or after a time.
     pub fn after(mut self, moment: SystemTime) -> Self {
         self.after = Some(time::text(moment));
         self
     }
 
-    /// Only those at this moment or earlier.
+    /// Selects events at or before a time.
     pub fn before(mut self, moment: SystemTime) -> Self {
         self.before = Some(time::text(moment));
         self
     }
 
-    /// At most so many.
+    /// Limits the number of events.
     pub fn limit(mut self, limit: i64) -> Self {
         self.limit = Some(limit);
         self
     }
 
-    /// The newest first, instead of the oldest.
+    /// Sorts the newest event first.
     pub fn newest_first(mut self) -> Self {
         self.ascending = false;
         self
     }
 
-    /// Return the events.
+    /// Returns the events.
     ///
     /// # Errors
-    /// Those of [`Client::request`].
+    /// See [`Client::request`].
     pub fn get(self) -> Result<Vec<AssetEventResponse>, Error> {
         let AssetEvents { context, of, after, before, limit, ascending } = self;
         let (client, ascending) = (context.client(), Some(ascending));
@@ -148,15 +148,15 @@ impl AssetEvents<'_> {
 }
 
 impl Context {
-    /// Values kept with an asset that the task declares as inlet or outlet.
+    /// Returns the state store of an asset, which the task must declare as an inlet or outlet.
     pub fn asset_state<'a>(&'a self, asset: AssetRef<'a>) -> AssetStore<'a> {
         AssetStore(self, asset)
     }
 
-    /// Return an asset as Airflow knows it.
+    /// Looks up an asset.
     ///
     /// # Errors
-    /// One that [`Error::is_not_found`] where it does not.
+    /// Use [`Error::is_not_found`] to detect an unknown asset.
     pub fn asset(&self, asset: AssetRef<'_>) -> Result<AssetResult, Error> {
         match asset {
             AssetRef::Name(name) => {
@@ -166,21 +166,20 @@ impl Context {
         }
     }
 
-    /// Record an event of an asset; it is made when the task succeeds.
+    /// Records an asset event, which Airflow creates when the task succeeds.
     ///
-    /// The asset is looked up first: an event under a URI that differs by one character would be lost
-    /// without a word.
+    /// The asset is looked up first, because Airflow silently drops events of unknown assets.
     ///
     /// # Errors
-    /// One that [`Error::is_not_found`] where Airflow does not know the asset.
+    /// Use [`Error::is_not_found`] to detect an unknown asset.
     pub fn emit(&self, asset: AssetRef<'_>, extra: &impl Serialize) -> Result<(), Error> {
         self.emit_event(Emission::of(asset).extra(extra))
     }
 
-    /// Record an event with a partition key or through an alias; see [`emit`](Context::emit).
+    /// Records an asset event with a partition key or through an alias.
     ///
     /// # Errors
-    /// Those of [`emit`](Context::emit), and [`Error::NotJson`] where the extra is not JSON.
+    /// Returns [`Error::NotJson`] if the extra is not JSON-compatible. See also [`emit`](Context::emit).
     pub fn emit_event(&self, emission: Emission<'_>) -> Result<(), Error> {
         let extra = match emission.extra? {
             Value::Nil => Value::Map(Vec::new()),
@@ -218,12 +217,12 @@ impl Context {
         Ok(())
     }
 
-    /// Select the events of an asset, oldest first.
+    /// Starts a query for the events of an asset, oldest first.
     pub fn asset_events<'a>(&'a self, asset: AssetRef<'a>) -> AssetEvents<'a> {
         self.events_of(Source::Asset(asset))
     }
 
-    /// Select the events that came through an alias, oldest first.
+    /// Starts a query for the events that were emitted through an alias, oldest first.
     pub fn alias_events<'a>(&'a self, alias: &'a str) -> AssetEvents<'a> {
         self.events_of(Source::Alias(alias))
     }
@@ -233,51 +232,40 @@ impl Context {
     }
 }
 
-/// Values kept with an asset.
+/// Values that belong to an asset.
 pub struct AssetStore<'a>(&'a Context, AssetRef<'a>);
 
 impl AssetStore<'_> {
-    /// Return a value, `None` where there is none.
+    /// Returns a value, or `None` if it does not exist.
     ///
     /// # Errors
-    /// [`Error::Mismatch`] where it is of another type, and those of [`Client::request`].
+    /// Returns [`Error::Mismatch`] if the value has another type. See also [`Client::request`].
     pub fn get<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>, Error> {
-        let (client, key) = (self.0.client(), key.to_owned());
-        let found: Option<AssetStateStoreResult> = optional(match self.1 {
-            AssetRef::Name(name) => {
-                client.ask(&GetAssetStateStoreByName { name: name.into(), key, ..Default::default() })
-            }
-            AssetRef::Uri(uri) => {
-                client.ask(&GetAssetStateStoreByUri { uri: uri.into(), key, ..Default::default() })
-            }
-        })?;
-        found.map(|found| found.value.into_type()).transpose()
+        let reply = match self.1 {
+            AssetRef::Name(name) => self.0.client().fetch(&GetAssetStateStoreByName::new(name, key)),
+            AssetRef::Uri(uri) => self.0.client().fetch(&GetAssetStateStoreByUri::new(uri, key)),
+        };
+        stored_value(key, reply)
     }
 
-    /// Keep a JSON value.
+    /// Stores a value.
     ///
     /// # Errors
-    /// [`Error::NotJson`] where it is not JSON, and those of [`Client::request`].
+    /// Returns [`Error::NotJson`] if the value is not JSON-compatible. See also [`Client::request`].
     pub fn set(&self, key: &str, value: &impl Serialize) -> Result<(), Error> {
-        let (client, key, value) = (self.0.client(), key.to_owned(), Value::from_json(value)?);
+        let (client, value) = (self.0.client(), crate::ser::to_bytes(value)?);
         match self.1 {
-            AssetRef::Name(name) => client.request(&SetAssetStateStoreByName {
-                name: name.into(),
-                key,
-                value,
-                ..Default::default()
-            }),
-            AssetRef::Uri(uri) => {
-                client.request(&SetAssetStateStoreByUri { uri: uri.into(), key, value, ..Default::default() })
+            AssetRef::Name(name) => {
+                client.store(&SetAssetStateStoreByName::new(name, key, Value::Nil), &value)
             }
+            AssetRef::Uri(uri) => client.store(&SetAssetStateStoreByUri::new(uri, key, Value::Nil), &value),
         }
-        .map(drop)
     }
 
-    /// Remove a value.
+    /// Deletes a value.
     ///
     /// # Errors
-    /// Those of [`Client::request`].
+    /// See [`Client::request`].
     pub fn delete(&self, key: &str) -> Result<(), Error> {
         let (client, key) = (self.0.client(), key.to_owned());
         match self.1 {
@@ -291,10 +279,10 @@ impl AssetStore<'_> {
         .map(drop)
     }
 
-    /// Remove every value.
+    /// Deletes all values.
     ///
     /// # Errors
-    /// Those of [`Client::request`].
+    /// See [`Client::request`].
     pub fn clear(&self) -> Result<(), Error> {
         let client = self.0.client();
         match self.1 {

@@ -1,33 +1,42 @@
-//! An executable that carries its own manifest: format AFBNDL01.
+//! Executable bundles (format AFBNDL01), which contain a program and its manifest.
 
-use crate::sha256::{hex, sha256};
+use sha2::{Digest, Sha256};
 
 const MAGIC: &[u8; 8] = b"AFBNDL01";
 const TRAILER: usize = 64;
 
-/// Return the bundle of a program.
+fn sha256(data: &[u8]) -> [u8; 32] {
+    Sha256::digest(data).into()
+}
+
+fn hex(data: &[u8]) -> String {
+    format!("{:x}", Sha256::digest(data))
+}
+
+/// Packs a program into a bundle.
 ///
 /// `source` may be empty; `manifest` is what the program prints for `--airflow-metadata`. The digests of
 /// the source and of the manifest are recorded in the manifest.
 ///
 /// # Errors
-/// Where the program is empty or a bundle already.
+/// Fails if the program is empty or is already a bundle.
 pub fn pack(binary: &[u8], source: &str, manifest: &str) -> Result<Vec<u8>, String> {
     if binary.is_empty() {
         return Err("the program is empty".into());
     }
     if binary.len() > TRAILER && binary.ends_with(MAGIC) {
-        return Err("the program is a bundle already; pack the program that cargo built".into());
+        return Err("the program is already a bundle; pack the executable that cargo built".into());
     }
     let digest = hex(source.as_bytes());
     let mut manifest = format!("{manifest}source_sha256: \"{digest}\"\n");
     let entrypoint = manifest.lines().find_map(|line| line.strip_prefix("entrypoint_path: "));
     if let Some(path) = entrypoint.filter(|_| !source.is_empty()) {
-        let place = format!("offset: 0, length: {}, sha256: \"{digest}\"", source.len());
-        manifest += &format!("sources:\n  - {{path: {path}, {place}}}\n");
+        let location = format!("offset: 0, length: {}, sha256: \"{digest}\"", source.len());
+        manifest += &format!("sources:\n  - {{path: {path}, {location}}}\n");
     }
     manifest += &format!("# manifest-sha256: {}\n", hex(manifest.as_bytes()));
-    let size = |text: &str| u32::try_from(text.len()).map_err(|_| "a region of more than 4 GiB".to_owned());
+    let size =
+        |text: &str| u32::try_from(text.len()).map_err(|_| "the source or manifest exceeds 4 GiB".to_owned());
     let mut bundle = binary.to_vec();
     bundle.extend(source.as_bytes());
     bundle.extend(manifest.as_bytes());

@@ -1,15 +1,20 @@
 use std::collections::HashMap;
-use std::io::{BufReader, Read, Write};
+use std::io::{BufReader, Write};
 use std::net::TcpStream;
 use std::sync::{Condvar, Mutex, MutexGuard};
 
 use serde::de::DeserializeOwned;
 
+use crate::de::{from_bytes, Mode};
 use crate::error::Error;
+use crate::frame::Frame;
 use crate::messages::Request;
+use crate::ser::to_bytes;
 use crate::value::Value;
 
-/// Asks the supervisor; several threads may ask at once, and replies are matched by their id.
+const BUFFER_SIZE: usize = 1 << 16;
+
+/// The connection to the supervisor. Threads can send requests concurrently; replies are matched by ID.
 pub struct Client {
     writer: Mutex<Writer>,
     reader: Mutex<BufReader<TcpStream>>,
@@ -18,10 +23,10 @@ pub struct Client {
 }
 
 struct Writer {
-    stream: TcpStream,
+    stream: std::io::BufWriter<TcpStream>,
     last_id: i64,
-    carrier: Value,
-    buffer: Vec<u8>,
+    /// The encoded trace context, or empty.
+    carrier: Vec<u8>,
 }
 
 #[derive(Default)]
@@ -31,24 +36,17 @@ struct Waiting {
     broken: Option<Error>,
 }
 
-/// `[id, body, error]` of the wire.
-struct Frame {
-    id: i64,
-    body: Value,
-    error: Value,
-}
-
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A panic of another thread leaves nothing half-written behind these locks.
+    // A panic cannot leave the data behind these locks inconsistent.
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
 impl Client {
     pub(crate) fn new(stream: TcpStream) -> std::io::Result<Client> {
         stream.set_nodelay(true)?;
-        let reader = BufReader::with_capacity(1 << 16, stream.try_clone()?);
-        // The unsolicited first frame has id 0: our ids start above it.
-        let writer = Writer { stream, last_id: 0, carrier: Value::Nil, buffer: Vec::new() };
+        let reader = BufReader::with_capacity(BUFFER_SIZE, stream.try_clone()?);
+        // The supervisor's first frame has ID 0, so request IDs start at 1.
+        let writer = Writer { stream: std::io::BufWriter::new(stream), last_id: 0, carrier: Vec::new() };
         Ok(Client {
             writer: Mutex::new(writer),
             reader: Mutex::new(reader),
@@ -57,49 +55,62 @@ impl Client {
         })
     }
 
-    /// Return the body of the first frame, which nobody asked for.
-    pub(crate) fn read_first(&self) -> Result<Value, Error> {
-        Ok(read_frame(&mut *lock(&self.reader))?.body)
+    /// Returns the first frame, which the supervisor sends without a request.
+    pub(crate) fn read_first(&self) -> Result<Frame, Error> {
+        Frame::read(&mut *lock(&self.reader))
     }
 
-    /// Send a trace context with every request from now on.
-    pub(crate) fn set_carrier(&self, carrier: Value) {
+    /// Attaches an encoded trace context to all later requests.
+    pub(crate) fn set_carrier(&self, carrier: Vec<u8>) {
         lock(&self.writer).carrier = carrier;
     }
 
-    /// Send a request and return the body of its reply, [`Value::Nil`] where it is empty.
+    /// Sends a request and returns the body of the reply, or [`Value::Nil`] if it is empty.
     ///
     /// # Errors
-    /// [`Error::Refused`] where the supervisor says no, [`Error::Lost`] where it has gone.
+    /// Returns [`Error::Refused`] for an error response, and [`Error::Lost`] if the connection is closed.
     pub fn request<R: Request>(&self, request: &R) -> Result<Value, Error> {
-        let frame = self.exchange(Value::from_json(request)?)?;
-        let refusal = match frame.body.get("type").and_then(Value::as_str) {
-            _ if !frame.error.is_nil() => &frame.error,
-            Some("ErrorResponse") => &frame.body,
-            _ => return Ok(frame.body),
-        };
-        let code = refusal.get("error").and_then(Value::as_str).unwrap_or("GENERIC_ERROR").to_owned();
-        let detail = match refusal {
-            Value::Map(_) => refusal.get("detail").cloned().unwrap_or_default(),
+        Value::decode(self.fetch(request)?.body())
+    }
+
+    /// Sends a request and deserializes the reply.
+    ///
+    /// # Errors
+    /// Returns [`Error::Mismatch`] if the reply has another type. See also [`Client::request`].
+    pub fn ask<R: Request, A: DeserializeOwned>(&self, request: &R) -> Result<A, Error> {
+        from_bytes(self.fetch(request)?.body(), Mode::Typed)
+    }
+
+    pub(crate) fn fetch<R: Request>(&self, request: &R) -> Result<Frame, Error> {
+        self.call(R::TYPE, [&to_bytes(request)?, &[]])
+    }
+
+    /// Sends a request with an already encoded `value` field, without copying that value.
+    pub(crate) fn store<R: Request>(&self, request: &R, value: &[u8]) -> Result<(), Error> {
+        let Value::Map(mut fields) = Value::from_json(request)? else { unreachable!("requests are structs") };
+        // Move the field to the end, and replace its one-byte null.
+        fields.retain(|(name, _)| name.as_str() != Some("value"));
+        fields.push(("value".into(), Value::Nil));
+        let head = Value::Map(fields).to_bytes();
+        self.call(R::TYPE, [&head[..head.len() - 1], value]).map(drop)
+    }
+
+    fn call(&self, request: &'static str, body: [&[u8]; 2]) -> Result<Frame, Error> {
+        let frame = self.receive(self.send(body)?)?;
+        let detail = match &frame.error {
+            Value::Nil => return Ok(frame),
+            Value::Map(_) => frame.error.get("detail").cloned().unwrap_or_default(),
             other => other.clone(),
         };
-        Err(Error::Refused { request: R::TYPE, code, detail })
+        let code = frame.error.get("error").and_then(Value::as_str).unwrap_or("GENERIC_ERROR").to_owned();
+        Err(Error::Refused { request, code, detail })
     }
 
-    /// Send a request and read its reply as a message type.
-    ///
-    /// # Errors
-    /// Those of [`Client::request`], and [`Error::Mismatch`] where the reply is another message.
-    pub fn ask<R: Request, A: DeserializeOwned>(&self, request: &R) -> Result<A, Error> {
-        self.request(request)?.into_type()
-    }
-
-    fn exchange(&self, body: Value) -> Result<Frame, Error> {
-        let id = self.send(body)?;
+    fn receive(&self, id: i64) -> Result<Frame, Error> {
         let mut waiting = lock(&self.waiting);
         loop {
             if let Some(Some(_)) = waiting.replies.get(&id) {
-                return Ok(waiting.replies.remove(&id).flatten().expect("it was there under this lock"));
+                return Ok(waiting.replies.remove(&id).flatten().expect("checked under the same lock"));
             }
             if let Some(broken) = &waiting.broken {
                 return Err(broken.clone());
@@ -110,13 +121,13 @@ impl Client {
             }
             waiting.reading = true;
             drop(waiting);
-            let read = read_frame(&mut *lock(&self.reader));
+            let read = Frame::read(&mut *lock(&self.reader));
             waiting = lock(&self.waiting);
             waiting.reading = false;
             match read {
                 Ok(frame) => {
-                    if let Some(place) = waiting.replies.get_mut(&frame.id) {
-                        *place = Some(frame);
+                    if let Some(slot) = waiting.replies.get_mut(&frame.id) {
+                        *slot = Some(frame);
                     }
                 }
                 Err(error) => waiting.broken = Some(error),
@@ -125,54 +136,18 @@ impl Client {
         }
     }
 
-    fn send(&self, body: Value) -> Result<i64, Error> {
-        let mut writer = lock(&self.writer);
-        let id = writer.last_id + 1;
-        writer.last_id = id;
-        lock(&self.waiting).replies.insert(id, None);
-        let mut buffer = std::mem::take(&mut writer.buffer);
-        buffer.clear();
-        buffer.extend([0; 4]);
-        buffer.push(if writer.carrier.is_nil() { 0x92 } else { 0x93 });
-        Value::Int(id).encode(&mut buffer);
-        body.encode(&mut buffer);
-        if !writer.carrier.is_nil() {
-            writer.carrier.encode(&mut buffer);
-        }
-        let Ok(size) = u32::try_from(buffer.len() - 4) else {
-            lock(&self.waiting).replies.remove(&id);
-            return Err(Error::Wire(format!(
-                "a frame of {} bytes, 4294967295 is the most",
-                buffer.len() - 4
-            )));
-        };
-        buffer[..4].copy_from_slice(&size.to_be_bytes());
-        let sent = writer.stream.write_all(&buffer);
-        writer.buffer = buffer;
-        sent.map_err(|error| Error::Lost(error.to_string()))?;
-        Ok(id)
-    }
-}
-
-fn read_frame(reader: &mut impl Read) -> Result<Frame, Error> {
-    let lost = |error: std::io::Error| Error::Lost(error.to_string());
-    let mut size = [0; 4];
-    reader.read_exact(&mut size).map_err(lost)?;
-    let size = u64::from(u32::from_be_bytes(size));
-    let mut payload = Vec::with_capacity(size.min(1 << 16) as usize);
-    // Grows with what arrives: the size is a claim of the peer.
-    if reader.by_ref().take(size).read_to_end(&mut payload).map_err(lost)? as u64 != size {
-        return Err(Error::Lost("the channel ended inside of a frame".into()));
-    }
-    let Value::Array(parts) = Value::decode(&payload)? else {
-        return Err(Error::Wire("expected [id, body, error], got no list".into()));
-    };
-    let mut parts = parts.into_iter();
-    let id = parts.next().as_ref().and_then(Value::as_i64);
-    match (id, parts.next()) {
-        (Some(id), Some(body @ (Value::Map(_) | Value::Nil))) => {
-            Ok(Frame { id, body, error: parts.next().unwrap_or_default() })
-        }
-        (id, body) => Err(Error::Wire(format!("expected [id, body, error], got {id:?} and {body:?}"))),
+    fn send(&self, body: [&[u8]; 2]) -> Result<i64, Error> {
+        let Writer { stream, last_id, carrier } = &mut *lock(&self.writer);
+        *last_id += 1;
+        let mut head = Vec::with_capacity(10);
+        _ = rmp::encode::write_array_len(&mut head, if carrier.is_empty() { 2 } else { 3 });
+        Value::Int(*last_id).encode(&mut head);
+        let size = head.len() + body[0].len() + body[1].len() + carrier.len();
+        let size = u32::try_from(size)
+            .map_err(|_| Error::Wire(format!("a frame of {size} bytes exceeds the limit of 4 GiB")))?;
+        lock(&self.waiting).replies.insert(*last_id, None);
+        let parts: [&[u8]; 5] = [&size.to_be_bytes(), &head, body[0], body[1], carrier];
+        let sent = parts.iter().try_for_each(|part| stream.write_all(part)).and_then(|()| stream.flush());
+        sent.map(|()| *last_id).map_err(|error| Error::Lost(error.to_string()))
     }
 }

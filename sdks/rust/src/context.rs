@@ -1,28 +1,38 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::de::DeserializeOwned;
 use serde::Serialize;
 
+use crate::cancel::CancellationToken;
 use crate::client::Client;
+use crate::de::{from_bytes, Mode};
+use crate::envelope::Envelope;
 use crate::error::Error;
+use crate::frame::Frame;
 use crate::messages::*;
-use crate::outcome::{Defer, Park, Parked, TaskError, TaskResult};
-use crate::plan::{Definition, Known};
+use crate::msgpack::{Reader, Token};
+use crate::outcome::{Defer, Parked, Suspend, TaskError, TaskResult};
+use crate::plan::{Definition, TaskDefinition};
 use crate::replay::{self, Replay};
+use crate::ser::to_bytes;
 use crate::time;
 use crate::value::Value;
 use crate::when::When;
 
 type Map = BTreeMap<String, Value>;
 
-/// The running task instance, and what it can ask for. Threads may share it.
+/// Describes the running task instance and gives it access to Airflow.
+///
+/// Clones are cheap, refer to the same task instance, and can be moved to other threads.
+#[derive(Clone)]
 pub struct Context {
-    client: Client,
-    startup: StartupDetails,
-    replay: Mutex<Replay>,
-    emitted: Mutex<Emitted>,
-    /// The Dag, where this program defines it.
+    client: Arc<Client>,
+    startup: Arc<StartupDetails>,
+    replay: Arc<Mutex<Replay>>,
+    emitted: Arc<Mutex<Emitted>>,
+    cancellation: CancellationToken,
+    /// The Dag, if this program defines it.
     pub(crate) dag: Option<Arc<Definition>>,
 }
 
@@ -31,13 +41,14 @@ pub(crate) struct Emitted {
     pub(crate) outlets: Vec<AssetProfile>,
     pub(crate) events: Vec<Map>,
     pub(crate) label: Option<String>,
+    skipped: BTreeSet<String>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Turn a refusal for want of the thing into `None`.
+/// Converts a "not found" error to `None`.
 pub(crate) fn optional<T>(found: Result<T, Error>) -> Result<Option<T>, Error> {
     match found {
         Ok(value) => Ok(Some(value)),
@@ -47,27 +58,32 @@ pub(crate) fn optional<T>(found: Result<T, Error>) -> Result<Option<T>, Error> {
 }
 
 impl Context {
-    pub(crate) fn new(client: Client, body: Value) -> Result<Context, Error> {
-        let startup: StartupDetails = body.into_type()?;
+    pub(crate) fn new(client: Client, startup: StartupDetails, dag: Option<Arc<Definition>>) -> Context {
         let server = &startup.ti_context;
-        let replay = Replay::new(server.next_method.as_deref(), &server.next_kwargs);
-        if let Some(carrier) = &startup.ti.context_carrier {
-            client.set_carrier(Value::from_json(carrier)?);
+        let replay = Arc::new(Mutex::new(Replay::new(server.next_method.as_deref(), &server.next_kwargs)));
+        if let Some(Ok(carrier)) = startup.ti.context_carrier.as_ref().map(to_bytes) {
+            client.set_carrier(carrier);
         }
-        Ok(Context { client, startup, replay: Mutex::new(replay), emitted: Mutex::default(), dag: None })
+        let (emitted, cancellation) = Default::default();
+        Context { client: client.into(), startup: startup.into(), replay, emitted, cancellation, dag }
     }
 
-    /// The channel, for any request of [`messages`](crate::messages).
+    /// Returns the token that is cancelled when the process receives SIGTERM.
+    pub fn cancellation(&self) -> &CancellationToken {
+        &self.cancellation
+    }
+
+    /// Returns the client, which can send any request in [`messages`](crate::messages).
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// Everything that the supervisor said at the start.
+    /// Returns the complete startup message.
     pub fn startup(&self) -> &StartupDetails {
         &self.startup
     }
 
-    /// Return what resumes, and its arguments.
+    /// Returns the name and arguments of the resume function, if the task is resuming.
     pub(crate) fn resumed(&self) -> Option<(&str, &Value)> {
         let server = &self.startup.ti_context;
         replay::resumed(server.next_method.as_deref()?, &server.next_kwargs)
@@ -77,8 +93,8 @@ impl Context {
         lock(&self.replay)
     }
 
-    /// Return what the Dag says of this task, where this program defines it.
-    pub(crate) fn known(&self) -> Option<&Known> {
+    /// Returns the definition of this task, if it belongs to a native Dag.
+    pub(crate) fn definition(&self) -> Option<&TaskDefinition> {
         self.dag.as_ref()?.steps.get(self.task_id())
     }
 
@@ -86,95 +102,99 @@ impl Context {
         lock(&self.emitted)
     }
 
-    /// The task instance's id.
+    /// Returns the task instance's UUID.
     pub fn ti_id(&self) -> &str {
         &self.startup.ti.id
     }
 
-    /// The Dag's id.
+    /// Returns the Dag ID.
     pub fn dag_id(&self) -> &str {
         &self.startup.ti.dag_id
     }
 
-    /// The task's id.
+    /// Returns the task ID.
     pub fn task_id(&self) -> &str {
         &self.startup.ti.task_id
     }
 
-    /// The run's id.
+    /// Returns the run ID.
     pub fn run_id(&self) -> &str {
         &self.startup.ti.run_id
     }
 
-    /// Which try this is, from 1.
+    /// Returns the try number, starting at 1.
     pub fn try_number(&self) -> i64 {
         self.startup.ti.try_number
     }
 
-    /// Which instance of a mapped task this is; -1 for a task that is not mapped.
+    /// Returns the map index, or -1 if the task is not mapped.
     pub fn map_index(&self) -> i64 {
         self.startup.ti.map_index
     }
 
-    /// Tries that the task has in all, the first one included.
+    /// Returns the task instance's `max_tries`.
     pub fn max_tries(&self) -> i64 {
         self.startup.ti_context.max_tries
     }
 
-    /// Whether a failure now would be tried again.
+    /// Returns whether the task is retried if this try fails.
     pub fn should_retry(&self) -> bool {
         self.startup.ti_context.should_retry
     }
 
-    /// How often this try was rescheduled.
+    /// Returns how many times this try has been rescheduled.
     pub fn reschedule_count(&self) -> i64 {
         self.startup.ti_context.task_reschedule_count
     }
 
-    /// The run.
+    /// Returns the Dag run.
     pub fn dag_run(&self) -> &DagRun {
         &self.startup.ti_context.dag_run
     }
 
-    /// Return the configuration that the run was triggered with: a struct, a map or a [`Value`].
+    /// Returns the run's `conf` as a struct, a map or a [`Value`].
     ///
     /// # Errors
-    /// [`Error::Mismatch`] where it is of another type.
+    /// Returns [`Error::Mismatch`] if it has another type.
     pub fn conf<T: DeserializeOwned>(&self) -> Result<T, Error> {
         Value::from_json(&self.dag_run().conf.clone().unwrap_or_default())?.into_type()
     }
 
-    /// Return a param of a Dag that is written in Rust, as the run was triggered with it.
+    /// Returns a param of a native Dag: the value that the run was triggered with, or the default.
     ///
     /// # Errors
-    /// [`Error::Mismatch`] where it is of another type, or there is none of that name.
+    /// Returns [`Error::Mismatch`] if the param does not exist or has another type.
     pub fn param<T: DeserializeOwned>(&self, name: &str) -> Result<T, Error> {
         let given = self.dag_run().conf.as_ref().and_then(|conf| conf.get(name)).cloned();
         let default = || Value::from_json(&self.dag.as_ref().and_then(|dag| dag.params.get(name)));
-        given.map_or_else(default, Ok)?.into_type()
+        given
+            .map_or_else(default, Ok)?
+            .into_type()
+            .map_err(|error| error.about(format_args!("param {name:?}")))
     }
 
-    /// Let only these run of the tasks right behind this one, in a Dag that is written in Rust.
+    /// Skips the direct downstream tasks in a native Dag, except for `tasks`, their descendants and
+    /// teardowns.
     ///
     /// # Errors
-    /// Where another task is named, and those of [`Client::request`].
+    /// Fails if one of `tasks` is not directly downstream. See also [`Client::request`].
     pub fn follow(&self, tasks: &[&str]) -> TaskResult<()> {
         let Some(dag) = &self.dag else {
-            return Err(TaskError::message("the Dag is not written in Rust: use skip_downstream"));
+            return Err(TaskError::message("this program does not define the Dag; use skip_downstream"));
         };
-        let left_out = dag.left_out(self.task_id(), tasks).map_err(TaskError::message)?;
-        if !left_out.is_empty() {
-            self.skip_downstream(left_out)?;
+        let skipped = dag.not_followed(self.task_id(), tasks).map_err(TaskError::message)?;
+        if !skipped.is_empty() {
+            self.skip_downstream(skipped)?;
         }
         Ok(())
     }
 
-    /// Return the run's logical date, RFC 3339; `None` where it has none.
+    /// Returns the run's logical date in RFC 3339 format, if it has one.
     pub fn logical_date(&self) -> Option<&str> {
         self.dag_run().logical_date.as_deref()
     }
 
-    /// Select XComs of a task in this run.
+    /// Starts a query for the XComs of a task in this run.
     pub fn xcom<'a>(&'a self, task_id: &'a str) -> XCom<'a> {
         XCom {
             context: self,
@@ -187,23 +207,24 @@ impl Context {
         }
     }
 
-    /// Keep a JSON value under a key of this task.
+    /// Stores a value as an XCom of this task.
     ///
     /// # Errors
-    /// [`Error::NotJson`] where it is not JSON, and those of [`Client::request`].
+    /// Returns [`Error::NotJson`] if the value is not JSON-compatible. See also [`Client::request`].
     pub fn push(&self, key: &str, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
-        self.set_xcom(key, Value::from_json(value)?, None)
+        self.set_xcom(key, &to_bytes(value).map_err(|error| error.about(format_args!("XCom {key:?}")))?, None)
     }
 
-    pub(crate) fn push_result(&self, value: Value) -> Result<(), Error> {
-        let length = match &value {
-            Value::Array(items) if self.map_index() < 0 => Some(items.len() as i64),
-            Value::Map(entries) if self.map_index() < 0 => Some(entries.len() as i64),
+    pub(crate) fn push_result(&self, value: &[u8]) -> Result<(), Error> {
+        let mappable = self.map_index() < 0 && Envelope::at(Reader(value)).is_none();
+        let length = match Reader(value).token() {
+            Ok(Token::Nil) => return Ok(()),
+            Ok(Token::Array(size) | Token::Map(size)) if mappable => Some(size.into()),
             _ => None,
         };
-        match self.set_xcom("return_value", value.clone(), length) {
-            // Longer than [core] max_map_length. That is fatal only where somebody expands over it, and the
-            // wire does not say whether anybody does.
+        match self.set_xcom("return_value", value, length) {
+            // Airflow denies a length above [core] max_map_length. That matters only if a task expands over
+            // the value, which the protocol does not reveal, so the value is stored without a length.
             Err(Error::Refused { detail, .. })
                 if length.is_some() && detail.to_string().contains("unmappable_return_value_length") =>
             {
@@ -213,10 +234,9 @@ impl Context {
         }
     }
 
-    fn set_xcom(&self, key: &str, value: Value, mapped_length: Option<i64>) -> Result<(), Error> {
+    fn set_xcom(&self, key: &str, value: &[u8], mapped_length: Option<i64>) -> Result<(), Error> {
         let message = SetXCom {
             key: key.into(),
-            value,
             dag_id: self.dag_id().into(),
             run_id: self.run_id().into(),
             task_id: self.task_id().into(),
@@ -224,13 +244,13 @@ impl Context {
             mapped_length,
             ..Default::default()
         };
-        self.client.request(&message).map(drop)
+        self.client.store(&message, value)
     }
 
-    /// Remove an XCom of this task.
+    /// Deletes an XCom of this task.
     ///
     /// # Errors
-    /// Those of [`Client::request`].
+    /// See [`Client::request`].
     pub fn delete_xcom(&self, key: &str) -> Result<(), Error> {
         let message = DeleteXCom {
             key: key.into(),
@@ -243,36 +263,36 @@ impl Context {
         self.client.request(&message).map(drop)
     }
 
-    /// Return a connection.
+    /// Returns a connection.
     ///
     /// # Errors
-    /// One that [`Error::is_not_found`] where there is none of that id.
+    /// Use [`Error::is_not_found`] to detect a missing connection.
     pub fn connection(&self, conn_id: &str) -> Result<ConnectionResult, Error> {
         self.client.ask(&GetConnection { conn_id: conn_id.into(), ..Default::default() })
     }
 
-    /// Return a variable's text.
+    /// Returns the value of a variable.
     ///
     /// # Errors
-    /// One that [`Error::is_not_found`] where there is none.
+    /// Use [`Error::is_not_found`] to detect a missing variable.
     pub fn variable(&self, key: &str) -> Result<String, Error> {
         let found: VariableResult =
             self.client.ask(&GetVariable { key: key.into(), ..Default::default() })?;
         Ok(found.value.unwrap_or_default())
     }
 
-    /// Return a variable's text, `None` where there is none.
+    /// Returns the value of a variable, or `None` if it does not exist.
     ///
     /// # Errors
-    /// Those of [`Client::request`].
+    /// See [`Client::request`].
     pub fn variable_if_set(&self, key: &str) -> Result<Option<String>, Error> {
         optional(self.variable(key))
     }
 
-    /// Write a variable.
+    /// Sets a variable.
     ///
     /// # Errors
-    /// Those of [`Client::request`].
+    /// See [`Client::request`].
     pub fn set_variable(&self, key: &str, value: &str, description: Option<&str>) -> Result<(), Error> {
         let description = description.map(str::to_owned);
         self.client
@@ -285,18 +305,18 @@ impl Context {
             .map(drop)
     }
 
-    /// Remove a variable.
+    /// Deletes a variable.
     ///
     /// # Errors
-    /// Those of [`Client::request`].
+    /// See [`Client::request`].
     pub fn delete_variable(&self, key: &str) -> Result<(), Error> {
         self.client.request(&DeleteVariable { key: key.into(), ..Default::default() }).map(drop)
     }
 
-    /// Return the names of all variables, or of those with a prefix.
+    /// Returns the keys of all variables, optionally filtered by prefix.
     ///
     /// # Errors
-    /// Those of [`Client::request`].
+    /// See [`Client::request`].
     pub fn variable_keys(&self, prefix: Option<&str>) -> Result<Vec<String>, Error> {
         let mut found: Vec<String> = Vec::new();
         loop {
@@ -314,23 +334,23 @@ impl Context {
         }
     }
 
-    /// Values that outlive a try of this task instance.
+    /// Returns the state store, whose values persist across the tries of this task instance.
     pub fn state(&self) -> TaskStore<'_> {
         TaskStore(self)
     }
 
-    /// Have a value hidden in the task log from now on.
+    /// Masks a value in the rest of the task log.
     ///
     /// # Errors
-    /// Those of [`Client::request`].
+    /// See [`Client::request`].
     pub fn mask_secret(&self, value: &str) -> Result<(), Error> {
         self.client.request(&MaskSecret { value: value.into(), name: None, ..Default::default() }).map(drop)
     }
 
-    /// Name this mapped instance in Airflow's pages.
+    /// Sets the label of this mapped task instance in the Airflow UI.
     ///
     /// # Errors
-    /// Those of [`Client::request`].
+    /// See [`Client::request`].
     pub fn set_map_index_label(&self, label: &str) -> Result<(), Error> {
         self.emitted().label = Some(label.to_owned());
         self.client
@@ -338,48 +358,54 @@ impl Context {
             .map(drop)
     }
 
-    /// Write the note of this Dag run, such as "approved by ada"; an empty one removes it.
+    /// Sets the note of this Dag run, or removes it if `note` is empty.
     ///
     /// # Errors
-    /// Those of [`Client::request`]; always where Airflow is older than 3.4.
+    /// Fails before Airflow 3.4. See also [`Client::request`].
     pub fn set_run_note(&self, note: &str) -> Result<(), Error> {
         self.client
             .request(&UpdateDagRunNote { ti_id: self.ti_id().into(), note: Some(note.into()) })
             .map(drop)
     }
 
-    /// Skip downstream tasks, each given as an id or as `(id, map_index)`.
+    /// Skips downstream tasks, given as IDs or as `(id, map_index)`.
+    ///
+    /// In a native Dag, direct downstream tasks that are given as IDs stay skipped if they are cleared.
     ///
     /// # Errors
-    /// Those of [`Client::request`].
+    /// See [`Client::request`].
     pub fn skip_downstream<T: Into<Downstream>>(
         &self,
         tasks: impl IntoIterator<Item = T>,
     ) -> Result<(), Error> {
-        let tasks = tasks.into_iter().map(|task| task.into().0).collect();
+        let tasks: Vec<Value> = tasks.into_iter().map(|task| task.into().0).collect();
+        if let Some(task) = self.definition() {
+            // The scheduler checks this XCom when a downstream task is cleared.
+            let skipped = &mut self.emitted().skipped;
+            skipped.extend(tasks.iter().filter_map(Value::as_str).map(str::to_owned));
+            let followed: Vec<_> = task.downstream.iter().filter(|id| !skipped.contains(*id)).collect();
+            self.push("skipmixin_key", &serde_json::json!({"skipped": skipped, "followed": followed}))?;
+        }
         self.client.request(&SkipDownstreamTasks { tasks, ..Default::default() }).map(drop)
     }
 
-    /// End the process and wait for a trigger without it: `return ctx.defer(...)`.
+    /// Defers the task until a trigger fires: `return ctx.defer(...)`.
     ///
     /// # Errors
-    /// Always: the error is what ends the process.
+    /// Always returns an error, which the task must return so that the process exits.
     pub fn defer<T>(&self, defer: Defer) -> TaskResult<T> {
         Err(defer.into_error())
     }
 
-    /// End the process and run the function again from its start, as the same try.
+    /// Runs the function again from the start at a given time or after a delay, as the same try.
     ///
-    /// `when` is a moment, or a duration from now.
-    ///
-    /// Give Airflow ten seconds or more: where a task is due again before the scheduler has seen its first
-    /// process end, Airflow 3.3 can fail it ("state mismatch"). The same holds for a trigger that fires at
-    /// once.
+    /// Wait at least ten seconds. Airflow 3.3 can fail a task with "state mismatch" if it is due before the
+    /// scheduler has seen its previous process exit. This also applies to triggers that fire immediately.
     ///
     /// # Errors
-    /// Always: the error is what ends the process.
+    /// Always returns an error, which the task must return so that the process exits.
     pub fn reschedule<T>(&self, when: impl Into<When>) -> TaskResult<T> {
-        Err(TaskError::Park(Parked(Box::new(Park::Reschedule(RescheduleTask {
+        Err(TaskError::Park(Parked(Box::new(Suspend::Reschedule(RescheduleTask {
             reschedule_date: when.into().text(),
             end_date: time::now(),
             ..Default::default()
@@ -403,7 +429,7 @@ impl From<(&str, i64)> for Downstream {
     }
 }
 
-/// Selects XComs; ends in [`get`](XCom::get) or [`all`](XCom::all).
+/// An XCom query. Run it with [`get`](XCom::get) or [`all`](XCom::all).
 #[derive(Clone)]
 pub struct XCom<'a> {
     context: &'a Context,
@@ -416,35 +442,44 @@ pub struct XCom<'a> {
 }
 
 impl<'a> XCom<'a> {
-    /// Another key than `return_value`.
+    /// Selects a key other than `return_value`.
     pub fn key(mut self, key: &'a str) -> Self {
         self.key = key;
         self
     }
 
-    /// One instance of a mapped task.
+    /// Selects one instance of a mapped task.
     pub fn map_index(mut self, map_index: i64) -> Self {
         self.map_index = Some(map_index);
         self
     }
 
-    /// Another run.
+    /// Selects another Dag run.
     pub fn run(mut self, dag_id: &'a str, run_id: &'a str) -> Self {
         (self.dag_id, self.run_id) = (dag_id, run_id);
         self
     }
 
-    /// Look in earlier runs too.
+    /// Also searches earlier runs.
     pub fn include_prior_dates(mut self) -> Self {
         self.prior = true;
         self
     }
 
-    /// Return the value, `None` where there is none.
+    /// Returns the value, or `None` if it does not exist.
     ///
     /// # Errors
-    /// [`Error::Mismatch`] where it is of another type, and those of [`Client::request`].
+    /// Returns [`Error::Mismatch`] if the value has another type. See also [`Client::request`].
     pub fn get<T: DeserializeOwned>(&self) -> Result<Option<T>, Error> {
+        self.decode(&self.fetch()?)
+    }
+
+    fn decode<T: DeserializeOwned>(&self, reply: &Frame) -> Result<T, Error> {
+        from_bytes(reply.payload(), Mode::Revived)
+            .map_err(|error| error.about(format_args!("XCom {:?} of task {:?}", self.key, self.task_id)))
+    }
+
+    pub(crate) fn fetch(&self) -> Result<Frame, Error> {
         let request = GetXCom {
             key: self.key.into(),
             dag_id: self.dag_id.into(),
@@ -454,18 +489,18 @@ impl<'a> XCom<'a> {
             include_prior_dates: Some(self.prior),
             ..Default::default()
         };
-        let found: XComResult = self.context.client.ask(&request)?;
-        if found.value.is_nil() {
-            return Ok(None);
-        }
-        found.value.revived().into_type().map(Some)
+        self.context.client.fetch(&request)
     }
 
-    /// Return the values of every instance of a mapped task, in their order.
+    /// Returns the values of all instances of a mapped task, ordered by map index.
     ///
     /// # Errors
-    /// Those of [`XCom::get`].
+    /// See [`XCom::get`].
     pub fn all<T: DeserializeOwned>(&self) -> Result<Vec<T>, Error> {
+        self.decode(&self.fetch_all()?).map(Option::unwrap_or_default)
+    }
+
+    pub(crate) fn fetch_all(&self) -> Result<Frame, Error> {
         let request = GetXComSequenceSlice {
             key: self.key.into(),
             dag_id: self.dag_id.into(),
@@ -473,59 +508,65 @@ impl<'a> XCom<'a> {
             task_id: self.task_id.into(),
             ..Default::default()
         };
-        let found: XComSequenceSliceResult = self.context.client.ask(&request)?;
-        found.root.into_iter().map(|value| value.revived().into_type()).collect()
+        self.context.client.fetch(&request)
     }
 }
 
-/// Values that outlive a try of a task instance.
+/// Values that persist across the tries of a task instance.
 pub struct TaskStore<'a>(&'a Context);
 
 impl TaskStore<'_> {
-    /// Return a value, `None` where there is none.
+    /// Returns a value, or `None` if it does not exist.
     ///
     /// # Errors
-    /// [`Error::Mismatch`] where it is of another type, and those of [`Client::request`].
+    /// Returns [`Error::Mismatch`] if the value has another type. See also [`Client::request`].
     pub fn get<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>, Error> {
         let request =
             GetTaskStateStore { ti_id: self.0.ti_id().into(), key: key.into(), ..Default::default() };
-        let found: Option<TaskStateStoreResult> = optional(self.0.client.ask(&request))?;
-        found.map(|found| found.value.into_type()).transpose()
+        stored_value(key, self.0.client.fetch(&request))
     }
 
-    /// Keep a JSON value, for ever or until a moment, which is given as such or as a duration from now.
+    /// Stores a value, with an optional expiry time.
     ///
     /// # Errors
-    /// [`Error::NotJson`] where it is not JSON, and those of [`Client::request`].
+    /// Returns [`Error::NotJson`] if the value is not JSON-compatible. See also [`Client::request`].
     pub fn set(&self, key: &str, value: &impl Serialize, expires: Option<When>) -> Result<(), Error> {
         let request = SetTaskStateStore {
             ti_id: self.0.ti_id().into(),
             key: key.into(),
-            value: Value::from_json(value)?,
             expires_at: expires.map(When::text),
             ..Default::default()
         };
-        self.0.client.request(&request).map(drop)
+        self.0.client.store(&request, &to_bytes(value)?)
     }
 
-    /// Remove a value.
+    /// Deletes a value.
     ///
     /// # Errors
-    /// Those of [`Client::request`].
+    /// See [`Client::request`].
     pub fn delete(&self, key: &str) -> Result<(), Error> {
         let request =
             DeleteTaskStateStore { ti_id: self.0.ti_id().into(), key: key.into(), ..Default::default() };
         self.0.client.request(&request).map(drop)
     }
 
-    /// Remove every value.
+    /// Deletes all values.
     ///
     /// # Errors
-    /// Those of [`Client::request`].
+    /// See [`Client::request`].
     pub fn clear(&self) -> Result<(), Error> {
         self.0
             .client
             .request(&ClearTaskStateStore { ti_id: self.0.ti_id().into(), ..Default::default() })
             .map(drop)
     }
+}
+
+/// Decodes the reply of a state store.
+pub(crate) fn stored_value<T: DeserializeOwned>(
+    key: &str,
+    reply: Result<Frame, Error>,
+) -> Result<Option<T>, Error> {
+    let value = optional(reply)?.map(|reply| from_bytes(reply.payload(), Mode::Typed));
+    value.transpose().map_err(|error| error.about(format_args!("state {key:?}")))
 }

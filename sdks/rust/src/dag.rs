@@ -9,15 +9,16 @@ use serde_json::{json, Map, Value as Json};
 
 use crate::assets::AssetRef;
 use crate::context::Context;
+use crate::handler::{Body, Handler};
 use crate::human::Question;
 use crate::outcome::{Decision, TaskError, TaskResult};
-use crate::plan::{Definition, Known, Source};
+use crate::plan::{Definition, Source, TaskDefinition};
 use crate::stored;
-use crate::tasks::{Handler, Task, Tasks};
+use crate::tasks::{Task, Tasks};
 use crate::time;
 use crate::value::Value;
 
-/// A whole Dag: what runs, when, and in which order.
+/// A native Dag: its schedule, tasks and dependencies.
 ///
 /// ```no_run
 /// use airflow_handoff_sdk::{Context, Dag, TaskResult};
@@ -34,7 +35,7 @@ use crate::value::Value;
 /// }
 /// ```
 ///
-/// A mistake in it is an import error in Airflow, with the line that it stands on.
+/// Airflow shows errors in the definition as import errors, with their source line.
 pub struct Dag {
     id: String,
     plan: RefCell<Plan>,
@@ -61,6 +62,7 @@ struct Step {
     expanded: Vec<(String, Source)>,
     inlets: Vec<Json>,
     outlets: Vec<Json>,
+    branches: bool,
     task: Task,
 }
 
@@ -71,7 +73,7 @@ pub struct DagTask<'a> {
     at: usize,
 }
 
-/// Tasks of a [`Dag`] that Airflow shows as one; their ids begin with that of the group.
+/// A task group. The IDs of its tasks are prefixed with the group's ID.
 pub struct Group<'a> {
     dag: &'a Dag,
     id: String,
@@ -85,9 +87,9 @@ pub enum Schedule {
     Never,
     /// A cron expression, or a preset such as `@daily`, `@once` or `@continuous`.
     Cron(String),
-    /// So long after the run before.
+    /// At a fixed interval.
     Every(Duration),
-    /// When each of these assets has been updated; each has its name.
+    /// When all of the named assets have been updated.
     Assets(Vec<String>),
 }
 
@@ -115,7 +117,7 @@ impl<const N: usize> From<[AssetRef<'_>; N]> for Schedule {
     }
 }
 
-/// What a task is given: the result of another one, or a value.
+/// An argument of a task: a value, or another task, which represents its return value.
 pub trait Argument {
     #[doc(hidden)]
     fn source(self) -> Result<(Option<usize>, Json), String>;
@@ -129,12 +131,34 @@ impl Argument for DagTask<'_> {
 
 impl<T: Serialize> Argument for T {
     fn source(self) -> Result<(Option<usize>, Json), String> {
-        serde_json::to_value(self).map(|value| (None, value)).map_err(|error| error.to_string())
+        checked_json(self).map(|value| (None, value))
     }
 }
 
+/// Converts a value to JSON. `serde_json` alone would turn NaN into null.
+fn checked_json(value: impl Serialize) -> Result<Json, String> {
+    crate::ser::to_bytes(&value).map_err(|error| error.to_string())?;
+    serde_json::to_value(value).map_err(|error| error.to_string())
+}
+
+/// Wraps a task function so that the task IDs that it returns are followed.
+fn branching(body: Body) -> Body {
+    Box::new(move |context, arguments| {
+        let result = body(context, arguments)?;
+        let chosen = Value::decode(&result)?;
+        let ids = match &chosen {
+            Value::Nil => Some(Vec::new()),
+            Value::Array(items) => items.iter().map(Value::as_str).collect(),
+            one => one.as_str().map(|id| vec![id]),
+        };
+        let invalid = || format!("a branch must return a task ID or a list of task IDs, got {chosen}");
+        context.follow(&ids.ok_or_else(invalid)?)?;
+        Ok(result)
+    })
+}
+
 impl Dag {
-    /// Begin a Dag without tasks, which runs when it is triggered.
+    /// Creates a Dag with no tasks and no schedule.
     #[track_caller]
     pub fn new(id: impl Into<String>) -> Dag {
         crate::execute::report_early_panics();
@@ -143,78 +167,71 @@ impl Dag {
         dag
     }
 
-    /// Say when it runs: a cron expression or a preset, a duration, or assets.
+    /// Sets the schedule to a cron expression, a preset, an interval or assets.
     #[track_caller]
     pub fn schedule(self, schedule: impl Into<Schedule>) -> Self {
         let schedule = schedule.into();
         if let Schedule::Cron(text) = &schedule {
             if !(5..=7).contains(&text.split_whitespace().count()) {
-                self.one_of(&stored::presets(), text, "schedule", "is no cron expression, and");
+                self.one_of(&stored::presets(), text, "schedule", "a cron expression or one of");
             }
         }
         self.plan.borrow_mut().schedule = schedule;
         self
     }
 
-    /// Say where the schedule's clock hangs, such as `Europe/Berlin`; UTC by default.
+    /// Sets the time zone of the schedule, such as `Europe/Berlin`. The default is UTC.
     pub fn timezone(self, name: impl Into<String>) -> Self {
         self.plan.borrow_mut().timezone = Some(name.into());
         self
     }
 
-    /// Declare a param: who triggers a run may change it. Tasks read it with [`Context::param`].
+    /// Declares a Dag param and its default value. Tasks read it with [`Context::param`].
     #[track_caller]
     pub fn param(self, name: &str, default: impl Serialize) -> Self {
         self.param_with(name, default, json!({}))
     }
 
-    /// Declare a param whose value has to fit a JSON schema; `description` in it is shown in the form.
+    /// Declares a param with a JSON schema. The trigger form shows the schema's `description`.
     #[track_caller]
     pub fn param_with(self, name: &str, default: impl Serialize, schema: Json) -> Self {
-        let place = Location::caller();
-        match serde_json::to_value(default) {
+        let location = Location::caller();
+        match checked_json(default) {
             Ok(value) => self.plan.borrow_mut().params.push((name.into(), value, schema)),
-            Err(error) => self.problem(place, format!("the param {name}: {error}")),
+            Err(error) => self.problem(location, format!("invalid param {name}: {error}")),
         }
         self
     }
 
-    /// Add a task.
+    /// Adds a task.
     #[track_caller]
     pub fn task<K>(&self, id: &str, body: impl Handler<K>) -> DagTask<'_> {
-        let place = Location::caller();
+        let location = Location::caller();
         self.check_id(id);
         let mut plan = self.plan.borrow_mut();
         if plan.steps.iter().any(|step| step.id == id) {
-            plan.problems.push(format!("{place}: two tasks are called {id}"));
+            plan.problems.push(format!("{location}: duplicate task ID {id}"));
         }
         let task = Task { body: Some(body.into_body().0), ..Task::default() };
         plan.steps.push(Step { id: id.into(), task, ..Step::default() });
         DagTask { dag: self, at: plan.steps.len() - 1 }
     }
 
-    /// Add a task that chooses: it returns the id, or the ids, of those right behind it that run.
+    /// Adds a branching task. The function returns the ID of the direct downstream task to run, or a list of
+    /// IDs.
     #[track_caller]
     pub fn branch<K>(&self, id: &str, body: impl Handler<K>) -> DagTask<'_> {
-        let body = body.into_body().0;
-        let chosen = self.task(id, |_: &Context| Ok(()));
-        chosen.step(|step| {
-            step.task.body = Some(Box::new(move |context, arguments| {
-                let value = body(context, arguments)?;
-                let ids: Vec<&str> = match &value {
-                    Value::Array(items) => items.iter().filter_map(Value::as_str).collect(),
-                    one => one.as_str().into_iter().collect(),
-                };
-                context.follow(&ids)?;
-                Ok(value)
-            }));
+        let task = self.task(id, body);
+        task.step(|step| {
+            step.branches = true;
+            step.task.body = step.task.body.take().map(branching);
         });
-        chosen
+        task
     }
 
-    /// Add a task that asks a person for a yes: after a no, nothing right behind it runs.
+    /// Adds an approval task. If the request is rejected, its direct downstream tasks are skipped.
     ///
-    /// The question may quote what came before; it is put together anew when the answer is there.
+    /// The question can include upstream results. It is built again when the task resumes.
     #[track_caller]
     pub fn approval(
         &self,
@@ -230,13 +247,13 @@ impl Dag {
         })
     }
 
-    /// Gather tasks under a name.
+    /// Adds a task group.
     pub fn group(&self, id: &str) -> Group<'_> {
         self.plan.borrow_mut().groups.insert(id.into());
         Group { dag: self, id: id.into() }
     }
 
-    /// Do what Airflow started this program for; see [`Tasks::run`].
+    /// Runs a program that consists of this Dag. See [`Tasks::run`].
     pub fn run(self) -> std::process::ExitCode {
         Tasks::new().dag(self).run()
     }
@@ -253,42 +270,43 @@ impl Dag {
     #[track_caller]
     fn check_id(&self, id: &str) {
         if id.is_empty() || !id.chars().all(|each| each.is_alphanumeric() || "_.-".contains(each)) {
-            let text = format!("{id:?}: an id has letters, digits, dashes, dots and underscores");
+            let text = format!("invalid ID {id:?}: use only letters, digits, dashes, dots and underscores");
             self.problem(Location::caller(), text);
         }
     }
 
     #[track_caller]
-    fn one_of(&self, known: &Json, value: &str, name: &str, said: &str) {
+    fn one_of(&self, known: &Json, value: &str, name: &str, expected: &str) {
         let known: Vec<_> = known.as_array().into_iter().flatten().filter_map(Json::as_str).collect();
         if !known.contains(&value) {
-            let text = format!("{name}: {value:?} {said} none of {}", known.join(", "));
+            let text = format!("invalid {name} {value:?}: expected {expected} {}", known.join(", "));
             self.problem(Location::caller(), text);
         }
     }
 
-    fn problem(&self, place: &Location<'_>, text: String) {
-        self.plan.borrow_mut().problems.push(format!("{place}: {text}"));
+    fn problem(&self, location: &Location<'_>, text: String) {
+        self.plan.borrow_mut().problems.push(format!("{location}: {text}"));
     }
 }
 
-const NO_VALUE: &str = "a number, or a date such as 2026-12-24 or 2026-12-24T09:00:00Z, was expected";
+const NO_VALUE: &str = "expected a number, or a date such as 2026-12-24 or 2026-12-24T09:00:00Z";
 
 impl Group<'_> {
-    /// Add a task to the group.
+    /// Adds a task to the group.
     #[track_caller]
     pub fn task<K>(&self, id: &str, body: impl Handler<K>) -> DagTask<'_> {
         self.dag.task(&format!("{}.{id}", self.id), body)
     }
 
-    /// Add a group to the group.
+    /// Adds a nested group.
     pub fn group(&self, id: &str) -> Group<'_> {
         self.dag.group(&format!("{}.{id}", self.id))
     }
 }
 
 impl<'a> DagTask<'a> {
-    /// Give the task an argument: a value, or another task, whose result it is and behind which it runs then.
+    /// Passes an argument to the task. If the value is a task, it becomes an upstream task and its result is
+    /// passed.
     #[track_caller]
     pub fn arg(self, name: &str, value: impl Argument) -> Self {
         match self.from(name, value) {
@@ -307,14 +325,14 @@ impl<'a> DagTask<'a> {
         self
     }
 
-    /// Run the task once for each item of a list, which is an argument as in [`DagTask::arg`]; after several
-    /// calls once for each combination, in which the last list changes fastest.
+    /// Maps the task over a list or over the result of another task. Multiple calls create the cross product,
+    /// in which the last list varies fastest.
     #[track_caller]
     pub fn expand(self, name: &str, items: impl Argument) -> Self {
-        let place = Location::caller();
+        let location = Location::caller();
         let Some(source) = self.from(name, items) else { return self };
         if matches!(&source, Source::Literal(items) if !items.is_array()) {
-            self.dag.problem(place, format!("{name}: a list was expected to expand over"));
+            self.dag.problem(location, format!("{name}: expected a list to expand over"));
         }
         self.step(|step| step.expanded.push((name.into(), source)));
         self
@@ -324,7 +342,7 @@ impl<'a> DagTask<'a> {
     fn from(self, name: &str, value: impl Argument) -> Option<Source> {
         match value.source() {
             Ok((Some(_), other)) if other != self.dag.id.as_str() => {
-                self.dag.problem(Location::caller(), format!("{name} is a task of another Dag"));
+                self.dag.problem(Location::caller(), format!("{name} belongs to another Dag"));
                 None
             }
             Ok((Some(at), _)) => {
@@ -333,55 +351,58 @@ impl<'a> DagTask<'a> {
             }
             Ok((None, value)) => Some(Source::Literal(value)),
             Err(error) => {
-                self.dag.problem(Location::caller(), format!("the argument {name}: {error}"));
+                self.dag.problem(Location::caller(), format!("invalid argument {name}: {error}"));
                 None
             }
         }
     }
 
-    /// Run the task behind another one.
+    /// Adds an upstream task.
     #[track_caller]
     pub fn after(self, other: DagTask<'a>) -> Self {
         if std::ptr::eq(self.dag, other.dag) {
             self.step(|step| step.upstream.insert(other.at));
         } else {
             let id = other.step(|step| step.id.clone());
-            self.dag.problem(Location::caller(), format!("{id} is a task of another Dag"));
+            self.dag.problem(Location::caller(), format!("{id} belongs to another Dag"));
         }
         self
     }
 
-    /// Let the task prepare something for those behind it: it is cleared with them.
+    /// Marks the task as a setup task, which is cleared together with its downstream tasks.
     pub fn as_setup(self) -> Self {
         self.set("is_setup", true)
     }
 
-    /// Let the task clean up after setup tasks, whatever became of the tasks in between.
+    /// Marks the task as the teardown of the setup tasks. It runs even if the tasks in between fail.
     #[track_caller]
     pub fn as_teardown(self, setups: impl IntoIterator<Item = DagTask<'a>>) -> Self {
         let cleaning = self.set("is_teardown", true).trigger_rule("all_done_setup_success");
         setups.into_iter().fold(cleaning, |task, setup| task.after(setup.as_setup()))
     }
 
-    /// Say that the task reads an asset.
+    /// Declares that the task reads an asset.
     pub fn inlet(self, asset: AssetRef<'_>) -> Self {
         self.step(|step| step.inlets.push(stored::asset(asset.text())));
         self
     }
 
-    /// Say that the task updates an asset: its success is an event of it.
+    /// Declares that the task updates an asset. Each success creates an asset event.
     pub fn outlet(self, asset: AssetRef<'_>) -> Self {
         self.step(|step| step.outlets.push(stored::asset(asset.text())));
         self
     }
 
-    /// Register what runs when a deferral of the task ends; see [`Tasks::resume`].
+    /// Registers a function that runs after a deferral. See [`Tasks::resume`].
     pub fn resume<K>(self, name: &str, body: impl Handler<K>) -> Self {
-        self.step(|step| step.task.resumes.insert(name.into(), body.into_body().0));
+        let body = body.into_body().0;
+        self.step(|step| {
+            step.task.resumes.insert(name.into(), if step.branches { branching(body) } else { body })
+        });
         self
     }
 
-    /// Let a function decide what becomes of an error of the task.
+    /// Sets the retry policy of the task.
     pub fn retry_policy(
         self,
         policy: impl Fn(&TaskError, &Context) -> Decision + Send + Sync + 'static,
@@ -394,7 +415,7 @@ impl<'a> DagTask<'a> {
     pub(crate) fn set(self, name: &str, value: impl Into<Json>) -> Self {
         let value = value.into();
         if name == "trigger_rule" {
-            self.dag.one_of(&stored::rules(), value.as_str().unwrap_or_default(), name, "is");
+            self.dag.one_of(&stored::rules(), value.as_str().unwrap_or_default(), name, "one of");
         }
         self.step(|step| step.options.insert(name.into(), value));
         self
@@ -409,13 +430,13 @@ pub(crate) fn texts(values: impl IntoIterator<Item = impl Into<String>>) -> Vec<
     values.into_iter().map(Into::into).collect()
 }
 
-/// Return a date or an RFC 3339 moment as seconds since 1970, null where it is none.
+/// Converts a date or an RFC 3339 timestamp to Unix time, or to null if it is invalid.
 pub(crate) fn moment(text: &str) -> Json {
     let whole = if text.len() == 10 { format!("{text}T00:00:00Z") } else { text.to_owned() };
     time::parse(&whole).map_or(Json::Null, |(seconds, nanos)| json!(seconds as f64 + f64::from(nanos) / 1e9))
 }
 
-/// Return a value as Airflow serializes one: every mapping says what it is.
+/// Converts a value to Airflow's Dag serialization format, in which every map is tagged with its type.
 fn encoded(value: &Json) -> Json {
     match value {
         Json::Array(items) => items.iter().map(encoded).collect(),
@@ -441,10 +462,10 @@ impl Schedule {
 }
 
 impl Plan {
-    /// Refuse tasks that could never begin, or not be told apart.
+    /// Reports dependency cycles and conflicts between task and group IDs.
     fn check(&mut self) {
         for both in self.steps.iter().filter(|step| self.groups.contains(&step.id)) {
-            self.problems.push(format!("a task and a group are called {}", both.id));
+            self.problems.push(format!("a task and a task group have the same ID {}", both.id));
         }
         let mut left: BTreeSet<usize> = (0..self.steps.len()).collect();
         while let Some(&free) = left.iter().find(|at| self.steps[**at].upstream.is_disjoint(&left)) {
@@ -452,30 +473,30 @@ impl Plan {
         }
         if !left.is_empty() {
             let ids: Vec<_> = left.iter().map(|at| self.steps[*at].id.as_str()).collect();
-            self.problems.push(format!("each of these tasks waits for another one: {}", ids.join(", ")));
+            self.problems.push(format!("a dependency cycle blocks these tasks: {}", ids.join(", ")));
         }
     }
 }
 
 impl Tasks {
-    /// Add a Dag with its tasks.
+    /// Adds a Dag and its tasks.
     pub fn dag(mut self, dag: Dag) -> Tasks {
         let mut plan = dag.plan.into_inner();
         plan.check();
         if self.dags.iter().any(|other| other.id == dag.id) {
-            plan.problems.push(format!("two Dags are called {}", dag.id));
+            plan.problems.push(format!("duplicate Dag ID {}", dag.id));
         }
         let mut definition =
             Definition { id: dag.id, problems: std::mem::take(&mut plan.problems), ..Definition::default() };
         definition.serialized = serialized(&definition.id, &plan);
         for (at, step) in plan.steps.iter().enumerate() {
-            let behind = plan.steps.iter().filter(|other| other.upstream.contains(&at));
+            let downstream = plan.steps.iter().filter(|other| other.upstream.contains(&at));
             let outlet = |asset: &Json| asset["__var"]["name"].as_str().unwrap_or_default().to_owned();
-            let known = Known {
-                downstream: behind.map(|other| other.id.clone()).collect(),
+            let known = TaskDefinition {
+                downstream: downstream.map(|other| other.id.clone()).collect(),
                 expanded: step.expanded.clone(),
                 outlets: step.outlets.iter().map(outlet).collect(),
-                cleans_up: step.options.contains_key("is_teardown"),
+                is_teardown: step.options.contains_key("is_teardown"),
             };
             definition.steps.insert(step.id.clone(), known);
         }
@@ -514,12 +535,12 @@ fn task(plan: &Plan, at: usize) -> Json {
             options.insert(name.into(), assets.clone().into());
         }
     }
-    let behind = plan.steps.iter().filter(|other| other.upstream.contains(&at)).map(|other| &other.id);
-    let mut task = stored::task(&step.id, "RustTask", behind.collect::<BTreeSet<_>>());
+    let downstream = plan.steps.iter().filter(|other| other.upstream.contains(&at)).map(|other| &other.id);
+    let mut task = stored::task(&step.id, "RustTask", downstream.collect::<BTreeSet<_>>());
     if !step.bindings.is_empty() {
         task["_arg_bindings"] = step.bindings.clone().into();
     }
-    let fields = task.as_object_mut().expect("it was made as one");
+    let fields = task.as_object_mut().expect("a serialized task is an object");
     if step.expanded.is_empty() {
         fields.extend(options);
     } else {
@@ -538,7 +559,7 @@ fn task(plan: &Plan, at: usize) -> Json {
     json!({"__type": "operator", "__var": task})
 }
 
-/// Return an option as a mapped task has it: by the name and with the type of its argument.
+/// Converts an option for `partial_kwargs`, which uses the names and types of the operator's arguments.
 fn partial((name, value): (String, Json)) -> (String, Json) {
     match name.as_str() {
         "execution_timeout" | "retry_delay" | "max_retry_delay" => {
@@ -563,7 +584,7 @@ fn grouped(plan: &Plan, task_id: &str) -> bool {
     task_id.rsplit_once('.').is_some_and(|(parent, _)| plan.groups.contains(parent))
 }
 
-/// Return what Airflow's graph of assets and Dags shows.
+/// Returns the edges of Airflow's asset graph.
 fn dependencies(id: &str, plan: &Plan) -> Json {
     let edge = |source: &str, target: &str, name: &str| {
         stored::dependency(source, target, name, json!({"name": name, "uri": name}).to_string())
@@ -583,30 +604,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mistakes_are_told_with_their_line() {
+    fn definition_errors_include_their_line() {
         let nothing = |_: &Context| Ok(());
         let (one, other) = (Dag::new("one").schedule("@dayly"), Dag::new("other"));
         one.group("near").task("a b", nothing).trigger_rule("all_succes");
-        let stranger = other.task("far", nothing);
-        one.task("near", nothing).arg("rows", stranger);
+        let unknown = other.task("far", nothing);
+        one.task("near", nothing).arg("rows", unknown);
         one.task("near", nothing).expand("row", 5);
-        let first = one.task("first", nothing).after(stranger);
+        let first = one.task("first", nothing).after(unknown);
         first.after(one.task("second", nothing).after(first));
-        let told = Tasks::new().dag(one).dags[0].problems.join("\n");
+        let message = Tasks::new().dag(one).dags[0].problems.join("\n");
         let mistakes = [
-            "rows is a task of another Dag",
-            "two tasks are called near",
-            "row: a list was",
-            "far is a task of another Dag",
-            "\"near.a b\": an id has letters, digits, dashes, dots and underscores",
-            "trigger_rule: \"all_succes\" is none of all_success, all_failed,",
-            "schedule: \"@dayly\" is no cron expression, and none of @once,",
-            "a task and a group are called near",
-            "each of these tasks waits for another one: first, second",
+            "rows belongs to another Dag",
+            "duplicate task ID near",
+            "row: expected a list",
+            "far belongs to another Dag",
+            "invalid ID \"near.a b\"",
+            "trigger_rule \"all_succes\"",
+            "schedule \"@dayly\"",
+            "a task and a task group have the same ID near",
+            "a dependency cycle blocks these tasks: first, second",
         ];
         for mistake in mistakes {
-            assert!(told.contains(mistake), "{told}");
+            assert!(message.contains(mistake), "{message}");
         }
-        assert!(told.starts_with(file!()), "{told}");
+        assert!(message.starts_with(file!()), "{message}");
     }
 }

@@ -2,43 +2,52 @@ use std::fmt;
 
 use crate::value::Value;
 
-/// What went wrong between this process and its supervisor.
+/// An error in a request to the supervisor, or in the conversion of a value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Error {
-    /// The supervisor refused a request.
+    /// The supervisor returned an error response.
     Refused {
         /// The type of the request.
         request: &'static str,
-        /// Airflow's code, `VARIABLE_NOT_FOUND` for example.
+        /// Airflow's error code, such as `VARIABLE_NOT_FOUND`.
         code: String,
-        /// What Airflow says about it.
+        /// The details from Airflow.
         detail: Value,
     },
-    /// The supervisor has closed the channel.
+    /// The supervisor closed the connection.
     Lost(String),
-    /// Bytes that the wire does not allow.
+    /// The data violates the wire protocol.
     Wire(String),
-    /// A value that Airflow would not accept: it must be JSON.
+    /// The value is not JSON-compatible, so Airflow would not accept it.
     NotJson(String),
-    /// A value that does not fit the Rust type that was asked for.
+    /// The requested Rust type cannot hold the value.
     Mismatch(String),
 }
 
 impl Error {
-    /// Whether what was asked for does not exist.
+    /// Returns whether the requested object does not exist.
     pub fn is_not_found(&self) -> bool {
         matches!(self, Error::Refused { code, .. } if code.ends_with("_NOT_FOUND"))
+    }
+
+    /// Adds the name of the value to a conversion error.
+    pub(crate) fn about(self, subject: fmt::Arguments<'_>) -> Error {
+        match self {
+            Error::NotJson(message) => Error::NotJson(format!("{subject}: {message}")),
+            Error::Mismatch(message) => Error::Mismatch(format!("{subject}: {message}")),
+            other => other,
+        }
     }
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Error::Refused { request, code, detail } => write!(f, "{request} was refused: {code} {detail}"),
-            Error::Lost(why) => write!(f, "the supervisor has gone: {why}"),
-            Error::Wire(what) => write!(f, "the wire was broken: {what}"),
-            Error::NotJson(what) => write!(f, "a value that JSON has not: {what}"),
-            Error::Mismatch(what) => write!(f, "a value of another type: {what}"),
+            Error::Refused { request, code, detail } => write!(f, "{request} failed: {code} {detail}"),
+            Error::Lost(reason) => write!(f, "lost the connection to the supervisor: {reason}"),
+            Error::Wire(message) => write!(f, "protocol error: {message}"),
+            Error::NotJson(message) => write!(f, "the value is not JSON-compatible: {message}"),
+            Error::Mismatch(message) => write!(f, "type mismatch: {message}"),
         }
     }
 }

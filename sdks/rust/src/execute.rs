@@ -11,10 +11,14 @@ use serde::Serialize;
 use crate::args::Arguments;
 use crate::client::Client;
 use crate::context::Context;
+use crate::de::{from_bytes, Mode};
 use crate::error::Error;
+use crate::frame::Frame;
+use crate::interop::chain;
 use crate::logs;
+use crate::messages::StartupDetails;
 use crate::messages::{AssetProfile, Request, RetryTask, SucceedTask, TaskState};
-use crate::outcome::{Decision, HumanTimeout, Park, TaskError, TaskResult, TriggerFailed};
+use crate::outcome::{Decision, HumanTimeout, Suspend, TaskError, TaskResult, TriggerFailed};
 use crate::plan::Source;
 use crate::replay::ASKED;
 use crate::tasks::{Task, Tasks};
@@ -25,14 +29,14 @@ const USAGE: &str =
     "usage: PROGRAM --comm=HOST:PORT --logs=HOST:PORT, or PROGRAM --airflow-metadata, or PROGRAM --airflow-dags";
 const FAILED: &str = "__fail__";
 
-/// What the panic hook has seen last, for the report of the task.
+/// The most recent panic message, which becomes the task's failure reason.
 static PANIC: Mutex<Option<String>> = Mutex::new(None);
 
 impl Tasks {
-    /// Run the task that Airflow started this program for.
+    /// Runs the task that Airflow requests.
     ///
-    /// With `--airflow-metadata` instead of the addresses it prints the bundle's manifest, with `--airflow-dags`
-    /// the Dags that it defines, as Airflow stores them.
+    /// With `--airflow-metadata` it prints the bundle manifest instead, and with `--airflow-dags` the
+    /// serialized Dags.
     pub fn run(self) -> ExitCode {
         main(&self)
     }
@@ -44,7 +48,7 @@ fn main(tasks: &Tasks) -> ExitCode {
     if arguments.iter().any(|argument| argument == "--airflow-metadata") {
         let source = std::env::args().next().unwrap_or_default();
         let name = source.rsplit('/').next().unwrap_or_default();
-        // A reader that has gone is its own affair.
+        // A closed pipe is not an error.
         let _ = std::io::stdout().write_all(tasks.manifest(name).as_bytes());
         return ExitCode::SUCCESS;
     }
@@ -60,8 +64,8 @@ fn main(tasks: &Tasks) -> ExitCode {
     let client = match connect(comm, log) {
         Ok(client) => client,
         Err(error) => {
-            logs::give_up();
-            eprintln!("cannot reach the supervisor at {comm} and {log}: {error}");
+            logs::fall_back_to_stderr();
+            eprintln!("cannot connect to the supervisor at {comm} and {log}: {error}");
             return ExitCode::FAILURE;
         }
     };
@@ -69,7 +73,7 @@ fn main(tasks: &Tasks) -> ExitCode {
     match work(tasks, client) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            tracing::error!("The end of the task could not be reported: {error}");
+            tracing::error!("Cannot report the task's state: {error}");
             ExitCode::FAILURE
         }
     }
@@ -81,16 +85,16 @@ fn connect(comm: &str, log: &str) -> std::io::Result<Client> {
     Ok(client)
 }
 
-/// Have every panic logged with its place, those of other threads too.
+/// Logs panics from all threads with their location.
 fn catch_panics() {
     std::panic::set_hook(Box::new(|panic| {
         let payload = panic.payload();
         let text = payload.downcast_ref::<&str>().copied().map(str::to_owned);
         let text = text.or_else(|| payload.downcast_ref::<String>().cloned()).unwrap_or_default();
-        let place =
+        let location =
             panic.location().map_or_else(String::new, |at| format!(" at {}:{}", at.file(), at.line()));
         let thread = std::thread::current().name().unwrap_or("unnamed").to_owned();
-        let report = format!("panicked{place}: {text}");
+        let report = format!("panicked{location}: {text}");
         let trace = std::backtrace::Backtrace::capture();
         if trace.status() == std::backtrace::BacktraceStatus::Captured {
             tracing::error!(thread, stack = %trace, "{report}");
@@ -101,7 +105,7 @@ fn catch_panics() {
     }));
 }
 
-/// What a Dag processor is told.
+/// The reply to the Dag processor.
 #[derive(Serialize)]
 #[serde(tag = "type")]
 struct DagFileParsingResult {
@@ -131,21 +135,26 @@ fn parse(tasks: &Tasks, file: &str, relative: &str) -> DagFileParsingResult {
     if !problems.is_empty() {
         return DagFileParsingResult::failed(file, relative, problems.join("\n"));
     }
-    // A coordinator says which queue leads to it.
+    // The coordinator passes the queue that is routed to it.
     let queue = std::env::var("AIRFLOW_HANDOFF_QUEUE").unwrap_or_else(|_| "rust".into());
     let serialized = tasks.dags.iter().map(|dag| Serialized { data: dag.in_file(file, relative, &queue) });
     DagFileParsingResult { fileloc: file.into(), serialized_dags: serialized.collect(), import_errors: None }
 }
 
-/// Return the file that a Dag processor asks about, and its place in the Dag bundle.
-fn asked_about(first: &Value) -> Option<(&str, &str)> {
-    let text = |key: &str| first.get(key).and_then(Value::as_str);
-    let file = text("file").filter(|_| text("type") == Some("DagFileParseRequest"))?;
-    let relative = file.strip_prefix(text("bundle_path")?).unwrap_or(file).trim_start_matches('/');
-    Some((file, relative))
+/// Returns the absolute and the bundle-relative path of the file, if the frame is a parse request.
+fn parse_request(first: &Frame) -> Option<(String, String)> {
+    #[derive(serde::Deserialize)]
+    struct Paths {
+        r#type: String,
+        file: String,
+        bundle_path: String,
+    }
+    let Paths { r#type, file, bundle_path } = from_bytes(first.body(), Mode::Typed).ok()?;
+    let relative = file.strip_prefix(&bundle_path).unwrap_or(&file).trim_start_matches('/').to_owned();
+    (r#type == "DagFileParseRequest").then_some((file, relative))
 }
 
-/// Have a panic before [`Tasks::run`] shown as an import error, with its place.
+/// Reports a panic before [`Tasks::run`] as an import error.
 pub(crate) fn report_early_panics() {
     static ONCE: std::sync::Once = std::sync::Once::new();
     ONCE.call_once(|| {
@@ -156,7 +165,7 @@ pub(crate) fn report_early_panics() {
                 |name: &str| std::env::args().find_map(|each| each.strip_prefix(name).map(str::to_owned));
             let (Some(comm), Some(log)) = (option("--comm="), option("--logs=")) else { return };
             let Ok(client) = connect(&comm, &log) else { return };
-            if let Some((file, relative)) = client.read_first().ok().as_ref().and_then(asked_about) {
+            if let Some((file, relative)) = &client.read_first().ok().as_ref().and_then(parse_request) {
                 let _ = client.request(&DagFileParsingResult::failed(file, relative, panic.to_string()));
             }
         }));
@@ -165,29 +174,41 @@ pub(crate) fn report_early_panics() {
 
 fn work(tasks: &Tasks, client: Client) -> Result<(), Error> {
     let first = client.read_first()?;
-    if let Some((file, relative)) = asked_about(&first) {
+    if let Some((file, relative)) = &parse_request(&first) {
         return client.request(&parse(tasks, file, relative)).map(drop);
     }
-    let mut context = Context::new(client, first)?;
-    context.dag = tasks.dags.iter().find(|dag| dag.id == context.dag_id()).cloned();
+    let startup: StartupDetails = from_bytes(first.body(), Mode::Typed)?;
+    let dag = tasks.dags.iter().find(|dag| dag.id == startup.ti.dag_id).cloned();
+    let context = Context::new(client, startup, dag);
+    context.cancellation().cancel_on_sigterm(tasks.grace);
     let key = (context.dag_id().to_owned(), context.task_id().to_owned());
     let found = tasks.tasks.get(&key).filter(|task| task.body.is_some());
     let Some(task) = found else {
         let known: Vec<String> = tasks.tasks.keys().map(|(dag, task)| format!("{dag}.{task}")).collect();
-        tracing::error!("No function for {}.{}: this program runs {}.", key.0, key.1, known.join(", "));
+        tracing::error!(
+            "No function is registered for {}.{}. Registered tasks: {}.",
+            key.0,
+            key.1,
+            known.join(", ")
+        );
         return state(&context, "removed");
     };
     let result = catch_unwind(AssertUnwindSafe(|| call(&context, task))).unwrap_or_else(|_| {
         let report = PANIC.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
         Err(TaskError::message(report.unwrap_or_else(|| "panicked".into())))
     });
-    match result.and_then(|value| Ok(if value.is_nil() { Ok(()) } else { context.push_result(value) }?)) {
+    if context.cancellation().is_cancelled() {
+        // The supervisor decides the state, and a partial result must not be stored.
+        tracing::warn!("The task was cancelled by SIGTERM.");
+        std::process::exit(crate::cancel::EXIT_TERMINATED);
+    }
+    match result.and_then(|value| Ok(context.push_result(&value)?)) {
         Ok(()) => succeed(&context),
-        Err(error) => ended_by(error, &context, task),
+        Err(error) => report_error(error, &context, task),
     }
 }
 
-fn call(context: &Context, task: &Task) -> TaskResult<Value> {
+fn call(context: &Context, task: &Task) -> TaskResult<Vec<u8>> {
     for key in &context.startup().ti_context.xcom_keys_to_clear {
         context.delete_xcom(key)?;
     }
@@ -195,8 +216,9 @@ fn call(context: &Context, task: &Task) -> TaskResult<Value> {
     match context.resumed() {
         None | Some((ASKED, _)) => body(context, bound(context)?),
         Some((name, kwargs)) => {
-            let entries = match kwargs.clone().revived() {
-                Value::Map(entries) => entries,
+            let encoded = |(key, value): &(Value, Value)| Some((key.as_str()?.to_owned(), value.to_bytes()));
+            let entries = match kwargs {
+                Value::Map(entries) => entries.iter().filter_map(encoded).collect(),
                 _ => Vec::new(),
             };
             let Some(resume) = task.resumes.get(name) else { return Err(no_resume(name, kwargs, task)) };
@@ -211,17 +233,17 @@ fn no_resume(name: &str, kwargs: &Value, task: &Task) -> TaskError {
         return TriggerFailed(error.unwrap_or("no reason given").to_owned()).into();
     }
     let known: Vec<&String> = task.resumes.keys().collect();
-    TaskError::message(format!("the task was to resume in {name:?} and registers {known:?}"))
+    TaskError::message(format!("the task has no resume function {name:?}; registered: {known:?}"))
 }
 
-/// Return the arguments of the call in the Dag; those that are XComs are fetched.
+/// Returns the task's arguments, and fetches those that are XComs.
 fn bound(context: &Context) -> TaskResult<Arguments> {
     let mut found = Arguments { entries: Vec::new(), strict: true, literal: None };
-    let expanded = context.known().map_or(&[][..], |task| &task.expanded);
+    let expanded = context.definition().map_or(&[][..], |task| &task.expanded);
     for binding in context.startup().ti_context.arg_bindings.iter().flatten() {
         let text = |key: &str| binding.get(key).and_then(Value::as_str).unwrap_or_default();
         if expanded.iter().any(|(name, _)| name == text("name")) {
-            continue; // from the Python process that runs a Dag at the desk
+            continue; // `handoff test` also passes the mapped arguments
         }
         let value = if text("kind") == "xcom" {
             result_of(context, text("task_id"))?
@@ -229,7 +251,7 @@ fn bound(context: &Context) -> TaskResult<Arguments> {
             if binding.get("from_default") != Some(&Value::Bool(true)) {
                 found.literal = Some(text("name").to_owned());
             }
-            binding.get("value").cloned().unwrap_or_default()
+            binding.get("value").unwrap_or(&Value::Nil).to_bytes()
         };
         found.entries.push((text("name").into(), value));
     }
@@ -239,18 +261,18 @@ fn bound(context: &Context) -> TaskResult<Arguments> {
         let items = items(context, source)?;
         let count = items.len().max(1);
         let item = items.into_iter().nth(index % count);
-        let wrong = || TaskError::message(format!("{name}: a list was expected to expand over"));
-        found.entries.push((name.as_str().into(), item.ok_or_else(wrong)?));
+        let wrong = || TaskError::message(format!("{name}: expected a list to expand over"));
+        found.entries.push((name.clone(), item.ok_or_else(wrong)?.to_bytes()));
         index /= count;
     }
     Ok(found)
 }
 
-/// Return what a mapped task expands over.
+/// Returns the items that a mapped task expands over.
 fn items(context: &Context, source: &Source) -> TaskResult<Vec<Value>> {
     let items = match source {
         Source::Literal(items) => Value::from_json(items)?,
-        Source::Task(id) => result_of(context, id)?,
+        Source::Task(id) => Value::decode(&result_of(context, id)?)?.revived(),
     };
     Ok(match items {
         Value::Array(items) => items,
@@ -261,23 +283,21 @@ fn items(context: &Context, source: &Source) -> TaskResult<Vec<Value>> {
     })
 }
 
-/// Return the result of a task; of a mapped one the list of all.
-fn result_of(context: &Context, task_id: &str) -> TaskResult<Value> {
+/// Returns a task's encoded return value, or the list of all return values if it is mapped.
+fn result_of(context: &Context, task_id: &str) -> TaskResult<Vec<u8>> {
     let mapped = context
         .dag
         .as_ref()
         .and_then(|dag| dag.steps.get(task_id))
         .is_some_and(|task| !task.expanded.is_empty());
-    if mapped {
-        return Ok(Value::Array(context.xcom(task_id).all()?));
-    }
-    Ok(context.xcom(task_id).get()?.unwrap_or_default())
+    let query = context.xcom(task_id);
+    Ok(if mapped { query.fetch_all() } else { query.fetch() }?.payload().to_vec())
 }
 
 fn succeed(context: &Context) -> Result<(), Error> {
     let message = {
         let mut emitted = context.emitted();
-        for name in context.known().iter().flat_map(|task| &task.outlets) {
+        for name in context.definition().iter().flat_map(|task| &task.outlets) {
             if !emitted.outlets.iter().any(|outlet| outlet.name.as_ref() == Some(name)) {
                 emitted.outlets.push(outlet_of(name));
             }
@@ -313,32 +333,32 @@ fn state(context: &Context, state: &str) -> Result<(), Error> {
     context.client().request(&message).map(drop)
 }
 
-fn ended_by(error: TaskError, context: &Context, task: &Task) -> Result<(), Error> {
+fn report_error(error: TaskError, context: &Context, task: &Task) -> Result<(), Error> {
     let decision = match &error {
-        TaskError::Park(parked) => return park(&parked.0, context),
+        TaskError::Park(parked) => return suspend(&parked.0, context),
         TaskError::Skip(reason) => {
             tracing::info!("Skipped. {reason}");
             return state(context, "skipped");
         }
         TaskError::Fail(reason) => Decision::Fail(reason.clone()),
         TaskError::Retry { after, reason } => Decision::Retry { after: *after, reason: reason.clone() },
-        TaskError::Error(_) => decided(&error, context, task),
+        TaskError::Error(_) => apply_policy(&error, context, task),
     };
     let (after, reason) = match decision {
         Decision::Fail(reason) => {
-            tracing::error!("Failed for good. {reason}");
+            tracing::error!("Failed without retries. {reason}");
             return state(context, "failed");
         }
         Decision::Retry { after, reason } if !reason.is_empty() => (after, reason),
         Decision::Retry { after, .. } => (after, error.to_string()),
         Decision::Default => (None, error.to_string()),
     };
-    // Airflow 3.3 takes a RetryTask even where no retry is left, and then repeats for ever.
+    // Airflow 3.3 accepts a RetryTask with no retries left, and would retry forever.
     if !context.should_retry() {
-        tracing::error!("Failed: no retry is left. {reason}");
+        tracing::error!("Failed with no retries left. {reason}");
         return state(context, "failed");
     }
-    tracing::warn!("Trying again. {reason}");
+    tracing::warn!("Retrying. {reason}");
     let label = context.emitted().label.clone();
     let message = RetryTask {
         end_date: now(),
@@ -350,14 +370,10 @@ fn ended_by(error: TaskError, context: &Context, task: &Task) -> Result<(), Erro
     context.client().request(&message).map(drop)
 }
 
-fn decided(error: &TaskError, context: &Context, task: &Task) -> Decision {
+fn apply_policy(error: &TaskError, context: &Context, task: &Task) -> Decision {
     let mut causes = Vec::new();
     if let TaskError::Error(error) = error {
-        let mut cause = error.source();
-        while let Some(found) = cause {
-            causes.push(found.to_string());
-            cause = found.source();
-        }
+        causes.extend(chain(error).skip(1).map(ToString::to_string));
     }
     if causes.is_empty() {
         tracing::error!("The task function failed: {error}");
@@ -371,29 +387,31 @@ fn decided(error: &TaskError, context: &Context, task: &Task) -> Decision {
         None => Decision::Default,
     };
     match (&decided, error) {
-        // That nobody answered is a decision: asking again from the start would undo it.
-        (Decision::Default, TaskError::Error(cause)) if cause.is::<HumanTimeout>() => {
+        // A timeout is final, because a retry would ask the question again.
+        (Decision::Default, TaskError::Error(cause))
+            if chain(cause).any(|cause| cause.is::<HumanTimeout>()) =>
+        {
             Decision::Fail(error.to_string())
         }
         _ => decided,
     }
 }
 
-fn park(park: &Park, context: &Context) -> Result<(), Error> {
+fn suspend(suspend: &Suspend, context: &Context) -> Result<(), Error> {
     let label = context.emitted().label.clone();
-    let sent: std::result::Result<Value, Error> = match park.clone() {
-        Park::Defer(mut message) => {
+    let sent: std::result::Result<Value, Error> = match suspend.clone() {
+        Suspend::Defer(mut message) => {
             message.rendered_map_index = label;
             context.client().request(&message)
         }
-        Park::Await(mut message) => {
+        Suspend::Await(mut message) => {
             message.rendered_map_index = label;
             context.client().request(&message)
         }
-        Park::Reschedule(message) => context.client().request(&message),
+        Suspend::Reschedule(message) => context.client().request(&message),
     };
     sent?;
-    // A thread of the program's would keep this process beside the one that resumes.
+    // Exit now, so that the program's other threads cannot overlap with the process that resumes.
     let _ = std::io::stdout().flush();
     std::process::exit(0);
 }

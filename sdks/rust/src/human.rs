@@ -7,12 +7,12 @@ use serde::Serialize;
 use crate::context::Context;
 use crate::error::Error;
 use crate::messages::{AwaitInputTask, CreateHITLDetailPayload, HITLUser};
-use crate::outcome::{HumanTimeout, Park, Parked, TaskError, TaskResult};
+use crate::outcome::{HumanTimeout, Parked, Suspend, TaskError, TaskResult};
 use crate::replay::ASKED;
 use crate::time;
 use crate::value::Value;
 
-/// A question to a person.
+/// A human-in-the-loop request.
 #[derive(Debug, Clone, Default)]
 pub struct Question {
     detail: CreateHITLDetailPayload,
@@ -21,7 +21,7 @@ pub struct Question {
 }
 
 impl Question {
-    /// Ask with a subject; the one option is `OK` until others are given.
+    /// Creates a request with a subject and the single option `OK`.
     pub fn new(subject: impl Into<String>) -> Question {
         let detail = CreateHITLDetailPayload {
             subject: subject.into(),
@@ -34,36 +34,36 @@ impl Question {
         Question { detail, ..Default::default() }
     }
 
-    /// Set the options.
+    /// Sets the options.
     pub fn options<S: Into<String>>(mut self, options: impl IntoIterator<Item = S>) -> Question {
         self.detail.options = options.into_iter().map(Into::into).collect();
         self
     }
 
-    /// Set the text below the subject; Markdown.
+    /// Sets the Markdown text that is shown below the subject.
     pub fn body(mut self, body: impl Into<String>) -> Question {
         self.detail.body = Some(body.into());
         self
     }
 
-    /// Set the options that count as chosen at the timeout.
+    /// Sets the options that are chosen if the request times out.
     pub fn defaults<S: Into<String>>(mut self, defaults: impl IntoIterator<Item = S>) -> Question {
         self.detail.defaults = Some(defaults.into_iter().map(Into::into).collect());
         self
     }
 
-    /// Allow more than one option.
+    /// Allows the user to choose more than one option.
     pub fn multiple(mut self) -> Question {
         self.detail.multiple = Some(true);
         self
     }
 
-    /// Add a field to the form, with the value that it begins with.
+    /// Adds a form field with an initial value.
     pub fn field(self, name: impl Into<String>, value: &impl Serialize) -> Question {
         self.form(name, Field::new().value(value))
     }
 
-    /// Add a field with a schema or a description to the form.
+    /// Adds a form field with a schema or description.
     pub fn form(mut self, name: impl Into<String>, field: Field) -> Question {
         match field.built {
             Ok([value, description, schema]) => {
@@ -75,14 +75,14 @@ impl Question {
         self
     }
 
-    /// Let only these people answer; give each as id and name.
+    /// Adds an assignee. If a request has assignees, only they can answer.
     pub fn assigned_to(mut self, id: impl Into<String>, name: impl Into<String>) -> Question {
         let user = HITLUser { id: id.into(), name: name.into(), ..Default::default() };
         self.detail.assigned_users.get_or_insert_with(Vec::new).push(user);
         self
     }
 
-    /// End the wait after this long.
+    /// Sets how long the request waits for an answer.
     pub fn timeout(mut self, timeout: Duration) -> Question {
         self.timeout = Some(timeout);
         self
@@ -91,14 +91,12 @@ impl Question {
     fn check_options(&self) -> TaskResult<()> {
         let (options, multiple) = (&self.detail.options, self.detail.multiple == Some(true));
         if options.is_empty() || options.iter().collect::<BTreeSet<_>>().len() < options.len() {
-            return Err(TaskError::message(format!(
-                "a question needs options, each of them once, and has {options:?}"
-            )));
+            return Err(TaskError::message(format!("options must be non-empty and unique, got {options:?}")));
         }
         let defaults = self.detail.defaults.as_deref().unwrap_or_default();
         if defaults.iter().any(|option| !options.contains(option)) || (defaults.len() > 1 && !multiple) {
             return Err(TaskError::message(format!(
-                "the defaults {defaults:?} are no choice among {options:?} with multiple={multiple}"
+                "the defaults {defaults:?} are not a valid choice from {options:?} with multiple={multiple}"
             )));
         }
         Ok(())
@@ -118,22 +116,22 @@ impl Default for Field {
 }
 
 impl Field {
-    /// A field for any value, which begins empty.
+    /// Creates an empty field that accepts any value.
     pub fn new() -> Field {
         Field { built: Ok([Value::Nil, Value::Nil, Value::Map(Vec::new())]) }
     }
 
-    /// Set the value that it begins with.
+    /// Sets the initial value.
     pub fn value(self, value: &impl Serialize) -> Field {
         self.set(0, Value::from_json(value))
     }
 
-    /// Set the text beside it; Markdown.
+    /// Sets the field's Markdown description.
     pub fn description(self, description: impl Into<String>) -> Field {
         self.set(1, Ok(Value::Str(description.into())))
     }
 
-    /// Set the JSON schema that the answer must fit; a mapping.
+    /// Sets the JSON schema that the value must satisfy.
     pub fn schema(self, schema: &impl Serialize) -> Field {
         self.set(2, Value::from_json(schema))
     }
@@ -148,33 +146,34 @@ impl Field {
     }
 }
 
-/// What a person answered, or the defaults where nobody did in time.
+/// The user's response, or the defaults if the request timed out.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Answer {
     /// The chosen options.
     pub chosen_options: Vec<String>,
     /// The form's fields.
     pub params_input: Value,
-    /// When it was given; `None` for the defaults.
+    /// The time of the response, or `None` after a timeout.
     pub responded_at: Option<SystemTime>,
-    /// Id and name of who answered.
+    /// The ID and name of the user who answered.
     pub responded_by: Option<(String, String)>,
-    /// Whether these are the defaults.
+    /// Whether the request timed out and the defaults were used.
     pub timedout: bool,
 }
 
 impl Answer {
-    /// The first chosen option; empty where none was chosen.
+    /// Returns the first chosen option, or an empty string if there is none.
     pub fn choice(&self) -> &str {
         self.chosen_options.first().map_or("", String::as_str)
     }
 
-    /// Read one field of the form.
+    /// Returns the value of a form field.
     ///
     /// # Errors
-    /// [`Error::Mismatch`] where it is not there or of another type.
+    /// Returns [`Error::Mismatch`] if the field is missing or has another type.
     pub fn field<T: DeserializeOwned>(&self, name: &str) -> Result<T, Error> {
-        self.params_input.get(name).cloned().unwrap_or_default().into_type()
+        let value = self.params_input.get(name).cloned().unwrap_or_default();
+        value.into_type().map_err(|error| error.about(format_args!("form field {name:?}")))
     }
 
     fn from_event(event: &Value) -> Result<Answer, Error> {
@@ -191,17 +190,17 @@ impl Answer {
 }
 
 impl Context {
-    /// Ask a person and return the answer.
+    /// Requests input from a user and returns the answer.
     ///
-    /// The process ends while the question waits. When the answer is there the function runs again from its
-    /// start, in a new process, and this call returns. So keep what comes before it cheap and repeatable.
-    /// A function that resumed a deferral runs again with the same event.
+    /// The process exits while the request is pending. After the answer, the function runs again from the
+    /// start in a new process, and this call returns the answer. Code before the call must therefore be cheap
+    /// and safe to repeat. A resume function runs again with the same event.
     ///
     /// # Errors
-    /// Hand every error on with `?`: the first of them ends the process. After the timeout, without
-    /// defaults, [`TaskError::Error`] holds a [`HumanTimeout`]; it is a decision and no fault, and fails the
-    /// task for good unless its retry policy says otherwise. No options, one that is there twice, and
-    /// defaults that nobody could choose are errors before anybody is asked.
+    /// Propagate every error with `?`, because the first call suspends the task by returning one. If a
+    /// request without defaults times out, [`TaskError::Error`] contains a [`HumanTimeout`], which fails the
+    /// task without retries unless the retry policy decides otherwise. Empty or duplicate options and invalid
+    /// defaults are reported before the request is created.
     pub fn ask_human(&self, question: Question) -> TaskResult<Answer> {
         let mut replay = self.replay();
         if let Some(event) = replay.next(&question.detail.subject)? {
@@ -217,10 +216,10 @@ impl Context {
         question.check_options()?;
         let subject = question.detail.subject.clone();
         self.client().request(&CreateHITLDetailPayload { ti_id: self.ti_id().into(), ..question.detail })?;
-        let kept = replay.kept(subject, self.resumed());
-        Err(TaskError::Park(Parked(Box::new(Park::Await(AwaitInputTask {
+        let next_kwargs = replay.next_kwargs(subject, self.resumed());
+        Err(TaskError::Park(Parked(Box::new(Suspend::Await(AwaitInputTask {
             next_method: ASKED.into(),
-            next_kwargs: Some(kept),
+            next_kwargs: Some(next_kwargs),
             timeout: question.timeout.map(time::iso_duration),
             ..Default::default()
         })))))

@@ -1,4 +1,4 @@
-//! Text that is JSON: variables, and the extra field of connections.
+//! JSON in variables and in the extra field of connections.
 
 use serde::de::DeserializeOwned;
 use serde::Serialize;
@@ -13,27 +13,27 @@ fn parse<T: DeserializeOwned>(what: &str, text: &str) -> Result<T, Error> {
 }
 
 impl Context {
-    /// Return a variable, read as JSON.
+    /// Returns a variable that is parsed as JSON.
     ///
     /// # Errors
-    /// [`Error::Mismatch`] where it is not JSON or of another type, and one that [`Error::is_not_found`] where
-    /// there is none.
+    /// Returns [`Error::Mismatch`] for invalid JSON or another type. Use [`Error::is_not_found`] to detect a
+    /// missing variable.
     pub fn variable_json<T: DeserializeOwned>(&self, key: &str) -> Result<T, Error> {
         parse(key, &self.variable(key)?)
     }
 
-    /// Return a variable, read as JSON; `None` where there is none.
+    /// Returns a variable that is parsed as JSON, or `None` if it does not exist.
     ///
     /// # Errors
-    /// Those of [`variable_json`](Context::variable_json), but for that one.
+    /// Returns [`Error::Mismatch`] for invalid JSON or another type.
     pub fn variable_json_if_set<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>, Error> {
         optional(self.variable_json(key))
     }
 
-    /// Write a variable as JSON.
+    /// Sets a variable to the JSON form of a value.
     ///
     /// # Errors
-    /// [`Error::NotJson`] where it is not JSON, and those of [`set_variable`](Context::set_variable).
+    /// Returns [`Error::NotJson`] if the value is not JSON-compatible. See also [`set_variable`](Context::set_variable).
     pub fn set_variable_json(
         &self,
         key: &str,
@@ -45,10 +45,10 @@ impl Context {
 }
 
 impl ConnectionResult {
-    /// Return the extra field, read as JSON; an empty mapping where it is empty.
+    /// Parses the extra field as JSON. An empty field is treated as an empty map.
     ///
     /// # Errors
-    /// [`Error::Mismatch`] where it is not JSON or of another type.
+    /// Returns [`Error::Mismatch`] for invalid JSON or another type.
     pub fn extra_json<T: DeserializeOwned>(&self) -> Result<T, Error> {
         match self.extra.as_deref() {
             None | Some("") => Value::Map(Vec::new()).into_type(),
@@ -69,7 +69,7 @@ mod tests {
         let read = |extra| of(extra).extra_json::<BTreeMap<String, i64>>();
         assert_eq!(read(Some(r#"{"a": 1}"#)), Ok(BTreeMap::from([("a".to_owned(), 1)])));
         assert_eq!((read(None), read(Some(""))), (Ok(BTreeMap::new()), Ok(BTreeMap::new())));
-        assert!(matches!(read(Some("{")), Err(Error::Mismatch(said)) if said.contains("extra")));
+        assert!(matches!(read(Some("{")), Err(Error::Mismatch(message)) if message.contains("extra")));
         assert_eq!(of(Some("[1.5, null]")).extra_json::<Value>().unwrap().to_string(), "[1.5,null]");
     }
 }

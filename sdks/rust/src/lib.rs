@@ -1,6 +1,6 @@
-//! Airflow tasks in Rust. The README shows the way from nothing to a running task.
+//! Write Apache Airflow tasks and Dags in Rust. See the README for a quick start.
 //!
-//! A program registers its tasks and hands over to [`Tasks::run`]:
+//! A program registers its tasks and then calls [`Tasks::run`]:
 //!
 //! ```no_run
 //! use airflow_handoff_sdk::{Context, TaskResult, Tasks};
@@ -16,21 +16,26 @@
 //! ```
 //!
 //! Airflow starts the program with `--comm=HOST:PORT --logs=HOST:PORT`, one process for each try.
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 #![warn(missing_docs)]
-// A message of the next schema may have one field more: no literal of one names them all.
+// Messages are built with `..Default::default()`, even if all of their fields are set.
 #![allow(clippy::needless_update)]
 
 mod args;
 mod assets;
 pub mod bundle;
+mod cancel;
 mod client;
 mod context;
 mod dag;
 mod de;
+mod envelope;
 mod error;
 mod execute;
+mod frame;
+mod handler;
 mod human;
+mod interop;
 mod json;
 pub mod logs;
 #[rustfmt::skip]
@@ -40,32 +45,35 @@ mod msgpack;
 mod options;
 mod outcome;
 mod plan;
+pub mod python;
 mod replay;
 mod revive;
 mod ser;
-mod sha256;
 #[rustfmt::skip]
 mod stored;
 mod tasks;
+pub mod testing;
 mod time;
 pub mod value;
 mod when;
 
 pub use assets::{AssetEvents, AssetRef, AssetStore, Emission};
+pub use cancel::{CancellationToken, Cancelled};
 pub use client::Client;
 pub use context::{Context, Downstream, TaskStore, XCom};
 pub use dag::{Argument, Dag, DagTask, Group, Schedule};
 pub use error::Error;
+pub use handler::{Fallible, Handler};
 pub use human::{Answer, Field, Question};
 pub use outcome::{Decision, Defer, HumanTimeout, TaskError, TaskResult, TriggerFailed};
-pub use tasks::{Handler, Tasks};
+pub use tasks::Tasks;
 pub use value::Value;
 pub use when::{TriggerDuration, TriggerMoment, When};
 
 /// The result of a request to the supervisor.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Compiles what the README shows.
+/// Compiles the examples in the README.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

@@ -1,4 +1,4 @@
-//! The way of `tracing` records into the task log.
+//! Sends the records of the `tracing` and `log` crates to the task log.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -15,64 +15,71 @@ use tracing::{Event, Level, Metadata, Subscriber};
 
 use crate::value::{quote, write_json, Value};
 
-// Names that Airflow 3.3's own log reader uses for itself: as fields they would end the supervisor.
-const TAKEN: [&str; 8] =
+// Airflow 3.3's log reader uses these names itself, and the supervisor crashes if a field has one of them.
+const RESERVED: [&str; 8] =
     ["event", "level", "logger", "timestamp", "msg", "target", "self", "positional_args"];
 
-enum Way {
-    /// There is no socket yet: lines are kept.
-    Kept(Vec<u8>),
-    /// The socket is there.
+enum Sink {
+    /// The socket is not connected yet.
+    Buffered(Vec<u8>),
+    /// The socket is connected.
     Socket(TcpStream),
-    /// There will be none: lines go to stderr, which the supervisor reads as well.
+    /// The socket is unavailable. The supervisor also reads stderr.
     Stderr,
 }
 
-static WAY: Mutex<Way> = Mutex::new(Way::Kept(Vec::new()));
+static SINK: Mutex<Sink> = Mutex::new(Sink::Buffered(Vec::new()));
 
-fn way() -> MutexGuard<'static, Way> {
-    WAY.lock().unwrap_or_else(PoisonError::into_inner)
+fn sink() -> MutexGuard<'static, Sink> {
+    SINK.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Collect records from here on; they are kept until there is a socket.
+/// Starts to collect `tracing` records, which are buffered until the log socket is connected.
 ///
-/// Does nothing where the program has its own global subscriber.
+/// Does nothing if the program has set its own global subscriber.
 pub fn install() {
-    let _ = tracing::subscriber::set_global_default(Wire::from_environment());
+    let _ = tracing::subscriber::set_global_default(TaskLog::from_environment());
 }
 
 pub(crate) fn connect(stream: TcpStream) {
-    let mut way = way();
-    if let Way::Kept(lines) = std::mem::replace(&mut *way, Way::Socket(stream)) {
+    // This is as late as possible, because `env_logger::init` panics if a logger is already set.
+    let logger = TaskLog::from_environment();
+    let lowest = logger.thresholds.lowest();
+    if log::set_boxed_logger(Box::new(logger)).is_ok() {
+        let enabled = log::Level::iter().filter(|level| rank(&tracing_level(*level)) >= lowest);
+        log::set_max_level(enabled.last().map_or(log::LevelFilter::Off, |level| level.to_level_filter()));
+    }
+    let mut sink = sink();
+    if let Sink::Buffered(lines) = std::mem::replace(&mut *sink, Sink::Socket(stream)) {
         if !lines.is_empty() {
-            send(&mut way, &lines);
+            send(&mut sink, &lines);
         }
     }
 }
 
-pub(crate) fn give_up() {
-    let mut way = way();
-    if let Way::Kept(lines) = std::mem::replace(&mut *way, Way::Stderr) {
-        send(&mut way, &lines);
+pub(crate) fn fall_back_to_stderr() {
+    let mut sink = sink();
+    if let Sink::Buffered(lines) = std::mem::replace(&mut *sink, Sink::Stderr) {
+        send(&mut sink, &lines);
     }
 }
 
-fn send(way: &mut Way, line: &[u8]) {
-    match way {
-        Way::Kept(lines) => lines.extend(line),
-        Way::Socket(stream) => {
+fn send(sink: &mut Sink, line: &[u8]) {
+    match sink {
+        Sink::Buffered(lines) => lines.extend(line),
+        Sink::Socket(stream) => {
             if stream.write_all(line).is_err() {
-                *way = Way::Stderr;
+                *sink = Sink::Stderr;
                 let _ = std::io::stderr().write_all(line);
             }
         }
-        Way::Stderr => {
+        Sink::Stderr => {
             let _ = std::io::stderr().write_all(line);
         }
     }
 }
 
-/// The thresholds that Airflow set.
+/// The log levels that are configured in Airflow.
 #[derive(Debug, PartialEq)]
 pub struct Thresholds {
     overall: u8,
@@ -80,9 +87,9 @@ pub struct Thresholds {
 }
 
 impl Thresholds {
-    /// Read the texts of `AIRFLOW__LOGGING__LOGGING_LEVEL` and `AIRFLOW__LOGGING__NAMESPACE_LEVELS`.
+    /// Parses the values of `AIRFLOW__LOGGING__LOGGING_LEVEL` and `AIRFLOW__LOGGING__NAMESPACE_LEVELS`.
     ///
-    /// What cannot be understood counts as not set.
+    /// Invalid entries are ignored.
     pub fn new(level: &str, namespaces: &str) -> Thresholds {
         let mut single: Vec<(String, u8)> = namespaces
             .split(|c: char| c == ',' || c.is_whitespace())
@@ -94,7 +101,7 @@ impl Thresholds {
         Thresholds { overall: number(level).unwrap_or(20), single }
     }
 
-    /// Whether a record of a target reaches the threshold of its logger.
+    /// Returns whether a level is enabled for a target.
     pub fn wants(&self, target: &str, level: &Level) -> bool {
         let number = rank(level);
         let target = if self.single.is_empty() { String::new() } else { target.replace("::", ".") };
@@ -146,7 +153,7 @@ struct Span {
     handles: usize,
 }
 
-struct Wire {
+struct TaskLog {
     thresholds: Thresholds,
     spans: OnceLock<Mutex<HashMap<u64, Span>>>,
     last_span: AtomicU64,
@@ -156,20 +163,68 @@ thread_local! {
     static ENTERED: RefCell<Vec<u64>> = const { RefCell::new(Vec::new()) };
 }
 
-impl Wire {
-    fn from_environment() -> Wire {
+impl TaskLog {
+    fn from_environment() -> TaskLog {
         let read = |name: &str| std::env::var(name).unwrap_or_default();
         let level = read("AIRFLOW__LOGGING__LOGGING_LEVEL");
         let thresholds = Thresholds::new(&level, &read("AIRFLOW__LOGGING__NAMESPACE_LEVELS"));
-        Wire { thresholds, spans: OnceLock::new(), last_span: AtomicU64::new(0) }
+        TaskLog { thresholds, spans: OnceLock::new(), last_span: AtomicU64::new(0) }
     }
 
     fn spans(&self) -> MutexGuard<'_, HashMap<u64, Span>> {
         self.spans.get_or_init(Mutex::default).lock().unwrap_or_else(PoisonError::into_inner)
     }
+
+    fn emit(&self, target: &str, level: &Level, fields: &Fields) {
+        let mut line = String::with_capacity(160);
+        let _ = write!(line, "{{\"timestamp\":\"{}\",\"level\":\"{}\"", crate::time::now(), name(level));
+        line += ",\"logger\":";
+        quote(target, &mut line);
+        line += ",\"event\":";
+        quote(&fields.message, &mut line);
+        let entered = ENTERED.try_with(|entered| entered.borrow().clone()).unwrap_or_default();
+        let spans = self.spans();
+        let inside: Vec<&Span> = entered.iter().filter_map(|id| spans.get(id)).collect();
+        if !inside.is_empty() {
+            let names: Vec<&str> = inside.iter().map(|span| span.name).collect();
+            line += ",\"span\":";
+            quote(&names.join(":"), &mut line);
+            inside.iter().for_each(|span| line += &span.fields);
+        }
+        drop(spans);
+        line += &fields.text;
+        line += "}\n";
+        send(&mut sink(), line.as_bytes());
+    }
 }
 
-impl Subscriber for Wire {
+fn tracing_level(level: log::Level) -> Level {
+    match level {
+        log::Level::Error => Level::ERROR,
+        log::Level::Warn => Level::WARN,
+        log::Level::Info => Level::INFO,
+        log::Level::Debug => Level::DEBUG,
+        log::Level::Trace => Level::TRACE,
+    }
+}
+
+impl log::Log for TaskLog {
+    fn enabled(&self, metadata: &log::Metadata<'_>) -> bool {
+        self.thresholds.wants(metadata.target(), &tracing_level(metadata.level()))
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        if log::Log::enabled(self, record.metadata()) {
+            let mut fields = Fields { message: record.args().to_string(), ..Fields::default() };
+            let _ = record.key_values().visit(&mut fields);
+            self.emit(record.target(), &tracing_level(record.level()), &fields);
+        }
+    }
+
+    fn flush(&self) {}
+}
+
+impl Subscriber for TaskLog {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         self.thresholds.wants(metadata.target(), metadata.level())
     }
@@ -208,29 +263,7 @@ impl Subscriber for Wire {
         let metadata = event.metadata();
         let mut fields = Fields::default();
         event.record(&mut fields);
-        let mut line = String::with_capacity(160);
-        let _ = write!(
-            line,
-            "{{\"timestamp\":\"{}\",\"level\":\"{}\"",
-            crate::time::now(),
-            name(metadata.level())
-        );
-        line += ",\"logger\":";
-        quote(metadata.target(), &mut line);
-        line += ",\"event\":";
-        quote(&fields.message, &mut line);
-        let entered = ENTERED.with(|entered| entered.borrow().clone());
-        if !entered.is_empty() {
-            let spans = self.spans();
-            let inside: Vec<&Span> = entered.iter().filter_map(|id| spans.get(id)).collect();
-            let names: Vec<&str> = inside.iter().map(|span| span.name).collect();
-            line += ",\"span\":";
-            quote(&names.join(":"), &mut line);
-            inside.iter().for_each(|span| line += &span.fields);
-        }
-        line += &fields.text;
-        line += "}\n";
-        send(&mut way(), line.as_bytes());
+        self.emit(metadata.target(), metadata.level(), &fields);
     }
 
     fn enter(&self, span: &Id) {
@@ -240,8 +273,8 @@ impl Subscriber for Wire {
     fn exit(&self, span: &Id) {
         ENTERED.with(|entered| {
             let mut entered = entered.borrow_mut();
-            if let Some(place) = entered.iter().rposition(|id| *id == span.into_u64()) {
-                entered.remove(place);
+            if let Some(index) = entered.iter().rposition(|id| *id == span.into_u64()) {
+                entered.remove(index);
             }
         });
     }
@@ -265,7 +298,7 @@ impl Subscriber for Wire {
     }
 }
 
-/// Collects fields as the inside of a JSON object, each with a comma before it.
+/// Collects fields as members of a JSON object, each preceded by a comma.
 #[derive(Default)]
 struct Fields {
     text: String,
@@ -273,10 +306,9 @@ struct Fields {
 }
 
 impl Fields {
-    fn key(&mut self, field: &Field) {
-        let name = field.name();
+    fn key(&mut self, name: &str) {
         self.text.push(',');
-        if TAKEN.contains(&name) {
+        if RESERVED.contains(&name) {
             quote(&format!("{name}_"), &mut self.text);
         } else {
             quote(name, &mut self.text);
@@ -284,9 +316,18 @@ impl Fields {
         self.text.push(':');
     }
 
-    fn put(&mut self, field: &Field, value: &Value) {
-        self.key(field);
+    fn put(&mut self, name: impl AsRef<str>, value: &Value) {
+        self.key(name.as_ref());
         write_json(value, &mut self.text);
+    }
+}
+
+impl log::kv::VisitSource<'_> for Fields {
+    fn visit_pair(&mut self, key: log::kv::Key<'_>, value: log::kv::Value<'_>) -> Result<(), log::kv::Error> {
+        let number = value.to_i64().map(Value::Int).or(value.to_u64().map(Value::UInt));
+        let scalar = number.or(value.to_f64().map(Value::Float)).or(value.to_bool().map(Value::Bool));
+        self.put(key, &scalar.unwrap_or_else(|| value.to_string().into()));
+        Ok(())
     }
 }
 

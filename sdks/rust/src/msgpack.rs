@@ -1,249 +1,264 @@
-//! The codec of the wire: MessagePack.
+//! Connects the `rmp` crate, which reads and writes MessagePack, to [`Value`] and to this SDK's limits.
+
+use std::fmt::{self, Display};
+
+use rmp::encode::ByteBuf;
+use rmp::{decode, encode, Marker};
 
 use crate::error::Error;
 use crate::value::Value;
 
 const MAX_DEPTH: usize = 200;
+const TIMESTAMP: i8 = -1;
 
-impl Value {
-    /// Append the MessagePack form to `out`.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        match self {
-            Value::Nil => out.push(0xc0),
-            Value::Bool(flag) => out.push(if *flag { 0xc3 } else { 0xc2 }),
-            Value::Int(number) => encode_int(*number, out),
-            Value::UInt(number) => encode_uint(*number, out),
-            Value::Float(number) => tagged(out, 0xcb, &number.to_be_bytes()),
-            Value::Str(text) => {
-                match text.len() {
-                    n @ 0..=31 => out.push(0xa0 | n as u8),
-                    n @ 32..=255 => out.extend([0xd9, n as u8]),
-                    n => sized(out, 0xda, n),
-                }
-                out.extend(text.as_bytes());
-            }
-            Value::Bin(bytes) => {
-                match bytes.len() {
-                    n @ 0..=255 => out.extend([0xc4, n as u8]),
-                    n => sized(out, 0xc5, n),
-                }
-                out.extend(bytes);
-            }
-            Value::Array(items) => {
-                head(out, items.len(), 0x90, 0xdc);
-                items.iter().for_each(|item| item.encode(out));
-            }
-            Value::Map(entries) => {
-                head(out, entries.len(), 0x80, 0xde);
-                for (key, value) in entries {
-                    key.encode(out);
-                    value.encode(out);
-                }
-            }
-            Value::Moment { seconds, nanos } => encode_moment(*seconds, *nanos, out),
-            Value::Ext(code, bytes) => encode_ext(*code, bytes, out),
-        }
+/// A codec error and the path of the field that caused it. It is boxed to keep results small.
+#[derive(Debug)]
+pub(crate) struct Failure(Box<(String, String)>);
+
+pub(crate) type Result<T, E = Failure> = std::result::Result<T, E>;
+
+impl Failure {
+    #[cold]
+    pub(crate) fn new(message: impl Display) -> Failure {
+        Failure(Box::new((String::new(), message.to_string())))
     }
 
-    /// Read one value that fills `data`.
-    ///
-    /// # Errors
-    /// [`Error::Wire`] with the offset of what is wrong.
-    pub fn decode(data: &[u8]) -> Result<Value, Error> {
-        let mut reader = Reader { data, at: 0 };
-        let value = reader.value(0)?;
-        match data.len() - reader.at {
-            0 => Ok(value),
-            left => Err(Error::Wire(format!("{left} bytes follow the value at offset {}", reader.at))),
+    #[cold]
+    pub(crate) fn at_key(mut self, key: &str) -> Failure {
+        self.0 .0.insert_str(0, &format!(".{key}"));
+        self
+    }
+
+    /// Like [`at_key`](Self::at_key), for the encoded key at the start of `data`.
+    #[cold]
+    pub(crate) fn at_encoded_key(self, data: &[u8]) -> Failure {
+        self.at_key(Reader(data).string().unwrap_or("?"))
+    }
+
+    #[cold]
+    pub(crate) fn at_index(mut self, index: u32) -> Failure {
+        self.0 .0.insert_str(0, &format!("[{index}]"));
+        self
+    }
+}
+
+impl Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &*self.0 {
+            (path, message) if path.is_empty() => f.write_str(message),
+            (path, message) => write!(f, "${path:.200}: {message}"),
         }
     }
 }
 
-fn tagged(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
-    out.push(tag);
-    out.extend(bytes);
-}
+impl std::error::Error for Failure {}
 
-fn sized(out: &mut Vec<u8>, tag: u8, size: usize) {
-    match u16::try_from(size) {
-        Ok(size) => tagged(out, tag, &size.to_be_bytes()),
-        Err(_) => tagged(out, tag + 1, &(size as u32).to_be_bytes()),
+#[inline]
+pub(crate) fn deeper(depth: usize) -> Result<usize> {
+    if depth < MAX_DEPTH {
+        return Ok(depth + 1);
     }
+    Err(Failure::new(format_args!("the value is nested more than {MAX_DEPTH} levels deep")))
 }
 
-fn head(out: &mut Vec<u8>, size: usize, fix: u8, wide: u8) {
-    if size < 16 {
-        out.push(fix | size as u8);
-    } else {
-        sized(out, wide, size);
-    }
+/// A scalar, or the header of a list or map.
+pub(crate) enum Token<'a> {
+    Nil,
+    Bool(bool),
+    Int(i64),
+    UInt(u64),
+    Float(f64),
+    Str(&'a [u8]),
+    Bin(&'a [u8]),
+    Ext(i8, &'a [u8]),
+    Array(u32),
+    Map(u32),
 }
 
-fn encode_int(number: i64, out: &mut Vec<u8>) {
-    match number {
-        0.. => encode_uint(number as u64, out),
-        -32..=-1 => out.push(number as i8 as u8),
-        -0x80..=-33 => tagged(out, 0xd0, &(number as i8).to_be_bytes()),
-        -0x8000..=-0x81 => tagged(out, 0xd1, &(number as i16).to_be_bytes()),
-        -0x8000_0000..=-0x8001 => tagged(out, 0xd2, &(number as i32).to_be_bytes()),
-        _ => tagged(out, 0xd3, &number.to_be_bytes()),
-    }
+/// The unread part of a buffer.
+#[derive(Clone, Copy)]
+pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
+
+#[cold]
+fn malformed<E>(_: E) -> Failure {
+    Failure::new("invalid or truncated MessagePack")
 }
 
-fn encode_uint(number: u64, out: &mut Vec<u8>) {
-    match number {
-        0..=0x7f => out.push(number as u8),
-        0x80..=0xff => tagged(out, 0xcc, &(number as u8).to_be_bytes()),
-        0x100..=0xffff => tagged(out, 0xcd, &(number as u16).to_be_bytes()),
-        0x1_0000..=0xffff_ffff => tagged(out, 0xce, &(number as u32).to_be_bytes()),
-        _ => tagged(out, 0xcf, &number.to_be_bytes()),
-    }
-}
-
-fn encode_moment(seconds: i64, nanos: u32, out: &mut Vec<u8>) {
-    match u64::try_from(seconds) {
-        Ok(short) if nanos == 0 && short <= u64::from(u32::MAX) => {
-            encode_ext(-1, &(short as u32).to_be_bytes(), out)
-        }
-        Ok(middle) if middle < 1 << 34 => {
-            encode_ext(-1, &(u64::from(nanos) << 34 | middle).to_be_bytes(), out)
-        }
-        _ => {
-            let mut bytes = nanos.to_be_bytes().to_vec();
-            bytes.extend(seconds.to_be_bytes());
-            encode_ext(-1, &bytes, out);
-        }
-    }
-}
-
-fn encode_ext(code: i8, bytes: &[u8], out: &mut Vec<u8>) {
-    match bytes.len() {
-        1 => out.push(0xd4),
-        2 => out.push(0xd5),
-        4 => out.push(0xd6),
-        8 => out.push(0xd7),
-        16 => out.push(0xd8),
-        n @ 0..=255 => out.extend([0xc7, n as u8]),
-        n => sized(out, 0xc8, n),
-    }
-    out.push(code as u8);
-    out.extend(bytes);
-}
-
-struct Reader<'a> {
-    data: &'a [u8],
-    at: usize,
+#[inline]
+pub(crate) fn utf8(bytes: &[u8]) -> Result<&str> {
+    std::str::from_utf8(bytes).map_err(Failure::new)
 }
 
 impl<'a> Reader<'a> {
-    fn take(&mut self, size: usize) -> Result<&'a [u8], Error> {
-        let left = self.data.len() - self.at;
-        if size > left {
-            return Err(Error::Wire(format!(
-                "{size} bytes expected at offset {}, {left} are there",
-                self.at
-            )));
-        }
-        let taken = &self.data[self.at..self.at + size];
-        self.at += size;
+    #[inline]
+    pub(crate) fn peek(self) -> Marker {
+        self.0.first().map_or(Marker::Reserved, |byte| Marker::from_u8(*byte))
+    }
+
+    #[inline]
+    fn take(&mut self, size: u32) -> Result<&'a [u8]> {
+        let (taken, rest) = self.0.split_at_checked(size as usize).ok_or(()).map_err(malformed)?;
+        self.0 = rest;
         Ok(taken)
     }
 
-    fn number(&mut self, width: usize) -> Result<u64, Error> {
-        Ok(self.take(width)?.iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte)))
-    }
-
-    fn text(&mut self, size: usize) -> Result<Value, Error> {
-        let at = self.at;
-        match std::str::from_utf8(self.take(size)?) {
-            Ok(text) => Ok(Value::Str(text.to_owned())),
-            Err(_) => Err(Error::Wire(format!("text at offset {at} is not UTF-8"))),
+    /// Reads a token. Short strings, which include nearly all keys, are handled inline.
+    #[inline(always)]
+    pub(crate) fn token(&mut self) -> Result<Token<'a>> {
+        match self.peek() {
+            Marker::FixStr(size) => Ok(Token::Str(&self.take(u32::from(size) + 1)?[1..])),
+            marker => self.token_of(marker),
         }
     }
 
-    fn array(&mut self, size: usize, depth: usize) -> Result<Value, Error> {
-        // A size is a claim of the peer: nothing is reserved for more than the bytes that are there.
-        let mut items = Vec::with_capacity(size.min(self.data.len() - self.at));
-        for _ in 0..size {
-            items.push(self.value(depth + 1)?);
-        }
-        Ok(Value::Array(items))
+    #[inline]
+    fn token_of(&mut self, marker: Marker) -> Result<Token<'a>> {
+        use Marker::*;
+        let data = &mut self.0;
+        Ok(match marker {
+            Null => self.take(1).map(|_| Token::Nil)?,
+            True | False => self.take(1).map(|_| Token::Bool(marker == True))?,
+            FixPos(_) | U8 | U16 | U32 | U64 => Token::UInt(decode::read_int(data).map_err(malformed)?),
+            FixNeg(_) | I8 | I16 | I32 | I64 => Token::Int(decode::read_int(data).map_err(malformed)?),
+            F32 => Token::Float(decode::read_f32(data).map_err(malformed)?.into()),
+            F64 => Token::Float(decode::read_f64(data).map_err(malformed)?),
+            FixArray(_) | Array16 | Array32 => Token::Array(decode::read_array_len(data).map_err(malformed)?),
+            FixMap(_) | Map16 | Map32 => Token::Map(decode::read_map_len(data).map_err(malformed)?),
+            FixStr(_) | Str8 | Str16 | Str32 => {
+                let size = decode::read_str_len(data).map_err(malformed)?;
+                Token::Str(self.take(size)?)
+            }
+            Bin8 | Bin16 | Bin32 => {
+                let size = decode::read_bin_len(data).map_err(malformed)?;
+                Token::Bin(self.take(size)?)
+            }
+            _ => {
+                let meta = decode::read_ext_meta(data).map_err(malformed)?;
+                Token::Ext(meta.typeid, self.take(meta.size)?)
+            }
+        })
     }
 
-    fn map(&mut self, size: usize, depth: usize) -> Result<Value, Error> {
-        let mut entries = Vec::with_capacity(size.min((self.data.len() - self.at) / 2));
-        for _ in 0..size {
-            entries.push((self.value(depth + 1)?, self.value(depth + 1)?));
-        }
-        Ok(Value::Map(entries))
-    }
-
-    fn ext(&mut self, size: usize) -> Result<Value, Error> {
-        let code = self.take(1)?[0] as i8;
-        let at = self.at;
-        if code != -1 {
-            return Ok(Value::Ext(code, self.take(size)?.to_vec()));
-        }
-        match size {
-            4 => Ok(Value::Moment { seconds: self.number(4)? as i64, nanos: 0 }),
-            8 => {
-                let both = self.number(8)?;
-                Ok(Value::Moment { seconds: (both & 0x3_ffff_ffff) as i64, nanos: (both >> 34) as u32 })
-            }
-            12 => {
-                let nanos = self.number(4)? as u32;
-                Ok(Value::Moment { seconds: self.number(8)? as i64, nanos })
-            }
-            _ => Err(Error::Wire(format!("a moment of {size} bytes at offset {at}"))),
+    #[inline]
+    pub(crate) fn string(&mut self) -> Result<&'a str> {
+        match self.token()? {
+            Token::Str(bytes) => utf8(bytes),
+            _ => Err(Failure::new("expected a string")),
         }
     }
 
-    fn value(&mut self, depth: usize) -> Result<Value, Error> {
-        if depth > MAX_DEPTH {
-            return Err(Error::Wire(format!("nested deeper than {MAX_DEPTH} levels at offset {}", self.at)));
+    /// Skips one value and returns its bytes.
+    pub(crate) fn skip(&mut self) -> Result<&'a [u8]> {
+        let (start, mut pending) = (self.0, 1u64);
+        while pending > 0 {
+            pending -= 1;
+            match self.token()? {
+                Token::Array(size) => pending += u64::from(size),
+                Token::Map(size) => pending += 2 * u64::from(size),
+                _ => {}
+            }
         }
-        let at = self.at;
-        let byte = self.take(1)?[0];
-        match byte {
-            0x00..=0x7f => Ok(Value::Int(i64::from(byte))),
-            0x80..=0x8f => self.map(usize::from(byte & 15), depth),
-            0x90..=0x9f => self.array(usize::from(byte & 15), depth),
-            0xa0..=0xbf => self.text(usize::from(byte & 31)),
-            0xc0 => Ok(Value::Nil),
-            0xc2 | 0xc3 => Ok(Value::Bool(byte == 0xc3)),
-            0xc4..=0xc6 => {
-                let size = self.number(1 << (byte - 0xc4))? as usize;
-                Ok(Value::Bin(self.take(size)?.to_vec()))
+        Ok(&start[..start.len() - self.0.len()])
+    }
+
+    pub(crate) fn value(&mut self, depth: usize) -> Result<Value> {
+        Ok(match self.token()? {
+            Token::Nil => Value::Nil,
+            Token::Bool(flag) => Value::Bool(flag),
+            Token::Int(number) => Value::Int(number),
+            Token::UInt(number) => i64::try_from(number).map_or(Value::UInt(number), Value::Int),
+            Token::Float(number) => Value::Float(number),
+            Token::Str(bytes) => utf8(bytes)?.into(),
+            Token::Bin(bytes) => Value::Bin(bytes.to_vec()),
+            Token::Ext(code, bytes) => extension(code, bytes)?,
+            Token::Array(size) => {
+                Value::Array((0..size).map(|_| self.value(deeper(depth)?)).collect::<Result<_>>()?)
             }
-            0xc7..=0xc9 => {
-                let size = self.number(1 << (byte - 0xc7))? as usize;
-                self.ext(size)
+            Token::Map(size) => {
+                let depth = deeper(depth)?;
+                Value::Map(
+                    (0..size).map(|_| Ok((self.value(depth)?, self.value(depth)?))).collect::<Result<_>>()?,
+                )
             }
-            0xca => Ok(Value::Float(f64::from(f32::from_bits(self.number(4)? as u32)))),
-            0xcb => Ok(Value::Float(f64::from_bits(self.number(8)?))),
-            0xcc..=0xcf => {
-                let number = self.number(1 << (byte - 0xcc))?;
-                Ok(i64::try_from(number).map_or(Value::UInt(number), Value::Int))
+        })
+    }
+
+    pub(crate) fn finish(self) -> Result<()> {
+        match self.0.len() {
+            0 => Ok(()),
+            count => Err(Failure::new(format_args!("{count} trailing bytes"))),
+        }
+    }
+}
+
+/// Interprets an extension. `rmp` leaves the timestamp extension to its callers.
+pub(crate) fn extension(code: i8, bytes: &[u8]) -> Result<Value> {
+    if code != TIMESTAMP {
+        return Ok(Value::Ext(code, bytes.to_vec()));
+    }
+    let bits = bytes.iter().fold(0, |bits, byte| bits << 8 | u128::from(*byte));
+    match bytes.len() {
+        4 | 8 => Ok(Value::Moment { seconds: (bits % (1 << 34)) as i64, nanos: (bits >> 34) as u32 }),
+        12 => Ok(Value::Moment { seconds: bits as i64, nanos: (bits >> 64) as u32 }),
+        size => Err(Failure::new(format_args!("invalid timestamp of {size} bytes"))),
+    }
+}
+
+fn timestamp(seconds: i64, nanos: u32) -> Vec<u8> {
+    match (u32::try_from(seconds), u64::try_from(seconds)) {
+        (Ok(seconds), _) if nanos == 0 => seconds.to_be_bytes().into(),
+        (_, Ok(seconds)) if seconds < 1 << 34 => (u64::from(nanos) << 34 | seconds).to_be_bytes().into(),
+        _ => [&nanos.to_be_bytes()[..], &seconds.to_be_bytes()].concat(),
+    }
+}
+
+impl Value {
+    /// Appends the value to `out` as MessagePack.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        let mut buffer = ByteBuf::from_vec(std::mem::take(out));
+        self.write(&mut buffer);
+        *out = buffer.into_vec();
+    }
+
+    /// Decodes `data`, which must contain exactly one MessagePack value.
+    ///
+    /// # Errors
+    /// Returns [`Error::Wire`] with the offset of the invalid data.
+    pub fn decode(data: &[u8]) -> Result<Value, Error> {
+        let mut reader = Reader(data);
+        let value = reader.value(0).and_then(|value| reader.finish().map(|()| value));
+        value.map_err(|failure| Error::Wire(format!("{failure} at offset {}", data.len() - reader.0.len())))
+    }
+
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.encode(&mut bytes);
+        bytes
+    }
+
+    // Writing to a ByteBuf cannot fail.
+    fn write(&self, out: &mut ByteBuf) {
+        match self {
+            Value::Nil => _ = encode::write_nil(out),
+            Value::Bool(flag) => _ = encode::write_bool(out, *flag),
+            Value::Int(number) => _ = encode::write_sint(out, *number),
+            Value::UInt(number) => _ = encode::write_uint(out, *number),
+            Value::Float(number) => _ = encode::write_f64(out, *number),
+            Value::Str(text) => _ = encode::write_str(out, text),
+            Value::Bin(bytes) => _ = encode::write_bin(out, bytes),
+            Value::Array(items) => {
+                _ = encode::write_array_len(out, items.len() as u32);
+                items.iter().for_each(|item| item.write(out));
             }
-            0xd0 => Ok(Value::Int(i64::from(self.number(1)? as i8))),
-            0xd1 => Ok(Value::Int(i64::from(self.number(2)? as i16))),
-            0xd2 => Ok(Value::Int(i64::from(self.number(4)? as i32))),
-            0xd3 => Ok(Value::Int(self.number(8)? as i64)),
-            0xd4..=0xd8 => self.ext(1 << (byte - 0xd4)),
-            0xd9..=0xdb => {
-                let size = self.number(1 << (byte - 0xd9))? as usize;
-                self.text(size)
+            Value::Map(entries) => {
+                _ = encode::write_map_len(out, entries.len() as u32);
+                entries.iter().flat_map(|(key, value)| [key, value]).for_each(|item| item.write(out));
             }
-            0xdc | 0xdd => {
-                let size = self.number(2 << (byte - 0xdc))? as usize;
-                self.array(size, depth)
+            Value::Moment { seconds, nanos } => Value::Ext(TIMESTAMP, timestamp(*seconds, *nanos)).write(out),
+            Value::Ext(code, bytes) => {
+                _ = encode::write_ext_meta(out, bytes.len() as u32, *code);
+                out.as_mut_vec().extend(bytes);
             }
-            0xde | 0xdf => {
-                let size = self.number(2 << (byte - 0xde))? as usize;
-                self.map(size, depth)
-            }
-            0xe0..=0xff => Ok(Value::Int(i64::from(byte as i8))),
-            0xc1 => Err(Error::Wire(format!("byte c1 at offset {at} begins no value"))),
         }
     }
 }

@@ -10,53 +10,54 @@ use crate::time;
 use crate::value::Value;
 use crate::when::TriggerMoment;
 
-/// What a task function returns.
+/// The result of a task function.
 pub type TaskResult<T> = Result<T, TaskError>;
 
-/// How a task ends other than by returning a value.
+/// Any outcome of a task other than success.
 ///
-/// Any error becomes one with `?`; Airflow then retries the task while retries remain.
+/// `?` converts other errors, including `anyhow::Error` and boxed errors. Airflow then retries the task if it
+/// has retries left.
 #[derive(Debug)]
 pub enum TaskError {
     /// The task is skipped.
     Skip(String),
-    /// The task failed, whatever retries remain.
+    /// The task fails without retries.
     Fail(String),
-    /// Try again, where retries remain.
+    /// The task is retried if it has retries left.
     Retry {
-        /// Until then; the delay of the task in the Dag applies without it.
+        /// The delay. Defaults to the task's `retry_delay`.
         after: Option<Duration>,
         /// Shown in Airflow.
         reason: String,
     },
     /// The function failed.
     Error(Box<dyn std::error::Error + Send + Sync>),
-    /// The process ends and the task waits without it. Made by [`Context`](crate::Context).
+    /// The task is deferred, rescheduled or awaiting input. Created by [`Context`](crate::Context).
     Park(Parked),
 }
 
 impl TaskError {
-    /// Skip the task.
+    /// Skips the task.
     pub fn skip(reason: impl Into<String>) -> TaskError {
         TaskError::Skip(reason.into())
     }
 
-    /// Fail the task, whatever retries remain.
+    /// Fails the task without retries.
     pub fn fail(reason: impl Into<String>) -> TaskError {
         TaskError::Fail(reason.into())
     }
 
-    /// Try again after the delay that the task has in the Dag.
+    /// Retries the task after its `retry_delay`.
     pub fn retry(reason: impl Into<String>) -> TaskError {
         TaskError::Retry { after: None, reason: reason.into() }
     }
 
-    /// Try again after a delay.
+    /// Retries the task after a custom delay.
     pub fn retry_after(after: Duration, reason: impl Into<String>) -> TaskError {
         TaskError::Retry { after: Some(after), reason: reason.into() }
     }
 
-    /// Fail the try with a text.
+    /// Fails this try with a message.
     pub fn message(text: impl Into<String>) -> TaskError {
         TaskError::Error(text.into().into())
     }
@@ -69,23 +70,17 @@ impl fmt::Display for TaskError {
                 f.write_str(reason)
             }
             TaskError::Error(error) => write!(f, "{error}"),
-            TaskError::Park(_) => f.write_str("the task waits"),
+            TaskError::Park(_) => f.write_str("the task is suspended"),
         }
     }
 }
 
-impl<E: std::error::Error + Send + Sync + 'static> From<E> for TaskError {
-    fn from(error: E) -> Self {
-        TaskError::Error(Box::new(error))
-    }
-}
-
-/// Nobody answered in time and the question has no defaults; found in [`TaskError::Error`].
+/// A request without defaults timed out. Contained in [`TaskError::Error`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct HumanTimeout {
-    /// What was asked.
+    /// The subject of the request.
     pub subject: String,
-    /// What Airflow says about it.
+    /// Airflow's error message.
     pub reason: String,
 }
 
@@ -97,7 +92,7 @@ impl fmt::Display for HumanTimeout {
 
 impl std::error::Error for HumanTimeout {}
 
-/// The trigger of a deferred task failed or timed out; found in [`TaskError::Error`].
+/// The trigger of a deferred task failed or timed out. Contained in [`TaskError::Error`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct TriggerFailed(pub String);
 
@@ -109,34 +104,34 @@ impl fmt::Display for TriggerFailed {
 
 impl std::error::Error for TriggerFailed {}
 
-/// A message that lets the task wait without a process.
+/// A message that suspends the task and lets its process exit.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Parked(pub(crate) Box<Park>);
+pub struct Parked(pub(crate) Box<Suspend>);
 
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Park {
+pub(crate) enum Suspend {
     Defer(DeferTask),
     Await(AwaitInputTask),
     Reschedule(RescheduleTask),
 }
 
-/// What a retry policy makes of an error.
+/// The decision of a retry policy.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Decision {
-    /// Try again, where retries remain.
+    /// Retry the task if it has retries left.
     Retry {
-        /// Until then; the delay of the task in the Dag applies without it.
+        /// The delay. Defaults to the task's `retry_delay`.
         after: Option<Duration>,
         /// Shown in Airflow.
         reason: String,
     },
-    /// The task failed, whatever retries remain.
+    /// Fail the task without retries.
     Fail(String),
-    /// Airflow's own rules apply.
+    /// Use Airflow's default behavior.
     Default,
 }
 
-/// A deferral: which trigger to wait for and what runs then.
+/// Describes the trigger that a task waits for, and how the task resumes.
 #[derive(Debug, Clone)]
 pub struct Defer {
     message: DeferTask,
@@ -144,7 +139,7 @@ pub struct Defer {
 }
 
 impl Defer {
-    /// Wait for a trigger and resume in the function registered as `resume`.
+    /// Waits for a trigger and resumes in the function that is registered as `resume`.
     ///
     /// `trigger` is the dotted path of a class that Airflow's triggerer can import.
     pub fn new(trigger: impl Into<String>, resume: impl Into<String>) -> Defer {
@@ -159,19 +154,19 @@ impl Defer {
         Defer { message, problem: None }
     }
 
-    /// Wait for a moment with Airflow's own trigger, and resume in the function registered as `resume`.
+    /// Waits until a given time, using the standard provider's trigger.
     pub fn until(moment: SystemTime, resume: impl Into<String>) -> Defer {
         let trigger = "airflow.providers.standard.triggers.temporal.DateTimeTrigger";
         Defer::new(trigger, resume).trigger_kwargs(&BTreeMap::from([("moment", TriggerMoment(moment))]))
     }
 
-    /// Wait for a while with Airflow's own trigger, and resume in the function registered as `resume`.
+    /// Waits for a duration, using the standard provider's trigger.
     pub fn for_duration(wait: Duration, resume: impl Into<String>) -> Defer {
         Defer::until(SystemTime::now() + wait, resume)
     }
 
-    /// Set the arguments of the trigger; a mapping, with a [`TriggerMoment`] or a
-    /// [`TriggerDuration`](crate::TriggerDuration) for what is one.
+    /// Sets the trigger's arguments from a map or struct. Use [`TriggerMoment`] for timestamps and
+    /// [`TriggerDuration`](crate::TriggerDuration) for durations.
     pub fn trigger_kwargs(mut self, kwargs: &impl Serialize) -> Defer {
         match Value::from_json(kwargs) {
             Ok(value) => self.message.trigger_kwargs = Some(value),
@@ -180,7 +175,7 @@ impl Defer {
         self
     }
 
-    /// Set what the resuming function gets besides the event; a mapping.
+    /// Sets the arguments that the resume function receives in addition to `event`, from a map or struct.
     pub fn kwargs(mut self, kwargs: &impl Serialize) -> Defer {
         match Value::from_json(kwargs).and_then(Value::into_type) {
             Ok(map) => self.message.next_kwargs = Some(map),
@@ -189,7 +184,7 @@ impl Defer {
         self
     }
 
-    /// Fail the wait after this long.
+    /// Sets the trigger's timeout.
     pub fn timeout(mut self, timeout: Duration) -> Defer {
         self.message.trigger_timeout = Some(time::iso_duration(timeout));
         self
@@ -198,7 +193,7 @@ impl Defer {
     pub(crate) fn into_error(self) -> TaskError {
         match self.problem {
             Some(error) => error.into(),
-            None => TaskError::Park(Parked(Box::new(Park::Defer(self.message)))),
+            None => TaskError::Park(Parked(Box::new(Suspend::Defer(self.message)))),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What a program knows of its own Dags while it runs one of their tasks, or is asked for them.
+//! The definitions of native Dags, as they are used for parsing and at run time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,21 +9,21 @@ use serde_json::Value as Json;
 pub(crate) struct Definition {
     pub(crate) id: String,
     pub(crate) problems: Vec<String>,
-    pub(crate) steps: BTreeMap<String, Known>,
+    pub(crate) steps: BTreeMap<String, TaskDefinition>,
     /// Defaults by name.
     pub(crate) params: BTreeMap<String, Json>,
     pub(crate) serialized: Json,
 }
 
-/// What a running task has to know of the Dag's tasks.
-pub(crate) struct Known {
+/// The part of a task's definition that is needed at run time.
+pub(crate) struct TaskDefinition {
     pub(crate) downstream: Vec<String>,
     pub(crate) expanded: Vec<(String, Source)>,
     pub(crate) outlets: Vec<String>,
-    pub(crate) cleans_up: bool,
+    pub(crate) is_teardown: bool,
 }
 
-/// Where a value comes from that a task is given.
+/// The source of an argument.
 #[derive(Clone)]
 pub(crate) enum Source {
     Literal(Json),
@@ -31,11 +31,14 @@ pub(crate) enum Source {
 }
 
 impl Definition {
-    /// Return those behind a task that its choice leaves out: no teardown, and not what a chosen one leads to.
-    pub(crate) fn left_out(&self, task_id: &str, chosen: &[&str]) -> Result<Vec<&str>, String> {
+    /// Returns the direct downstream tasks to skip: all but the chosen ones, their descendants and teardowns.
+    pub(crate) fn not_followed(&self, task_id: &str, chosen: &[&str]) -> Result<Vec<&str>, String> {
         let known = &self.steps[task_id].downstream;
-        if let Some(stranger) = chosen.iter().find(|id| !known.iter().any(|next| next == *id)) {
-            return Err(format!("{stranger:?} was chosen, and behind {task_id} come {}", known.join(", ")));
+        if let Some(id) = chosen.iter().find(|id| !known.iter().any(|next| next == *id)) {
+            let known = known.join(", ");
+            return Err(format!(
+                "cannot follow {id:?}: the direct downstream tasks of {task_id} are {known}"
+            ));
         }
         let mut reached: BTreeSet<&str> = BTreeSet::new();
         let mut open: Vec<&str> = chosen.to_vec();
@@ -45,10 +48,10 @@ impl Definition {
             }
         }
         let left = known.iter().map(String::as_str).filter(|id| !reached.contains(id));
-        Ok(left.filter(|id| !self.steps[*id].cleans_up).collect())
+        Ok(left.filter(|id| !self.steps[*id].is_teardown).collect())
     }
 
-    /// Return the Dag as Airflow stores it.
+    /// Returns the serialized Dag, with its file location and default queue.
     pub(crate) fn in_file(&self, file: &str, relative: &str, queue: &str) -> Json {
         let mut whole = self.serialized.clone();
         whole["dag"]["fileloc"] = file.into();

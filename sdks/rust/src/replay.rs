@@ -3,13 +3,13 @@ use std::collections::BTreeMap;
 use crate::outcome::{TaskError, TaskResult};
 use crate::value::Value;
 
-/// The dispatch key of a task that waits for an answer.
+/// The `next_method` of a task that is awaiting input.
 pub(crate) const ASKED: &str = "handoff_sdk.ask_human";
 const ANSWERS: &str = "handoff_sdk_answers";
 const SUBJECT: &str = "handoff_sdk_subject";
 const RESUME: &str = "handoff_sdk_resume";
 
-/// The answers that this attempt has had so far, and how many of them were handed out again.
+/// The answers that this try has received, and how many of them have been replayed.
 #[derive(Debug, Default)]
 pub(crate) struct Replay {
     answers: Vec<Value>,
@@ -32,7 +32,7 @@ impl Replay {
         let asked = answer.get("subject").and_then(Value::as_str).unwrap_or_default();
         if asked != subject {
             return Err(TaskError::message(format!(
-                "question {} was {asked:?} and is now {subject:?}: a function that asks must ask the same \
+                "question {} changed from {asked:?} to {subject:?}: a task must ask the same \
                  questions in the same order each time it runs",
                 self.used + 1
             )));
@@ -41,20 +41,26 @@ impl Replay {
         Ok(Some(answer.get("event").cloned().unwrap_or_default()))
     }
 
-    /// Return what the next attempt is given, beside the answer to a question that is asked now.
+    /// Returns the `next_kwargs` for a new question.
     ///
-    /// `resumed` is what this attempt resumed in, with its arguments.
-    pub(crate) fn kept(&self, subject: String, resumed: Option<(&str, &Value)>) -> BTreeMap<String, Value> {
+    /// `resumed` is the name and arguments of the resume function that is asking, if any.
+    pub(crate) fn next_kwargs(
+        &self,
+        subject: String,
+        resumed: Option<(&str, &Value)>,
+    ) -> BTreeMap<String, Value> {
         let answers = Value::Array(self.answers.clone());
-        let mut kept = BTreeMap::from([(ANSWERS.to_owned(), answers), (SUBJECT.into(), subject.into())]);
+        let mut next_kwargs =
+            BTreeMap::from([(ANSWERS.to_owned(), answers), (SUBJECT.into(), subject.into())]);
         if let Some((name, kwargs)) = resumed.filter(|(name, _)| *name != ASKED) {
-            kept.insert(RESUME.into(), [("name", name.into()), ("kwargs", kwargs.clone())].into());
+            next_kwargs.insert(RESUME.into(), [("name", name.into()), ("kwargs", kwargs.clone())].into());
         }
-        kept
+        next_kwargs
     }
 }
 
-/// Return what resumes, and its arguments: after an answer, the function that asked.
+/// Returns the name and arguments of the function to resume. After an answer, this is the function that
+/// asked.
 pub(crate) fn resumed<'a>(name: &'a str, kwargs: &'a Value) -> Option<(&'a str, &'a Value)> {
     match kwargs.get(RESUME).filter(|_| name == ASKED) {
         Some(asker) => Some((asker.get("name")?.as_str()?, asker.get("kwargs").unwrap_or(&Value::Nil))),

@@ -1,4 +1,4 @@
-//! Values in the form in which Airflow serializes what JSON has not.
+//! Decoding of Airflow's serialized Python objects inside a [`Value`].
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -6,11 +6,11 @@ use crate::time;
 use crate::value::Value;
 
 impl Value {
-    /// Restore the moments, tuples and sets of Airflow's own serialization, at any depth.
+    /// Decodes the datetimes, tuples and sets that Airflow serialized, at any depth.
     ///
-    /// A datetime becomes a [`Value::Moment`], which reads as RFC 3339 text or with
-    /// [`as_moment`](Value::as_moment); tuples and sets become lists. Classes that this SDK does not know stay
-    /// the mappings they are on the wire. XComs and the arguments of resuming functions are restored already.
+    /// A datetime becomes a [`Value::Moment`], and tuples and sets become lists. Other classes stay in their
+    /// serialized form, so that they can be passed on unchanged; [`into_type`](Value::into_type) decodes
+    /// them. XComs and task arguments are already revived.
     pub fn revived(self) -> Value {
         match self {
             Value::Array(items) => Value::Array(items.into_iter().map(Value::revived).collect()),
@@ -23,7 +23,7 @@ impl Value {
         }
     }
 
-    /// Return the moment of a [`Value::Moment`], or of RFC 3339 text, which it becomes as part of a struct.
+    /// Returns the time of a [`Value::Moment`] or of an RFC 3339 string.
     pub fn as_moment(&self) -> Option<SystemTime> {
         let (seconds, nanos) = match self {
             Value::Moment { seconds, nanos } => (*seconds, *nanos),
@@ -40,7 +40,7 @@ fn known(value: Value) -> Value {
     let data = value.get("__data__");
     let restored = match value.get("__classname__").and_then(Value::as_str) {
         Some("datetime.datetime" | "pendulum.datetime.DateTime") => {
-            data.and_then(|data| moment(data.get("timestamp")?))
+            data.and_then(|data| timestamp(data.get("timestamp")?))
         }
         Some("builtins.tuple" | "builtins.set" | "builtins.frozenset") => {
             data.filter(|data| data.as_array().is_some()).map(|data| data.clone().revived())
@@ -50,10 +50,10 @@ fn known(value: Value) -> Value {
     restored.unwrap_or(value)
 }
 
-fn moment(timestamp: &Value) -> Option<Value> {
+pub(crate) fn timestamp(timestamp: &Value) -> Option<Value> {
     let (mut seconds, micros) = match timestamp {
         Value::Int(seconds) => (*seconds, 0),
-        // A float holds no more than microseconds of our times; what is beyond them is noise.
+        // Round to Python's resolution; further digits of the float are noise.
         Value::Float(number) if number.is_finite() => {
             (number.floor() as i64, ((number - number.floor()) * 1e6).round() as u32)
         }
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_are_restored_at_any_depth() {
+    fn timestamps_are_restored_at_any_depth() {
         let given = Value::from([("x", Value::Array(vec![at(Value::Float(1_796_033_109.25))]))]);
         let moment = Value::Moment { seconds: 1_796_033_109, nanos: 250_000_000 };
         assert_eq!(given.revived(), [("x", Value::Array(vec![moment.clone()]))].into());
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_before_1970_and_close_to_a_second_are_right() {
+    fn timestamps_before_1970_and_close_to_a_second_are_right() {
         assert_eq!(at(Value::Float(-0.5)).revived(), Value::Moment { seconds: -1, nanos: 500_000_000 });
         assert_eq!(at(Value::Float(0.999_999_9)).revived(), Value::Moment { seconds: 1, nanos: 0 });
         let early = Value::Moment { seconds: -1, nanos: 500_000_000 };
@@ -95,14 +95,14 @@ mod tests {
     }
 
     #[test]
-    fn tuples_and_sets_are_lists_and_strangers_stay() {
+    fn tuples_and_sets_are_lists_and_other_classes_stay() {
         let items = || Value::Array(vec![at(Value::Int(5))]);
         let moment = Value::Moment { seconds: 5, nanos: 0 };
         for name in ["builtins.tuple", "builtins.set", "builtins.frozenset"] {
             assert_eq!(wrapped(name, items()).revived(), Value::Array(vec![moment.clone()]));
         }
-        for stranger in [wrapped("a.B", items()), wrapped("builtins.set", Value::Nil), at("soon".into())] {
-            assert_eq!(stranger.clone().revived(), stranger);
+        for unknown in [wrapped("a.B", items()), wrapped("builtins.set", Value::Nil), at("soon".into())] {
+            assert_eq!(unknown.clone().revived(), unknown);
         }
     }
 }

@@ -1,245 +1,283 @@
-use serde::ser::{
-    Error as _, Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant,
-    SerializeTuple, SerializeTupleStruct, SerializeTupleVariant, Serializer,
-};
+//! Serializes Rust values directly to MessagePack, with the data model of `serde_json`.
+//!
+//! Airflow accepts only what JSON can represent, which a general MessagePack serializer does not enforce.
+//! Writing to a `ByteBuf` cannot fail, so the results of `rmp` are ignored.
+
+use std::fmt::Display;
+
+use rmp::encode::{self, ByteBuf};
+use serde::ser::{self, Serialize, Serializer};
 
 use crate::error::Error;
+use crate::msgpack::{deeper, Failure, Reader, Result, Token};
 use crate::value::Value;
 
 impl Value {
-    /// Turn any serializable value into a wire value.
+    /// Converts any serializable value, as `serde_json` would.
     ///
     /// # Errors
-    /// [`Error::NotJson`] for bytes, NaN, infinities and keys that are not text: Airflow would not answer.
+    /// Returns [`Error::NotJson`] for NaN, infinity, integers beyond 64 bits and compound map keys.
     pub fn from_json<T: Serialize + ?Sized>(value: &T) -> Result<Value, Error> {
-        value.serialize(ToValue)
+        Value::decode(&to_bytes(value)?)
     }
 }
 
-/// Serializes into a [`Value`] that is JSON.
-pub(crate) struct ToValue;
+pub(crate) fn to_bytes<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, Error> {
+    let mut encoder = Encoder { out: ByteBuf::with_capacity(128), depth: 0 };
+    value.serialize(&mut encoder).map_err(<Error as ser::Error>::custom)?;
+    Ok(encoder.out.into_vec())
+}
 
-impl serde::ser::Error for Error {
-    fn custom<T: std::fmt::Display>(message: T) -> Self {
+impl ser::Error for Error {
+    fn custom<T: Display>(message: T) -> Self {
         Error::NotJson(message.to_string())
     }
 }
 
-/// Collects the items of a list, and the name of the variant that they belong to.
-pub(crate) struct Items(Option<&'static str>, Vec<Value>);
-
-/// Collects the entries of a mapping, and the name of the variant that they belong to.
-pub(crate) struct Entries(Option<&'static str>, Vec<(Value, Value)>, Value);
-
-fn in_variant(variant: Option<&'static str>, value: Value) -> Value {
-    match variant {
-        Some(name) => Value::Map(vec![(name.into(), value)]),
-        None => value,
+impl ser::Error for Failure {
+    fn custom<T: Display>(message: T) -> Self {
+        Failure::new(message)
     }
 }
 
-impl Items {
-    fn add<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        self.1.push(value.serialize(ToValue)?);
+struct Encoder {
+    out: ByteBuf,
+    depth: usize,
+}
+
+#[inline]
+fn write_header(out: &mut ByteBuf, is_map: bool, size: u32) {
+    _ = if is_map { encode::write_map_len(out, size) } else { encode::write_array_len(out, size) };
+}
+
+impl Encoder {
+    #[inline]
+    fn position(&self) -> usize {
+        self.out.as_slice().len()
+    }
+
+    #[inline]
+    fn open(&mut self, is_map: bool, size: usize) -> Result<Compound<'_>> {
+        self.depth = deeper(self.depth)?;
+        let (start, declared) = (self.position(), size as u32);
+        write_header(&mut self.out, is_map, declared);
+        Ok(Compound { header: start..self.position(), encoder: self, is_map, declared, count: 0, key: 0 })
+    }
+
+    fn variant(&mut self, name: &str) -> &mut Self {
+        write_header(&mut self.out, true, 1);
+        _ = encode::write_str(&mut self.out, name);
+        self
+    }
+}
+
+/// A list or map that is being written.
+struct Compound<'a> {
+    encoder: &'a mut Encoder,
+    header: std::ops::Range<usize>,
+    is_map: bool,
+    declared: u32,
+    count: u32,
+    /// The position of the most recent map key.
+    key: usize,
+}
+
+impl Compound<'_> {
+    #[inline]
+    fn item<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
+        self.count += 1;
+        value.serialize(&mut *self.encoder).map_err(|failure| failure.at_index(self.count - 1))
+    }
+
+    #[inline]
+    fn field<T: Serialize + ?Sized>(&mut self, key: &str, value: &T) -> Result<()> {
+        self.count += 1;
+        self.encoder.serialize_str(key)?;
+        value.serialize(&mut *self.encoder).map_err(|failure| failure.at_key(key))
+    }
+
+    #[inline]
+    fn close(self) -> Result<()> {
+        self.encoder.depth -= 1;
+        // Iterators and flattened structs do not know their size in advance.
+        if self.count != self.declared {
+            let mut header = ByteBuf::new();
+            write_header(&mut header, self.is_map, self.count);
+            self.encoder.out.as_mut_vec().splice(self.header, header.into_vec());
+        }
         Ok(())
     }
-
-    fn done(self) -> Value {
-        in_variant(self.0, Value::Array(self.1))
-    }
 }
 
-impl Entries {
-    fn add<T: Serialize + ?Sized>(&mut self, key: Value, value: &T) -> Result<(), Error> {
-        self.1.push((key, value.serialize(ToValue)?));
-        Ok(())
-    }
-
-    fn done(self) -> Value {
-        in_variant(self.0, Value::Map(self.1))
-    }
+macro_rules! scalars {
+    ($($method:ident($kind:ty) $write:ident),*) => {$(
+        #[inline]
+        fn $method(self, value: $kind) -> Result<()> {
+            _ = encode::$write(&mut self.out, value.into());
+            Ok(())
+        }
+    )*};
 }
 
-impl Serializer for ToValue {
-    type Ok = Value;
-    type Error = Error;
-    type SerializeSeq = Items;
-    type SerializeTuple = Items;
-    type SerializeTupleStruct = Items;
-    type SerializeTupleVariant = Items;
-    type SerializeMap = Entries;
-    type SerializeStruct = Entries;
-    type SerializeStructVariant = Entries;
+fn too_wide(number: impl Display) -> Failure {
+    Failure::new(format_args!("{number} does not fit in 64 bits; use a Decimal or a string"))
+}
 
-    fn serialize_bool(self, v: bool) -> Result<Value, Error> {
-        Ok(Value::Bool(v))
+type Name = &'static str;
+
+impl<'a> Serializer for &'a mut Encoder {
+    type Ok = ();
+    type Error = Failure;
+    type SerializeSeq = Compound<'a>;
+    type SerializeTuple = Compound<'a>;
+    type SerializeTupleStruct = Compound<'a>;
+    type SerializeTupleVariant = Compound<'a>;
+    type SerializeMap = Compound<'a>;
+    type SerializeStruct = Compound<'a>;
+    type SerializeStructVariant = Compound<'a>;
+
+    scalars! {
+        serialize_bool(bool) write_bool, serialize_str(&str) write_str,
+        serialize_i8(i8) write_sint, serialize_i16(i16) write_sint,
+        serialize_i32(i32) write_sint, serialize_i64(i64) write_sint,
+        serialize_u8(u8) write_uint, serialize_u16(u16) write_uint,
+        serialize_u32(u32) write_uint, serialize_u64(u64) write_uint
     }
-    fn serialize_i8(self, v: i8) -> Result<Value, Error> {
-        Ok(Value::Int(v.into()))
-    }
-    fn serialize_i16(self, v: i16) -> Result<Value, Error> {
-        Ok(Value::Int(v.into()))
-    }
-    fn serialize_i32(self, v: i32) -> Result<Value, Error> {
-        Ok(Value::Int(v.into()))
-    }
-    fn serialize_i64(self, v: i64) -> Result<Value, Error> {
-        Ok(Value::Int(v))
-    }
-    fn serialize_u8(self, v: u8) -> Result<Value, Error> {
-        Ok(Value::Int(v.into()))
-    }
-    fn serialize_u16(self, v: u16) -> Result<Value, Error> {
-        Ok(Value::Int(v.into()))
-    }
-    fn serialize_u32(self, v: u32) -> Result<Value, Error> {
-        Ok(Value::Int(v.into()))
-    }
-    fn serialize_u64(self, v: u64) -> Result<Value, Error> {
-        Ok(i64::try_from(v).map_or(Value::UInt(v), Value::Int))
-    }
-    fn serialize_f32(self, v: f32) -> Result<Value, Error> {
-        self.serialize_f64(v.into())
-    }
-    fn serialize_f64(self, v: f64) -> Result<Value, Error> {
-        if v.is_finite() {
-            Ok(Value::Float(v))
-        } else {
-            Err(Error::NotJson(format!("the number {v}")))
+
+    fn serialize_i128(self, v: i128) -> Result<()> {
+        match u64::try_from(v) {
+            Ok(v) => self.serialize_u64(v),
+            Err(_) => self.serialize_i64(v.try_into().map_err(|_| too_wide(v))?),
         }
     }
-    fn serialize_char(self, v: char) -> Result<Value, Error> {
-        Ok(Value::Str(v.into()))
+    fn serialize_u128(self, v: u128) -> Result<()> {
+        self.serialize_u64(v.try_into().map_err(|_| too_wide(v))?)
     }
-    fn serialize_str(self, v: &str) -> Result<Value, Error> {
-        Ok(v.into())
+    fn serialize_f32(self, v: f32) -> Result<()> {
+        self.serialize_f64(v.into())
     }
-    fn serialize_bytes(self, v: &[u8]) -> Result<Value, Error> {
-        Err(Error::NotJson(format!("{} bytes; encode them as text", v.len())))
+    #[inline]
+    fn serialize_f64(self, v: f64) -> Result<()> {
+        if !v.is_finite() {
+            return Err(Failure::new(format_args!("expected a finite number, got {v}")));
+        }
+        _ = encode::write_f64(&mut self.out, v);
+        Ok(())
     }
-    fn serialize_none(self) -> Result<Value, Error> {
-        Ok(Value::Nil)
+    fn serialize_char(self, v: char) -> Result<()> {
+        self.serialize_str(v.encode_utf8(&mut [0; 4]))
     }
-    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<Value, Error> {
-        value.serialize(self)
+    fn serialize_bytes(self, v: &[u8]) -> Result<()> {
+        self.collect_seq(v)
     }
-    fn serialize_unit(self) -> Result<Value, Error> {
-        Ok(Value::Nil)
+    #[inline]
+    fn serialize_none(self) -> Result<()> {
+        _ = encode::write_nil(&mut self.out);
+        Ok(())
     }
-    fn serialize_unit_struct(self, _: &'static str) -> Result<Value, Error> {
-        Ok(Value::Nil)
+    fn serialize_some<T: Serialize + ?Sized>(self, v: &T) -> Result<()> {
+        v.serialize(self)
     }
-    fn serialize_unit_variant(self, _: &'static str, _: u32, variant: &'static str) -> Result<Value, Error> {
-        Ok(variant.into())
+    fn serialize_unit(self) -> Result<()> {
+        self.serialize_none()
     }
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, v: &T) -> Result<Value, Error> {
+    fn serialize_unit_struct(self, _: Name) -> Result<()> {
+        self.serialize_none()
+    }
+    fn serialize_unit_variant(self, _: Name, _: u32, variant: Name) -> Result<()> {
+        self.serialize_str(variant)
+    }
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: Name, v: &T) -> Result<()> {
         v.serialize(self)
     }
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
         self,
-        _: &'static str,
+        _: Name,
         _: u32,
-        variant: &'static str,
-        value: &T,
-    ) -> Result<Value, Error> {
-        Ok(in_variant(Some(variant), value.serialize(self)?))
+        name: Name,
+        v: &T,
+    ) -> Result<()> {
+        let mut map = self.open(true, 1)?;
+        map.field(name, v)?;
+        map.close()
     }
-    fn serialize_seq(self, len: Option<usize>) -> Result<Items, Error> {
-        Ok(Items(None, Vec::with_capacity(len.unwrap_or(0))))
+    #[inline]
+    fn serialize_seq(self, len: Option<usize>) -> Result<Compound<'a>> {
+        self.open(false, len.unwrap_or(0))
     }
-    fn serialize_tuple(self, len: usize) -> Result<Items, Error> {
-        self.serialize_seq(Some(len))
+    fn serialize_tuple(self, len: usize) -> Result<Compound<'a>> {
+        self.open(false, len)
     }
-    fn serialize_tuple_struct(self, _: &'static str, len: usize) -> Result<Items, Error> {
-        self.serialize_seq(Some(len))
+    fn serialize_tuple_struct(self, _: Name, len: usize) -> Result<Compound<'a>> {
+        self.open(false, len)
     }
-    fn serialize_tuple_variant(
-        self,
-        _: &'static str,
-        _: u32,
-        variant: &'static str,
-        len: usize,
-    ) -> Result<Items, Error> {
-        Ok(Items(Some(variant), Vec::with_capacity(len)))
+    fn serialize_tuple_variant(self, _: Name, _: u32, name: Name, len: usize) -> Result<Compound<'a>> {
+        self.variant(name).open(false, len)
     }
-    fn serialize_map(self, len: Option<usize>) -> Result<Entries, Error> {
-        Ok(Entries(None, Vec::with_capacity(len.unwrap_or(0)), Value::Nil))
+    fn serialize_map(self, len: Option<usize>) -> Result<Compound<'a>> {
+        self.open(true, len.unwrap_or(0))
     }
-    fn serialize_struct(self, _: &'static str, len: usize) -> Result<Entries, Error> {
-        self.serialize_map(Some(len))
+    #[inline]
+    fn serialize_struct(self, _: Name, len: usize) -> Result<Compound<'a>> {
+        self.open(true, len)
     }
-    fn serialize_struct_variant(
-        self,
-        _: &'static str,
-        _: u32,
-        variant: &'static str,
-        len: usize,
-    ) -> Result<Entries, Error> {
-        Ok(Entries(Some(variant), Vec::with_capacity(len), Value::Nil))
+    fn serialize_struct_variant(self, _: Name, _: u32, name: Name, len: usize) -> Result<Compound<'a>> {
+        self.variant(name).open(true, len)
     }
 }
 
-macro_rules! items {
-    ($($kind:ident $method:ident),*) => {$(
-        impl $kind for Items {
-            type Ok = Value;
-            type Error = Error;
-            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-                self.add(value)
+macro_rules! compounds {
+    ($($kind:ident::$method:ident => $add:ident($($key:ident)?)),*) => {$(
+        impl ser::$kind for Compound<'_> {
+            type Ok = ();
+            type Error = Failure;
+            #[inline]
+            fn $method<T: Serialize + ?Sized>(&mut self, $($key: Name,)? value: &T) -> Result<()> {
+                self.$add($($key,)? value)
             }
-            fn end(self) -> Result<Value, Error> {
-                Ok(self.done())
+            #[inline]
+            fn end(self) -> Result<()> {
+                self.close()
             }
         }
     )*};
 }
 
-items!(
-    SerializeSeq serialize_element,
-    SerializeTuple serialize_element,
-    SerializeTupleStruct serialize_field,
-    SerializeTupleVariant serialize_field
-);
-
-macro_rules! fields {
-    ($($kind:ident),*) => {$(
-        impl $kind for Entries {
-            type Ok = Value;
-            type Error = Error;
-            fn serialize_field<T: Serialize + ?Sized>(
-                &mut self,
-                key: &'static str,
-                value: &T,
-            ) -> Result<(), Error> {
-                self.add(key.into(), value)
-            }
-            fn end(self) -> Result<Value, Error> {
-                Ok(self.done())
-            }
-        }
-    )*};
+compounds! {
+    SerializeSeq::serialize_element => item(),
+    SerializeTuple::serialize_element => item(),
+    SerializeTupleStruct::serialize_field => item(),
+    SerializeTupleVariant::serialize_field => item(),
+    SerializeStruct::serialize_field => field(key),
+    SerializeStructVariant::serialize_field => field(key)
 }
 
-fields!(SerializeStruct, SerializeStructVariant);
+impl ser::SerializeMap for Compound<'_> {
+    type Ok = ();
+    type Error = Failure;
 
-impl SerializeMap for Entries {
-    type Ok = Value;
-    type Error = Error;
-
-    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
-        self.2 = key.serialize(ToValue)?;
-        match &self.2 {
-            Value::Str(_) => Ok(()),
-            other => Err(Error::custom(format!("the key {other}; keys are text"))),
-        }
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<()> {
+        self.key = self.encoder.position();
+        key.serialize(&mut *self.encoder)?;
+        let text = match Reader(&self.encoder.out.as_slice()[self.key..]).token()? {
+            Token::Str(_) => return Ok(()),
+            Token::Bool(flag) => flag.to_string(),
+            Token::Int(number) => number.to_string(),
+            Token::UInt(number) => number.to_string(),
+            Token::Float(number) => format!("{number:?}"),
+            _ => return Err(Failure::new("map keys must be strings, numbers or booleans")),
+        };
+        self.encoder.out.as_mut_vec().truncate(self.key);
+        self.encoder.serialize_str(&text)
     }
 
-    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        let key = std::mem::take(&mut self.2);
-        self.add(key, value)
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
+        self.count += 1;
+        let result = value.serialize(&mut *self.encoder);
+        result.map_err(|failure| failure.at_encoded_key(&self.encoder.out.as_slice()[self.key..]))
     }
 
-    fn end(self) -> Result<Value, Error> {
-        Ok(self.done())
+    fn end(self) -> Result<()> {
+        self.close()
     }
 }

@@ -1,75 +1,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use serde::de::DeserializeOwned;
-use serde::Serialize;
-
-use crate::args::Arguments;
 use crate::context::Context;
-use crate::error::Error;
-use crate::outcome::{Decision, TaskError, TaskResult};
+use crate::handler::{Body, Handler};
+use crate::outcome::{Decision, TaskError};
 use crate::plan::Definition;
 use crate::value::Value;
 
-pub(crate) type Body = Box<dyn Fn(&Context, Arguments) -> TaskResult<Value> + Send + Sync>;
 pub(crate) type Policy = Box<dyn Fn(&TaskError, &Context) -> Decision + Send + Sync>;
-
-/// A function that can be the body of a task.
-///
-/// Either `fn(&Context) -> TaskResult<R>` or `fn(&Context, A) -> TaskResult<R>`, where the fields of `A` are
-/// the arguments of the task.
-pub trait Handler<Kind>: Send + Sync + 'static {
-    #[doc(hidden)]
-    fn into_body(self) -> BoxedBody;
-}
-
-#[doc(hidden)]
-pub struct BoxedBody(pub(crate) Body);
-
-#[doc(hidden)]
-pub struct Plain<R>(std::marker::PhantomData<R>);
-
-#[doc(hidden)]
-pub struct WithArguments<A, R>(std::marker::PhantomData<(A, R)>);
-
-impl<F, R> Handler<Plain<R>> for F
-where
-    F: Fn(&Context) -> TaskResult<R> + Send + Sync + 'static,
-    R: Serialize,
-{
-    fn into_body(self) -> BoxedBody {
-        BoxedBody(Box::new(move |context, arguments| {
-            <()>::deserialize_from(arguments)?;
-            Ok(Value::from_json(&self(context)?)?)
-        }))
-    }
-}
-
-impl<F, A, R> Handler<WithArguments<A, R>> for F
-where
-    F: Fn(&Context, A) -> TaskResult<R> + Send + Sync + 'static,
-    A: DeserializeOwned,
-    R: Serialize,
-{
-    fn into_body(self) -> BoxedBody {
-        BoxedBody(Box::new(move |context, arguments| {
-            Ok(Value::from_json(&self(context, A::deserialize_from(arguments)?)?)?)
-        }))
-    }
-}
-
-trait DeserializeFrom: Sized {
-    fn deserialize_from(arguments: Arguments) -> TaskResult<Self>;
-}
-
-impl<T: DeserializeOwned> DeserializeFrom for T {
-    fn deserialize_from(arguments: Arguments) -> TaskResult<T> {
-        T::deserialize(arguments).map_err(|error| match error {
-            Error::Mismatch(what) => TaskError::message(format!("the task's arguments: {what}")),
-            other => other.into(),
-        })
-    }
-}
 
 #[derive(Default)]
 pub(crate) struct Task {
@@ -82,6 +21,7 @@ pub(crate) struct Task {
 pub struct Tasks {
     pub(crate) tasks: BTreeMap<(String, String), Task>,
     pub(crate) dags: Vec<Arc<Definition>>,
+    pub(crate) grace: Duration,
 }
 
 impl Default for Tasks {
@@ -91,39 +31,48 @@ impl Default for Tasks {
 }
 
 impl Tasks {
-    /// Start with none, and collect `tracing` records from here on.
+    /// Creates an empty set of tasks, and starts to collect `tracing` records.
     pub fn new() -> Tasks {
         crate::logs::install();
-        Tasks { tasks: BTreeMap::new(), dags: Vec::new() }
+        Tasks { tasks: BTreeMap::new(), dags: Vec::new(), grace: crate::cancel::DEFAULT_GRACE_PERIOD }
+    }
+
+    /// Sets how long a cancelled task may clean up, rounded up to whole seconds. The default is 3 seconds.
+    ///
+    /// The coordinator's `kill_grace` is an upper limit.
+    pub fn grace_period(mut self, period: Duration) -> Tasks {
+        self.grace = period;
+        self
     }
 
     fn entry(&mut self, dag_id: &str, task_id: &str) -> &mut Task {
         self.tasks.entry((dag_id.to_owned(), task_id.to_owned())).or_default()
     }
 
-    /// Register the body of a task.
+    /// Registers the function of a task.
     ///
     /// # Panics
-    /// Where the task has one already.
+    /// Panics if the task is already registered.
     pub fn task<K>(mut self, dag_id: &str, task_id: &str, body: impl Handler<K>) -> Tasks {
         let before = self.entry(dag_id, task_id).body.replace(body.into_body().0);
-        assert!(before.is_none(), "two functions for the task {dag_id}.{task_id}");
+        assert!(before.is_none(), "task {dag_id}.{task_id} is already registered");
         self
     }
 
-    /// Register what runs when a deferral of a task ends; its argument `event` is what the trigger said.
+    /// Registers a function that runs after a deferral. Its argument `event` is the trigger's payload.
     ///
-    /// A function for `__fail__` gets `error` where the trigger failed; without it the try fails.
+    /// If the trigger fails, the function named `__fail__` runs with the argument `error`. Without one, the
+    /// try fails.
     ///
     /// # Panics
-    /// Where the task resumes in that name already.
+    /// Panics if the task already has a function with that name.
     pub fn resume<K>(mut self, dag_id: &str, task_id: &str, name: &str, body: impl Handler<K>) -> Tasks {
         let before = self.entry(dag_id, task_id).resumes.insert(name.to_owned(), body.into_body().0);
-        assert!(before.is_none(), "{dag_id}.{task_id} resumes in {name:?} twice");
+        assert!(before.is_none(), "task {dag_id}.{task_id} already has a resume function {name:?}");
         self
     }
 
-    /// Let a function decide what becomes of an error of a task.
+    /// Sets the retry policy of a task.
     pub fn retry_policy(
         mut self,
         dag_id: &str,
@@ -134,7 +83,7 @@ impl Tasks {
         self
     }
 
-    /// Return the manifest of a bundle with these tasks: YAML.
+    /// Returns the bundle manifest as YAML.
     ///
     /// `source` is the display name of the source.
     pub fn manifest(&self, source: &str) -> String {
@@ -149,7 +98,7 @@ impl Tasks {
             "airflow_bundle_metadata_version: \"1.0\"\nsdk:\n  language: rust\n  version: \"{}\"\n  \
              supervisor_schema_version: \"{}\"\n  newest_schema_version: \"{}\"\nsource: {}\n{}dags:",
             env!("CARGO_PKG_VERSION"),
-            // An Airflow that takes whole Dags speaks the newest, and only there has a task its arguments.
+            // Native Dags require Airflow 3.4, and task arguments require its schema.
             if self.dags.is_empty() {
                 crate::messages::OLDEST_SCHEMA_VERSION
             } else {
@@ -177,6 +126,7 @@ impl Tasks {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::outcome::TaskResult;
 
     fn nothing(_: &Context) -> TaskResult<()> {
         Ok(())
@@ -190,13 +140,13 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "dag.one resumes in \"woken\" twice")]
+    #[should_panic(expected = "\"woken\"")]
     fn a_second_function_for_a_resume_name_is_an_error() {
         let _ = Tasks::new().resume("dag", "one", "woken", nothing).resume("dag", "one", "woken", nothing);
     }
 
     #[test]
-    #[should_panic(expected = "two functions for the task dag.one")]
+    #[should_panic(expected = "dag.one")]
     fn a_second_function_for_a_task_is_an_error() {
         let _ = Tasks::new().task("dag", "one", nothing).task("dag", "one", nothing);
     }

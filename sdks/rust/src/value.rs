@@ -1,4 +1,4 @@
-//! The values of the wire.
+//! Dynamically typed values.
 
 use std::fmt::{self, Write as _};
 
@@ -7,7 +7,7 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use crate::time;
 
-/// One value of the wire.
+/// Any value that the wire protocol can carry.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub enum Value {
     /// null
@@ -21,15 +21,15 @@ pub enum Value {
     UInt(u64),
     /// A floating-point number.
     Float(f64),
-    /// Text.
+    /// A string.
     Str(String),
     /// Bytes.
     Bin(Vec<u8>),
     /// A list.
     Array(Vec<Value>),
-    /// A mapping, in the order of the wire.
+    /// A map, with its entries in the order in which they were received.
     Map(Vec<(Value, Value)>),
-    /// A moment in time (extension -1).
+    /// A timestamp (MessagePack extension -1).
     Moment {
         /// Seconds since 1970, UTC.
         seconds: i64,
@@ -41,7 +41,7 @@ pub enum Value {
 }
 
 impl Value {
-    /// Return the value under a text key of a mapping.
+    /// Returns the value of a string key in a map.
     pub fn get(&self, key: &str) -> Option<&Value> {
         match self {
             Value::Map(entries) => entries.iter().find(|(k, _)| k.as_str() == Some(key)).map(|(_, v)| v),
@@ -49,7 +49,7 @@ impl Value {
         }
     }
 
-    /// Return the text of a [`Value::Str`].
+    /// Returns the string, if this is one.
     pub fn as_str(&self) -> Option<&str> {
         match self {
             Value::Str(text) => Some(text),
@@ -57,7 +57,7 @@ impl Value {
         }
     }
 
-    /// Return an integer.
+    /// Returns the integer, if this is one that fits in an `i64`.
     pub fn as_i64(&self) -> Option<i64> {
         match self {
             Value::Int(number) => Some(*number),
@@ -66,7 +66,7 @@ impl Value {
         }
     }
 
-    /// Return the items of a list.
+    /// Returns the items, if this is a list.
     pub fn as_array(&self) -> Option<&[Value]> {
         match self {
             Value::Array(items) => Some(items),
@@ -74,7 +74,7 @@ impl Value {
         }
     }
 
-    /// Whether this is null.
+    /// Returns whether this is null.
     pub fn is_nil(&self) -> bool {
         matches!(self, Value::Nil)
     }
@@ -149,14 +149,21 @@ impl Serialize for Value {
 
 impl<'de> Deserialize<'de> for Value {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(AnyValue)
+        deserializer.deserialize_newtype_struct(UNTYPED, AnyValue)
     }
 }
 
-struct AnyValue;
+/// Identifies [`Value`] to this SDK's deserializer, which then keeps the class names of Python objects.
+pub(crate) const UNTYPED: &str = "$airflow_handoff_sdk::Value";
+
+pub(crate) struct AnyValue;
 
 impl<'de> Visitor<'de> for AnyValue {
     type Value = Value;
+
+    fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
+        deserializer.deserialize_any(self)
+    }
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("any value")
@@ -235,7 +242,7 @@ pub(crate) fn quote(text: &str, out: &mut String) {
     out.push('"');
 }
 
-/// Append a value as JSON; what JSON has not is written as text.
+/// Appends a value as JSON. Values that JSON cannot represent are written as strings.
 pub(crate) fn write_json(value: &Value, out: &mut String) {
     match value {
         Value::Nil => out.push_str("null"),
@@ -283,7 +290,7 @@ pub(crate) fn write_json(value: &Value, out: &mut String) {
     }
 }
 
-/// Read null as the type's default: Airflow sends it for what is not there.
+/// Reads null as the type's default, because Airflow sends null for absent fields.
 pub(crate) fn null_is_default<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,

@@ -5,12 +5,12 @@ use serde::{Serialize, Serializer};
 use crate::time;
 use crate::value::Value;
 
-/// A moment, given as such or as the time from now until then.
+/// An absolute or relative time.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum When {
-    /// That moment.
+    /// At this time.
     At(SystemTime),
-    /// So long from now.
+    /// After this delay from now.
     After(Duration),
 }
 
@@ -35,11 +35,11 @@ impl From<Duration> for When {
     }
 }
 
-/// A moment among the arguments of a trigger, in the form in which Airflow's triggerer reads one.
+/// A trigger argument that the triggerer deserializes as a `datetime`.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TriggerMoment(pub SystemTime);
 
-/// A duration among the arguments of a trigger, in the form in which Airflow's triggerer reads one.
+/// A trigger argument that the triggerer deserializes as a `timedelta`.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TriggerDuration(pub Duration);
 
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_are_given_either_way() {
+    fn timestamps_are_given_either_way() {
         let moment = UNIX_EPOCH + Duration::from_secs(5);
         assert_eq!(When::from(moment).text(), "1970-01-01T00:00:05.000000+00:00");
         assert!(When::from(Duration::from_secs(5)).text() > When::from(Duration::ZERO).text());

@@ -144,11 +144,10 @@ fn messages_carry_their_type_and_leave_out_what_is_not_set() {
 }
 
 #[test]
-fn what_is_not_json_is_refused() {
-    let not_text = std::collections::BTreeMap::from([(1, 2)]);
+fn values_that_json_cannot_represent_are_errors() {
+    let not_text = std::collections::BTreeMap::from([((1, 2), 3)]);
     assert!(matches!(Value::from_json(&not_text), Err(Error::NotJson(_))));
     assert!(matches!(Value::from_json(&f32::INFINITY), Err(Error::NotJson(_))));
-    assert!(matches!(Value::from_json(&Value::Bin(vec![1])), Err(Error::NotJson(_))));
 }
 
 #[test]

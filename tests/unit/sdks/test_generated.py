@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from airflow_handoff.compat.versions import HAS_COORDINATORS
@@ -51,6 +52,14 @@ def test_a_new_message_is_one_class(script, monkeypatch):
     assert "def WaterPlants(*, room: str, litres: float | None = UNSET)" in made["requests.py"]
     assert "pub litres: Option<f64>," in made["messages.rs"]
     assert 'Litres *float64 `json:"litres,omitempty"`' in made["messages.go"]
+
+
+def test_rust_structs_do_not_gain_fields(script):
+    """Struct literals keep compiling if the schema adds an optional field. A required one is an error."""
+    grown = msgspec.defstruct("GetVariable", [("key", str), ("team", str | None, None)])
+    assert [field.name for field in script.rust_fields("GetVariable", grown)] == ["key"]
+    with pytest.raises(SystemExit, match="team"):
+        script.rust_fields("GetVariable", msgspec.defstruct("GetVariable", [("key", str), ("team", str)]))
 
 
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="older Airflows know fewer messages")

@@ -56,7 +56,18 @@ def rust_names() -> set[str]:
 def test_every_operation_has_names_in_both():
     """A line without a name in one SDK would say that it cannot do that."""
     assert len(OPERATIONS) > 35
-    assert [line["do"] for line in OPERATIONS if not (line.get("python") and line.get("rust"))] == []
+    assert [line["do"] for line in OPERATIONS if not (line.get("python") and line.get("rust"))] == [
+        "Clean up after cancellation"  # a Python task uses the signal module
+    ]
+
+
+def test_go_names_exist():
+    """Every Go name in the list is declared as a function, method, type, variable or field."""
+    source = "".join(path.read_text() for path in (SDKS / "go").glob("*.go"))
+    for name in {name for line in OPERATIONS for name in line["go"]}:
+        owner, _, member = name.rpartition(".")
+        start = rf"func \(\w+ \*?{owner}\) " if owner else "(func|type|var) "
+        assert re.search(rf"^({start}|\t){member}\b", source, re.M), name
 
 
 @pytest.mark.parametrize("sdk", ["python", "rust"])
@@ -82,5 +93,5 @@ def test_no_public_name_of_rust_is_on_no_line():
     """What the Rust SDK can do, the list has; a type goes with its functions."""
     listed = {name for line in OPERATIONS for name in line["rust"]}
     types = {name.partition("::")[0] for name in listed}
-    plumbing = {"BoxedBody", "FromValue", "Handler", "Plain", "WithArguments", "Parked", "Result"}
+    plumbing = {"Adapted", "BoxedBody", "FromValue", "Handler", "Plain", "WithArguments", "Parked", "Result"}
     assert rust_names() - listed - types - plumbing == set()

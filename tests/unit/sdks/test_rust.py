@@ -45,9 +45,32 @@ def cargo(*arguments: str, **environment: str) -> str:
 
 def test_the_suite_passes():
     """Unit tests, captured frames, the README and the example against a scripted supervisor."""
-    results = re.findall(r"test result: ok\. (\d+) passed; (\d+) failed", cargo("test"))
+    results = re.findall(r"test result: ok\. (\d+) passed; (\d+) failed", cargo("test", "--all-features"))
     assert sum(int(passed) for passed, _ in results) >= 50
     assert all(failed == "0" for _, failed in results)
+
+
+def test_rustfmt_and_clippy_report_nothing():
+    """Examples and tests are included."""
+    assert cargo("fmt", "--check") == ""
+    cargo("clippy", "--all-targets", "--all-features", "--", "-D", "warnings")
+
+
+def test_programs_for_version_0_1_compile(tmp_path):
+    """The ``tokio`` feature is enabled, because its additional signatures could break type inference."""
+    shutil.copytree(ROOT / "tests" / "languages" / "sdk_0_1" / "rust", tmp_path / "src" / "bin")
+    (tmp_path / "Cargo.toml").write_text(f"""
+        [package]
+        name = "old"
+        edition = "2021"
+        [dependencies]
+        airflow-handoff-sdk = {{ path = "{SDK}", features = ["tokio"] }}
+        serde = {{ version = "1", features = ["derive"] }}
+        serde_json = "1"
+        tracing = {{ version = "0.1", default-features = false, features = ["std"] }}
+    """)
+    target = os.environ.get("CARGO_TARGET_DIR", str(SDK / "target"))
+    assert cargo("check", "-q", "--manifest-path", str(tmp_path / "Cargo.toml"), CARGO_TARGET_DIR=target) == ""
 
 
 def test_the_api_docs_build_without_a_warning():

@@ -1,4 +1,4 @@
-// A whole Dag with a person in it; examples/sales.rs in Rust and examples/sales.py in Python are the same.
+// A native Dag with an approval task. The Rust and Python SDKs contain the same example.
 package main
 
 import (

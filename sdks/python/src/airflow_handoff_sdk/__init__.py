@@ -1,6 +1,6 @@
-"""Run Airflow tasks in any Python from 3.8, with nothing of Airflow installed.
+"""Run Airflow tasks in any Python 3.8+ environment, without installing Airflow in it.
 
-Names are loaded when they are first used: a task process pays only for what it needs.
+Names are imported lazily, so that a task process loads only the modules that it uses.
 """
 
 from __future__ import annotations
@@ -31,10 +31,11 @@ if TYPE_CHECKING:
     from airflow_handoff_sdk.outcomes import defer as defer
     from airflow_handoff_sdk.outcomes import reschedule as reschedule
     from airflow_handoff_sdk.tasks import Task as Task
+    from airflow_handoff_sdk.testing import TestContext as TestContext
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"
 
-_HOMES = {
+_MODULES = {
     "context": ("Context", "current_context"),
     "dags": ("Asset", "Param", "TaskGroup", "dag", "task"),
     "errors": (
@@ -44,17 +45,18 @@ _HOMES = {
     "human": ("Answer", "ask_human"),
     "outcomes": ("Fail", "Retry", "Skip", "defer", "reschedule"),
     "tasks": ("Task",),
+    "testing": ("TestContext",),
 }  # fmt: skip
 
 __all__ = [
     "Answer", "ApiServerError", "Asset", "BindingError", "ConnectionLost", "Context", "Fail", "HumanTimeout",
     "NotFound", "NotJsonSafe", "Param", "Retry", "SdkError", "Skip", "SupervisorError", "Task", "TaskGroup",
-    "TriggerFailed", "ask_human", "current_context", "dag", "defer", "reschedule", "task",
+    "TestContext", "TriggerFailed", "ask_human", "current_context", "dag", "defer", "reschedule", "task",
 ]  # fmt: skip
 
 
 def __getattr__(name: str) -> object:
-    for home, names in _HOMES.items():
+    for home, names in _MODULES.items():
         if name in names:
             module = __import__(f"{__name__}.{home}", fromlist=[name])
             value = getattr(module, name)

@@ -1,8 +1,9 @@
-"""From the arguments of a stub call to the parameters of a function."""
+"""Binds the arguments of a task to the parameters of its function."""
 
 from __future__ import annotations
 
 from airflow_handoff_sdk.errors import BindingError
+from airflow_handoff_sdk.jsonsafe import revive
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -37,17 +38,15 @@ def _slow_parameters(function: Callable[..., Any]) -> tuple[list[str], dict[str,
 
 
 def folded(name: str) -> str:
-    """Return a name as languages compare it: lower case, no underscores."""
+    """Normalize a name for matching across languages: lower case, without underscores."""
     return name.replace("_", "").lower()
 
 
 def bind(function: Callable[..., Any], context: Context, given: dict[str, Any]) -> dict[str, Any]:
-    """Return the keyword arguments to call a function with.
+    """Return the keyword arguments for a function, converted to the annotations of its parameters.
 
-    Each value is converted to the annotation of its parameter.
-
-    :param given: values by the names the Dag uses.
-    :raises BindingError: where a value has no parameter, a parameter no value, or the types do not fit.
+    :param given: the values, by their names in the Dag.
+    :raises BindingError: if an argument is unexpected, missing or of the wrong type.
     """
     names, defaults, open_ended = parameters(function)
     by_fold = {folded(name): name for name in names}
@@ -64,8 +63,8 @@ def bind(function: Callable[..., Any], context: Context, given: dict[str, Any]) 
     missing = [name for name in names if name not in found and name not in defaults]
     if missing:
         raise BindingError(
-            f"{_label(function)} needs {missing} and the supervisor sent {sorted(given) or 'no arguments'}: "
-            "Airflow 3.3 has none for @task.stub; give the parameter a default, or pull an XCom"
+            f"{_label(function)} requires {missing}, got {sorted(given) or 'no arguments'}. "
+            "Airflow 3.3 passes no arguments to @task.stub: give the parameter a default, or pull an XCom."
         )
     return found
 
@@ -75,7 +74,7 @@ def _label(function: Callable[..., Any]) -> str:
 
 
 def _hints(function: Callable[..., Any], wanted: set[str]) -> dict[str, Any]:
-    """Return the annotations of some parameters; others may name what only a type checker imports."""
+    """Return the annotations of the wanted parameters. Others may use imports for type checking only."""
     function = getattr(function, "__func__", function)
     while hasattr(function, "__wrapped__"):
         function = function.__wrapped__
@@ -94,7 +93,7 @@ def _hints(function: Callable[..., Any], wanted: set[str]) -> dict[str, Any]:
     for name in wanted & set(texts):
         hint = texts[name]
         try:
-            # The author's own annotation, read as typing itself would.
+            # Evaluate the annotation as the typing module would.
             found[name] = eval(hint, function.__globals__) if isinstance(hint, str) else hint  # noqa: S307
         except Exception as error:
             raise BindingError(
@@ -121,20 +120,20 @@ def _converted(name: str, value: Any, hints: dict[str, Any]) -> Any:
     try:
         return convert(value, hints[name])
     except (TypeError, ValueError) as error:
-        raise BindingError(f"the argument {name!r}: {error}") from error
+        raise BindingError(f"invalid argument {name!r}: {error}") from error
 
 
 def result_of(context: Context, task_id: str) -> Any:
-    """Return the result of a task; of one that a Dag of this program expands, the list of all."""
+    """Return a task's result, or the list of all results for a mapped task of a native Dag."""
     mapped = context.dag is not None and context.dag.is_mapped(task_id)
     return context.xcom.pull_all(task_id) if mapped else context.xcom.pull(task_id)
 
 
 def bound_arguments(function: Callable[..., Any], context: Context) -> dict[str, Any]:
-    """Return the values of the call's arguments by name; those that are XComs are fetched.
+    """Return the task's arguments by name, and fetch those that are XComs.
 
-    A function without parameters is given what the call itself names as a value, and refuses it. XComs and
-    defaults are left out there: in ``double(values())`` they only say what comes first.
+    For a function without parameters, only explicit literals are returned, which then fail to bind. XComs and
+    defaults are omitted, because ``double(values())`` may only declare a dependency.
     """
     names, _, open_ended = parameters(function)
     takes = open_ended or bool(set(names) - set(_CONTEXT))
@@ -144,7 +143,7 @@ def bound_arguments(function: Callable[..., Any], context: Context) -> dict[str,
             if takes:
                 found[binding["name"]] = result_of(context, binding["task_id"])
         elif takes or not binding.get("from_default"):
-            found[binding["name"]] = binding.get("value")
+            found[binding["name"]] = revive(binding.get("value"))
     if context.dag is not None:
         found.update(context.dag.item_of(context))
     return found

@@ -1,8 +1,8 @@
-"""The channel to the supervisor, for one request at a time: other threads wait for their turn.
+"""The connection to the supervisor. It handles one request at a time, and other threads wait.
 
-A signal handler may raise between any two steps of a request, ``KeyboardInterrupt`` for one, and the task
-still has to report how it ended. So what was sent and received is counted inside of the same C call that
-sends and receives: Python runs no handler in the middle of one. Whoever comes next finishes the frame.
+A signal handler can raise an exception such as ``KeyboardInterrupt`` at any point in a request, and the task
+must still report its state. Progress is therefore recorded within the same C call that sends or receives,
+which Python never interrupts with a handler. The next request completes the interrupted frame.
 """
 
 from __future__ import annotations
@@ -22,19 +22,19 @@ if TYPE_CHECKING:
     Body = Dict[str, Any]
 
 
-#: A frame's length, its array of two or three, and the id.
+#: The frame's length, the array header and the request ID.
 _HEAD = Struct(">IBBI")
 _SIZE = Struct(">I").unpack_from
-#: Bytes that one call receives, as an argument for ``map``.
-_AT_ONCE = (1 << 16,)
-_MOST = 0xFFFFFFFF - 6
+#: The size of one ``recv`` call, as an argument for ``map``.
+_RECV_SIZE = (1 << 16,)
+_MAX_PAYLOAD = 0xFFFFFFFF - 6
 
 
 class Client:
-    """Asks the supervisor and matches its replies to the requests by their id.
+    """Sends requests to the supervisor and matches replies by ID.
 
-    :param sock: a connected stream socket; the client owns it.
-    :param carrier: a trace context that travels with every request.
+    :param sock: a connected stream socket, which the client owns.
+    :param carrier: a trace context that is sent with every request.
     """
 
     def __init__(self, sock: socket.socket, carrier: dict[str, str] | None = None) -> None:
@@ -43,19 +43,19 @@ class Client:
         self._forked = False
         if hasattr(os, "register_at_fork"):
             os.register_at_fork(after_in_child=lambda: setattr(self, "_forked", True))
-        # Reentrant, because such a lock knows who holds it.
-        self._turn: Any = threading.RLock()
-        #: The last request: its id, its frame, and how many bytes of that each call has sent.
-        self._asked: tuple[int, bytes, list[int]] = (0, b"", [])
-        #: What each call has received of the frames that were not taken yet.
+        # An RLock, because it records its owner.
+        self._lock: Any = threading.RLock()
+        #: The last request: its ID, its frame, and the number of bytes that each call sent.
+        self._last_request: tuple[int, bytes, list[int]] = (0, b"", [])
+        #: Received chunks that have not been consumed.
         self._inbox: list[bytes] = []
-        #: The id of the last frame that was taken; the first one, which nobody asked for, has 0.
-        self._taken = 0
+        #: The ID of the last consumed frame. The startup frame has ID 0.
+        self._last_reply_id = 0
 
     def read_startup(self) -> Body:
-        """Return the body of the first frame, which nobody asked for.
+        """Return the body of the first frame, which the supervisor sends without a request.
 
-        :raises WireError: where it is neither of a task nor of a Dag processor.
+        :raises WireError: if it is neither a startup message nor a parse request.
         """
         body = self._take()[1]
         if not isinstance(body, dict) or body.get("type") not in ("StartupDetails", "DagFileParseRequest"):
@@ -63,24 +63,23 @@ class Client:
         return body
 
     def request(self, body: Body) -> Body:
-        """Send a request and return the body of its reply, ``{}`` where the reply is empty.
+        """Send a request and return the body of the reply, or ``{}`` if it is empty.
 
-        :raises SupervisorError: where the supervisor refuses it.
-        :raises ConnectionLost: where the channel has ended, or this is a forked child of the task.
+        :raises SupervisorError: for an error response.
+        :raises ConnectionLost: if the connection is closed, or in a forked child of the task.
         :raises SdkError: in a signal handler that interrupted a request.
         """
         if self._forked:
             raise ConnectionLost(
-                "a forked process cannot use the channel of its parent; ask in the task process"
+                "a forked process cannot use its parent's connection; send requests from the task process"
             )
-        turn = self._turn
-        if turn._is_owned():
+        lock = self._lock
+        if lock._is_owned():
             raise SdkError(
-                f"{body.get('type')} was asked for by a signal handler in the middle of another request, "
-                "which cannot go on before the handler returns: raise in the handler, and ask where the "
-                "function catches it"
+                f"cannot send {body.get('type')} from a signal handler that interrupted another request: "
+                "raise an exception in the handler, and send the request after catching it"
             )
-        with turn:
+        with lock:
             reply = self._exchange(body)
         answer = reply[1]
         error = reply[2] if len(reply) > 2 else None
@@ -92,33 +91,33 @@ class Client:
         raise refusal(error or answer, body.get("type", "?"))
 
     def settle(self) -> None:
-        """Count this thread's last request as over, however it was interrupted."""
-        # Before version 3.10 Python may run a handler between the end of a request and the end of its turn.
-        if self._turn._is_owned():
-            self._turn.release()
+        """Release the lock if this thread's last request was interrupted."""
+        # Before Python 3.10, a signal handler can run just before a `with` block releases its lock.
+        if self._lock._is_owned():
+            self._lock.release()
 
     def close(self) -> None:
         """Close the channel."""
         self._sock.close()
 
     def _exchange(self, body: Body) -> list[Any]:
-        number = self._asked[0] + 1
+        number = self._last_request[0] + 1
         payload = packb(body) + packb(self.carrier) if self.carrier else packb(body)
-        if len(payload) > _MOST:
-            raise WireError(f"a request of {len(payload)} bytes, and {_MOST} is the most")
+        if len(payload) > _MAX_PAYLOAD:
+            raise WireError(f"a request of {len(payload)} bytes exceeds the limit of {_MAX_PAYLOAD}")
         frame = _HEAD.pack(len(payload) + 6, 0x93 if self.carrier else 0x92, 0xCE, number) + payload
         try:
-            # A supervisor that cannot get rid of a reply would not read the next request either.
-            if self._taken != number - 1:
+            # The supervisor does not read the next request while it is blocked on writing a reply.
+            if self._last_reply_id != number - 1:
                 self._finish()
-            self._asked = number, frame, []
+            self._last_request = number, frame, []
             return self._finish()
-        except WireError as error:  # what else comes cannot be understood either
+        except WireError as error:  # the rest of the stream cannot be parsed either
             raise ConnectionLost(str(error)) from error
 
     def _finish(self) -> list[Any]:
         """Send the rest of the last request, and return its reply."""
-        number, frame, sent = self._asked
+        number, frame, sent = self._last_request
         try:
             rest = frame[sum(sent) :] if sent else frame
             while rest:
@@ -142,21 +141,21 @@ class Client:
             raise WireError(f"expected [id, body, error], got {frame!r}")
         if not isinstance(frame[1], (dict, type(None))):
             raise WireError(f"expected a map or null as body, got {frame[1]!r}")
-        # In this order: a frame that is taken twice is passed over, one that is lost would be waited for.
-        self._taken = frame[0]
+        # The order matters: a frame that is read twice is ignored, but a lost one would block forever.
+        self._last_reply_id = frame[0]
         self._inbox[:] = (data[end:],) if len(data) > end else ()
         return frame
 
     def _received(self, size: int) -> bytes:
-        """Return what has come and was not taken, once it is this long."""
+        """Return the unconsumed data, once there are at least ``size`` bytes."""
         inbox = self._inbox
         if inbox:
             size -= sum(map(len, inbox))
         while size > 0:
             try:
-                inbox.extend(map(self._sock.recv, _AT_ONCE))
+                inbox.extend(map(self._sock.recv, _RECV_SIZE))
             except OSError as error:
-                raise ConnectionLost(f"the channel broke: {error}") from error
+                raise ConnectionLost(f"lost the connection to the supervisor: {error}") from error
             if not inbox[-1]:
                 raise ConnectionLost("the supervisor has closed the channel")
             size -= len(inbox[-1])

@@ -1,10 +1,10 @@
-"""What a task knows about itself, and what it can ask for."""
+"""The task context, which gives a task access to Airflow."""
 
 from __future__ import annotations
 
 from airflow_handoff_sdk import requests
 from airflow_handoff_sdk.errors import ApiServerError, NotFound, SdkError
-from airflow_handoff_sdk.jsonsafe import check, revive
+from airflow_handoff_sdk.jsonsafe import check, revive, serialize
 from airflow_handoff_sdk.replay import Replay
 
 TYPE_CHECKING = False
@@ -28,14 +28,14 @@ def current_context() -> Context:
     :raises SdkError: outside a task.
     """
     if not _current:
-        raise SdkError("there is no running task here: call this from a function that Airflow started")
+        raise SdkError("no task is running: call this from a task function, or use TestContext.run")
     return _current[-1]
 
 
 class Context:
     """The running task instance.
 
-    :param startup: the body of ``StartupDetails``; kept as :attr:`startup`.
+    :param startup: the body of ``StartupDetails``, available as :attr:`startup`.
     """
 
     def __init__(self, client: Client, startup: StartupDetails) -> None:
@@ -48,9 +48,9 @@ class Context:
         self.run_id: str = ti["run_id"]
         self.try_number: int = ti["try_number"]
         self.map_index: int = ti.get("map_index", -1)
-        #: Tries that the task has in all, the first one included.
+        #: The task instance's ``max_tries``.
         self.max_tries: int = server.get("max_tries", 0)
-        #: Whether a failure now would be tried again.
+        #: Whether the task is retried if this try fails.
         self.should_retry: bool = bool(server.get("should_retry"))
         self.reschedule_count: int = server.get("task_reschedule_count") or 0
         self.dag_run: Mapping[str, Any] = server["dag_run"]
@@ -60,8 +60,9 @@ class Context:
         if self.replay.asker is not None:
             self.next_method, self.next_kwargs = self.replay.asker
         self.map_index_label: str | None = None
-        #: The Dag, where this program defines it.
+        #: The Dag, if this program defines it.
         self.dag: Any = None
+        self._skipped: set[str] = set()
         self.xcom = XComs(self)
         self.variables = Variables(self)
         self.assets = Assets(self)
@@ -73,30 +74,30 @@ class Context:
 
     @property
     def params(self) -> Body:
-        """The params of a Dag that this program defines, as the run was triggered with them."""
+        """The params of a native Dag: the values that the run was triggered with, or the defaults."""
         defaults = {} if self.dag is None else self.dag.defaults()
         return {**defaults, **{name: value for name, value in self.conf.items() if name in defaults}}
 
     def follow(self, *task_ids: str) -> None:
-        """Let only these run of the tasks right behind this one, in a Dag that this program defines."""
+        """Skip the direct downstream tasks in a native Dag, except these, their descendants and teardowns."""
         if self.dag is None:
-            raise SdkError("another program defines this Dag: use skip_downstream")
-        left_out = self.dag.left_out(self.task_id, task_ids)
-        if left_out:
-            self.skip_downstream(left_out)
+            raise SdkError("this program does not define the Dag; use skip_downstream")
+        skipped = self.dag.not_followed(self.task_id, task_ids)
+        if skipped:
+            self.skip_downstream(skipped)
 
     @property
     def logical_date(self) -> datetime | None:
-        """The run's logical date; ``None`` where it has none."""
+        """The run's logical date, or ``None``."""
         return self.dag_run.get("logical_date")
 
     @property
     def state(self) -> TaskStore:
-        """Values that outlive a try of this task instance."""
+        """The state store, whose values persist across the tries of this task instance."""
         return TaskStore(self)
 
     def asset_state(self, *, name: str | None = None, uri: str | None = None) -> AssetStore:
-        """Return the values kept with an asset, which is given by name or by URI."""
+        """Return the state store of an asset, identified by name or URI."""
         return AssetStore(self, name, uri)
 
     def request(self, body: Body) -> Body:
@@ -106,35 +107,44 @@ class Context:
     def connection(self, conn_id: str) -> Connection:
         """Return a connection.
 
-        :raises NotFound: where there is none of that id.
+        :raises NotFound: if it does not exist.
         """
         return Connection(self.request(requests.GetConnection(conn_id=conn_id)))
 
     def mask_secret(self, value: Any) -> None:
-        """Have a value hidden in the task log from now on."""
+        """Mask a value in the rest of the task log."""
         self.request(requests.MaskSecret(value=value))
 
     def set_map_index_label(self, label: str) -> None:
-        """Name this mapped instance in Airflow's pages."""
+        """Set the label of this mapped task instance in the Airflow UI."""
         self.request(requests.SetRenderedMapIndex(rendered_map_index=label))
         self.map_index_label = label
 
     def set_run_note(self, note: str) -> None:
-        """Write the note of this Dag run, such as "approved by ada"; an empty one removes it.
+        """Set the note of this Dag run, or remove it if ``note`` is empty.
 
-        :raises SupervisorError: where Airflow is older than 3.4.
+        :raises SupervisorError: before Airflow 3.4.
         """
         self.request(requests.UpdateDagRunNote(ti_id=self.ti_id, note=note))
 
     def skip_downstream(self, tasks: Sequence[str | tuple[str, int]]) -> None:
-        """Skip downstream tasks, each given as an id or as ``(id, map_index)``."""
+        """Skip downstream tasks, given as IDs or as ``(id, map_index)``.
+
+        In a native Dag, direct downstream tasks that are given as IDs stay skipped if they are cleared.
+        """
+        tasks = list(tasks)
+        if self.dag is not None:
+            # The scheduler checks this XCom when a downstream task is cleared.
+            self._skipped.update(task for task in tasks if isinstance(task, str))
+            followed = [task for task in self.dag.behind(self.task_id) if task not in self._skipped]
+            self.xcom.push("skipmixin_key", {"skipped": sorted(self._skipped), "followed": followed})
         self.request(
             requests.SkipDownstreamTasks(tasks=[t if isinstance(t, str) else list(t) for t in tasks])
         )
 
 
 class Connection:
-    """A connection; :attr:`extra` is its text, :meth:`extra_json` what that text says."""
+    """An Airflow connection. :attr:`extra` is a string, which :meth:`extra_json` parses."""
 
     def __init__(self, body: Body) -> None:
         self.conn_id: str = body["conn_id"]
@@ -147,7 +157,7 @@ class Connection:
         self.extra: str | None = body.get("extra")
 
     def extra_json(self) -> Body:
-        """Return the extra field, read as JSON; ``{}`` where it is empty."""
+        """Parse the extra field as JSON. An empty field yields ``{}``."""
         import json
 
         return json.loads(self.extra) if self.extra else {}
@@ -157,7 +167,7 @@ class Connection:
 
 
 class XComs:
-    """Values that tasks hand to each other."""
+    """Access to XComs."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -181,10 +191,10 @@ class XComs:
         include_prior_dates: bool = False,
         default: Any = None,
     ) -> Any:
-        """Return a value, ``default`` where there is none.
+        """Return an XCom, or ``default`` if it does not exist.
 
-        :param task_id: this task where it is left out.
-        :param map_index: the instance of a mapped task; :meth:`pull_all` reads them all.
+        :param task_id: defaults to this task.
+        :param map_index: selects an instance of a mapped task. :meth:`pull_all` reads all instances.
         """
         reply = self._context.request(
             requests.GetXCom(
@@ -205,7 +215,7 @@ class XComs:
         dag_id: str | None = None,
         run_id: str | None = None,
     ) -> list[Any]:
-        """Return the values of every instance of a mapped task, in their order."""
+        """Return the XComs of all instances of a mapped task, ordered by map index."""
         where = self._where(task_id, dag_id, run_id)
         reply = self._context.request(
             requests.GetXComSequenceSlice(key=key, start=None, stop=None, step=None, **where)
@@ -213,31 +223,30 @@ class XComs:
         return [revive(item) for item in reply["root"]]
 
     def push(self, key: str, value: Any) -> None:
-        """Keep a JSON value under a key of this task.
+        """Store a value as an XCom of this task.
 
-        :raises NotJsonSafe: where it is not JSON.
+        :raises NotJsonSafe: if the value cannot be serialized.
         """
-        self._set(key, check(value))
+        self._set(key, serialize(value))
 
     def push_result(self, value: Any) -> None:
-        """Keep what the function returned, with the length that downstream tasks expand over."""
-        check(value)
-        length = (
-            len(value) if self._context.map_index < 0 and isinstance(value, (list, tuple, dict)) else None
-        )
+        """Store the task's return value, with the length that Airflow needs to expand over it."""
+        value = serialize(value)
+        mappable = isinstance(value, list) or (isinstance(value, dict) and "__classname__" not in value)
+        length = len(value) if mappable and self._context.map_index < 0 else None
         if length is None:
             return self._set("return_value", value)
         try:
             return self._set("return_value", value, mapped_length=length)
         except ApiServerError as error:
-            # Longer than [core] max_map_length. That is fatal only where somebody expands over it, and the
-            # wire does not say whether anybody does.
+            # Airflow denies a length above [core] max_map_length. That matters only if a task expands over
+            # the value, which the protocol does not reveal, so the value is stored without a length.
             if "unmappable_return_value_length" not in str(error.detail):
                 raise
         self._set("return_value", value)
 
     def delete(self, key: str) -> None:
-        """Remove a value of this task."""
+        """Delete an XCom of this task."""
         where = self._where(None, None, None)
         self._context.request(requests.DeleteXCom(key=key, map_index=self._context.map_index, **where))
 
@@ -255,9 +264,9 @@ class Variables:
         self._context = context
 
     def get(self, key: str, default: Any = UNSET, *, deserialize_json: bool = False) -> Any:
-        """Return a variable, as text or read as JSON.
+        """Return a variable as a string, or parsed as JSON.
 
-        :raises NotFound: where there is none and no default is given.
+        :raises NotFound: if it does not exist and there is no default.
         """
         try:
             value = self._context.request(requests.GetVariable(key=key)).get("value")
@@ -274,13 +283,13 @@ class Variables:
     def set(
         self, key: str, value: Any, *, description: str | None = None, serialize_json: bool = False
     ) -> None:
-        """Write a variable; anything but text needs ``serialize_json``."""
+        """Set a variable. Values other than strings require ``serialize_json``."""
         if serialize_json:
             import json
 
             value = json.dumps(value)
         elif not isinstance(value, str):
-            raise TypeError(f"a variable is text, not {type(value).__name__}; pass serialize_json=True")
+            raise TypeError(f"expected a string, got {type(value).__name__}; pass serialize_json=True")
         self._context.request(requests.PutVariable(key=key, value=value, description=description))
 
     def delete(self, key: str) -> None:
@@ -300,20 +309,20 @@ class Variables:
 
 
 class TaskStore:
-    """Values that outlive a try of this task instance."""
+    """Values that persist across the tries of this task instance."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
 
     def get(self, key: str, default: Any = None) -> Any:
-        """Return a value, ``default`` where there is none."""
+        """Return a value, or ``default`` if it does not exist."""
         body = requests.GetTaskStateStore(ti_id=self._context.ti_id, key=key)
         return _stored(self._context, body, default)
 
     def set(self, key: str, value: Any, *, expires: datetime | Duration | None = None) -> None:
-        """Keep a JSON value.
+        """Store a JSON-compatible value.
 
-        :param expires: an aware moment, or seconds or a ``timedelta`` from now; without it, never.
+        :param expires: an aware datetime, or a delay in seconds or as a ``timedelta``. Defaults to never.
         """
         body = requests.SetTaskStateStore(
             ti_id=self._context.ti_id, key=key, value=check(value), expires_at=_expiry(expires)
@@ -330,7 +339,7 @@ class TaskStore:
 
 
 class AssetStore:
-    """Values kept with an asset that the task declares as inlet or outlet."""
+    """The state of an asset that the task declares as an inlet or outlet."""
 
     def __init__(self, context: Context, name: str | None, uri: str | None) -> None:
         self._context = context
@@ -342,11 +351,11 @@ class AssetStore:
         return build(**self._which, **fields)  # type: ignore[no-any-return]
 
     def get(self, key: str, default: Any = None) -> Any:
-        """Return a value, ``default`` where there is none."""
+        """Return a value, or ``default`` if it does not exist."""
         return _stored(self._context, self._body("Get", key=key), default)
 
     def set(self, key: str, value: Any) -> None:
-        """Keep a JSON value."""
+        """Store a JSON-compatible value."""
         self._context.request(self._body("Set", key=key, value=check(value)))
 
     def delete(self, key: str) -> None:
@@ -359,18 +368,18 @@ class AssetStore:
 
 
 class Assets:
-    """Asset events: those this task makes, and those that happened."""
+    """Emits and reads asset events."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        #: ``task_outlets`` and ``outlet_events`` of the message that ends the task.
+        #: The ``task_outlets`` and ``outlet_events`` of the success message.
         self.outlets: list[Body] = []
         self.outlet_events: list[Body] = []
 
     def get(self, *, name: str | None = None, uri: str | None = None) -> AssetResult:
-        """Return an asset as Airflow knows it.
+        """Look up an asset.
 
-        :raises NotFound: where it does not.
+        :raises NotFound: if it does not exist.
         """
         which = _by_name_or_uri(name, uri)
         build = requests.GetAssetByName if name is not None else requests.GetAssetByUri
@@ -385,15 +394,13 @@ class Assets:
         partition_key: str | None = None,
         alias: str | None = None,
     ) -> None:
-        """Record an event of an asset; it is made when the task succeeds.
+        """Record an asset event, which Airflow creates when the task succeeds.
 
-        The asset is looked up first: an event under a URI that differs by one character would be lost
-        without a word.
+        The asset is looked up first, because Airflow silently drops events of unknown assets.
 
-        :param partition_key: Airflow 3.3 leaves it out of events through an alias: those have the partition
-            of the run.
-        :param alias: record it through this alias, which the task declares as an outlet.
-        :raises NotFound: where Airflow does not know the asset.
+        :param partition_key: Airflow 3.3 ignores it if ``alias`` is set, and uses the run's partition.
+        :param alias: an asset alias that the task declares as an outlet.
+        :raises NotFound: if the asset does not exist.
         """
         asset = self.get(name=name, uri=uri)
         key = {"name": asset["name"], "uri": asset["uri"]}
@@ -441,7 +448,7 @@ def _by_name_or_uri(name: str | None, uri: str | None) -> dict[str, str]:
         return {"name": name}
     if uri is not None and name is None:
         return {"uri": uri}
-    raise TypeError("give an asset by name= or by uri=, one of them")
+    raise TypeError("specify the asset with exactly one of name= and uri=")
 
 
 def _stored(context: Context, body: Body, default: Any) -> Any:

@@ -1,4 +1,4 @@
-"""JSON values as the types a function's annotations ask for."""
+"""Converts values to the types that a function's annotations specify."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ Any = typing.Any
 
 
 def convert(value: Any, hint: Any) -> Any:
-    """Return ``value`` as ``hint``.
+    """Convert ``value`` to the type ``hint``.
 
-    Known are the JSON types, ``Optional``, ``Union``, ``Literal``, lists, tuples, sets, mappings, datetimes,
-    dates, times, timedeltas (seconds, or ISO 8601 text), ``Decimal``, ``UUID``, ``Path``, enums, dataclasses
-    and typed dicts. Any other annotation leaves the value as it is.
+    This supports the JSON types, ``Optional``, ``Union``, ``Literal``, lists, tuples, sets, mappings,
+    datetimes, dates, times, timedeltas (seconds or ISO 8601), ``Decimal``, ``UUID``, ``Path``, enums,
+    dataclasses and typed dicts. Any other annotation leaves the value unchanged.
 
-    :raises TypeError: where the value is of another type.
-    :raises ValueError: where it is of the right type and cannot be read.
+    :raises TypeError: if the value has the wrong type.
+    :raises ValueError: if it has the right type but cannot be parsed.
     """
     if hint is Any or isinstance(hint, (str, typing.TypeVar)):
         return value
@@ -37,27 +37,39 @@ def convert(value: Any, hint: Any) -> Any:
         return _number(value, hint)
     reader = _READERS.get(hint)
     if reader is not None:
-        return value if isinstance(value, hint) else reader(value)
+        loses_time = hint is datetime.date and isinstance(value, datetime.datetime)
+        return value if isinstance(value, hint) and not loses_time else reader(value)
     return _class(value, hint)
 
 
+def _field(name: str, value: Any, hint: Any) -> Any:
+    try:
+        return convert(value, hint)
+    except TypeError as error:
+        raise TypeError(f"{name}: {error}") from error
+    except ValueError as error:
+        raise ValueError(f"{name}: {error}") from error
+
+
 def _expect(value: Any, kind: type) -> Any:
+    if kind is list and isinstance(value, (tuple, set, frozenset)):
+        return list(value)
     if not isinstance(value, kind):
         raise TypeError(f"expected {kind.__name__}, got {type(value).__name__} {value!r}")
     return value
 
 
 def _number(value: Any, kind: type) -> Any:
-    if isinstance(value, bool) or not isinstance(value, (int, float)):
+    if isinstance(value, bool) or not isinstance(value, (int, float, decimal.Decimal)):
         raise TypeError(f"expected {kind.__name__}, got {type(value).__name__} {value!r}")
     if kind is int and value != int(value):
-        raise TypeError(f"expected int, got float {value!r}")
+        raise TypeError(f"expected int, got {type(value).__name__} {value!r}")
     return kind(value)
 
 
-def _moment(value: Any) -> datetime.datetime:
+def _timestamp(value: Any) -> datetime.datetime:
     text = _expect(value, str)
-    # fromisoformat reads the Z only from Python 3.11 on.
+    # Before Python 3.11, fromisoformat does not accept "Z".
     return datetime.datetime.fromisoformat(text[:-1] + "+00:00" if text.endswith("Z") else text)
 
 
@@ -82,7 +94,7 @@ def _decimal(value: Any) -> decimal.Decimal:
 
 
 _READERS: dict[type, typing.Callable[[Any], Any]] = {
-    datetime.datetime: _moment,
+    datetime.datetime: _timestamp,
     datetime.date: lambda value: datetime.date.fromisoformat(_expect(value, str)),
     datetime.time: lambda value: datetime.time.fromisoformat(_expect(value, str)),
     datetime.timedelta: lambda value: _duration(value),
@@ -149,8 +161,8 @@ def _class(value: Any, hint: type) -> Any:
         unknown = sorted(set(value) - set(fields))
         if unknown:
             raise TypeError(f"{hint.__name__} has no field {unknown[0]!r}")
-        return hint(**{key: convert(item, hints[key]) for key, item in value.items()})
+        return hint(**{key: _field(key, item, hints[key]) for key, item in value.items()})
     if hasattr(hint, "__total__") and isinstance(value, dict):
         hints = typing.get_type_hints(hint)
-        return {key: convert(item, hints.get(key, Any)) for key, item in value.items()}
+        return {key: _field(key, item, hints.get(key, Any)) for key, item in value.items()}
     return value

@@ -1,4 +1,4 @@
-"""Whole Dags: ``dag`` and ``task`` look like Airflow's own, and no Airflow is needed to write or run them."""
+"""Native Dags. ``dag`` and ``task`` resemble Airflow's decorators, but do not require Airflow."""
 
 from __future__ import annotations
 
@@ -22,38 +22,38 @@ if TYPE_CHECKING:
     Function = Callable[..., Any]
 
 _HERE = os.path.dirname(__file__)
-#: What is expected of each kind of option.
+#: The description and accepted types of each kind of option.
 _KINDS: dict[str, tuple[str, Any]] = {
-    "text": ("a text", str),
-    "texts": ("a list of texts", (list, tuple, set)),
+    "text": ("a string", str),
+    "texts": ("a list of strings", (list, tuple, set)),
     "flag": ("True or False", bool),
-    "count": ("a whole number", int),
+    "count": ("an integer", int),
     "number": ("a number", (int, float)),
     "duration": ("a timedelta, or a number of seconds", (datetime.timedelta, int, float)),
     "moment": ("a date such as 2026-12-24 or 2026-12-24T09:00:00Z", datetime.datetime),
     "assets": ("a list of assets", (list, tuple)),
 }
 _TASK = {**options.TASK, "inlets": ("inlets", "assets"), "outlets": ("outlets", "assets")}
-#: The Dag whose function runs, and the groups that are open in it.
+#: The stack of Dags that are being defined.
 _open: list[Plan] = []
 
 
 class Asset:
-    """Data that tasks read and update, by its name or URI."""
+    """An asset, identified by its name or URI."""
 
     def __init__(self, name: str) -> None:
         self.name = name
 
 
 class Param:
-    """What a run may be triggered with: a default, and the JSON schema that a value has to fit."""
+    """A Dag param with a default value and a JSON schema."""
 
     def __init__(self, default: Any = None, description: str | None = None, **schema: Any) -> None:
         self.default, self.description, self.schema = default, description, schema
 
 
 class Node:
-    """A task in a Dag. Given to another task it stands for its result; ``a >> b`` orders two."""
+    """A task in a Dag. As an argument it represents its result, and ``a >> b`` adds a dependency."""
 
     def __init__(self, plan: Plan, task_id: str, settings: Body) -> None:
         self.plan, self.task_id, self.settings = plan, task_id, settings
@@ -73,21 +73,21 @@ class Node:
         return self
 
     def behind(self, other: Node) -> None:
-        """Run behind another task."""
+        """Add an upstream task."""
         if other.plan is not self.plan:
-            raise SdkError(f"{other.task_id} is a task of another Dag")
+            raise SdkError(f"{other.task_id} belongs to another Dag")
         if other.task_id not in self.upstream:
             self.upstream.append(other.task_id)
 
     def as_setup(self) -> Node:
-        """Prepare something for the tasks behind: it is cleared with them."""
+        """Mark this as a setup task, which is cleared together with its downstream tasks."""
         self.role = {"is_setup": True}
         return self
 
     def as_teardown(
         self, *, setups: Node | Sequence[Node] = (), on_failure_fail_dagrun: bool | None = None
     ) -> Node:
-        """Clean up after setup tasks, whatever became of the tasks in between."""
+        """Mark this as the teardown of the setup tasks. It runs even if the tasks in between fail."""
         self.role = {"is_teardown": True, "trigger_rule": "all_done_setup_success"}
         if on_failure_fail_dagrun is not None:
             self.role["on_failure_fail_dagrun"] = on_failure_fail_dagrun
@@ -96,7 +96,7 @@ class Node:
         return self
 
     def bind(self, name: str, value: Any) -> None:
-        """Take an argument; the result of another task puts this one behind it."""
+        """Add an argument. If the value is a task, it becomes an upstream task."""
         if isinstance(value, (Node, NativeTask)):
             [node] = _nodes(value)
             self.behind(node)
@@ -106,7 +106,7 @@ class Node:
 
 
 class TaskGroup:
-    """Tasks that Airflow shows as one: ``with TaskGroup("checks"):``."""
+    """A task group: ``with TaskGroup("checks"):``."""
 
     def __init__(self, group_id: str) -> None:
         self.group_id = group_id
@@ -123,7 +123,7 @@ class TaskGroup:
 
 
 class NativeTask:
-    """A function that makes a task of its Dag whenever it is called in it."""
+    """A decorated function. Each call adds a task to the Dag that is being defined."""
 
     def __init__(self, function: Function, task_id: str | None, retry_policy: Any, settings: Body) -> None:
         functools.update_wrapper(self, function)
@@ -132,7 +132,7 @@ class NativeTask:
         self.settings, self.given = settings, {}  # type: Body, Body
 
     def __call__(self, *args: Any, **kwargs: Any) -> Node:
-        """Add a task to the Dag whose function runs."""
+        """Add a task to the Dag that is being defined."""
         return self._called(args, {**self.given, **kwargs}, {})
 
     def _called(self, args: Any, kwargs: Body, lists: Body) -> Node:
@@ -156,7 +156,7 @@ class NativeTask:
             if isinstance(items, Node):
                 node.behind(items)
             elif not isinstance(items, (list, tuple, dict)):
-                raise SdkError(f"{name}: a list was expected to expand over")
+                raise SdkError(f"{name}: expected a list to expand over")
             node.expanded[name] = items if isinstance(items, Node) else _json(name, items)
         plan.nodes[node.task_id] = node
         REGISTRY[plan.dag_id, node.task_id] = Task(
@@ -165,7 +165,7 @@ class NativeTask:
         return node
 
     def partial(self, **kwargs: Any) -> NativeTask:
-        """Give the arguments that are the same for all instances of a mapped task."""
+        """Set the arguments that all instances of a mapped task share."""
         made = NativeTask(self.function, self.task_id, self.retry_policy, self.settings)
         made.given = {**self.given, **kwargs}
         return made
@@ -178,23 +178,23 @@ class NativeTask:
         return made
 
     def expand(self, **kwargs: Any) -> Node:
-        """Make an instance for each item of a list; of several lists, for each combination."""
+        """Map the task over a list, or over the cross product of several lists."""
         if not kwargs:
-            raise SdkError("a list was expected to expand over")
+            raise SdkError("expected a list to expand over")
         return self._called((), self.given, kwargs)
 
 
 def task(dag_id: Any = None, task_id: str | None = None, *, retry_policy: Any = None, **settings: Any) -> Any:
-    """Make a task of a function: ``@task`` in one with :func:`dag`, ``@task("dag", "task")`` elsewhere.
+    """Define a task: use ``@task`` for a native Dag, and ``@task("dag", "task")`` to implement a stub.
 
-    :param dag_id: of a Dag that is written in Python for Airflow, or by another program.
-    :param task_id: the function's name where it is left out.
+    :param dag_id: the ID of a Dag that is defined outside this program.
+    :param task_id: defaults to the function's name.
     :param retry_policy: see :class:`~airflow_handoff_sdk.Task`.
-    :param settings: for a Dag that is written here; see :mod:`airflow_handoff_sdk.options`.
+    :param settings: task options for a native Dag; see :mod:`airflow_handoff_sdk.options`.
     """
     if isinstance(dag_id, str):
         if settings:
-            raise TypeError(f"{sorted(settings)} belong to the Dag, which is written elsewhere")
+            raise TypeError(f"{sorted(settings)} must be set in the file that defines the Dag")
         return tasks.task(dag_id, task_id, retry_policy=retry_policy)
     settings = _checked(settings, _TASK)
     if dag_id is None:
@@ -211,18 +211,16 @@ def dag(
     params: Body | None = None,
     **settings: Any,
 ) -> Any:
-    """Make a Dag of a function that calls its tasks; calling the function registers the Dag.
+    """Define a native Dag from a function that calls its tasks. Calling the function registers the Dag.
 
-    :param schedule: a cron expression, a preset, a timedelta, or one or several assets.
+    :param schedule: a cron expression, a preset, a timedelta, or one or more assets.
     :param settings: see :mod:`airflow_handoff_sdk.options`.
     """
     settings = _checked(settings, options.DAG)
     if not isinstance(schedule, (str, datetime.timedelta, Asset, list, tuple, type(None))):
-        raise TypeError(
-            f"schedule: a cron expression, a timedelta or assets were expected, and {schedule!r} came"
-        )
+        raise TypeError(f"schedule: expected a cron expression, a timedelta or assets, got {schedule!r}")
     if isinstance(schedule, str) and len(schedule.split()) not in (5, 6, 7):
-        _one_of(stored.presets(), schedule, f'schedule: "{schedule}" is no cron expression, and')
+        _one_of(stored.presets(), schedule, f'invalid schedule "{schedule}": expected a cron expression or')
 
     def decorate(function: Function) -> Callable[[], Plan]:
         @functools.wraps(function)
@@ -235,7 +233,7 @@ def dag(
                 _open.pop()
             plan.check()
             if plan.dag_id in DAGS:
-                raise SdkError(f"two Dags are called {plan.dag_id}")
+                raise SdkError(f"duplicate Dag ID {plan.dag_id}")
             DAGS[plan.dag_id] = plan
             return plan
 
@@ -255,21 +253,21 @@ class Plan:
         self.group, self.groups = "", []  # type: str, list[str]
 
     def free_id(self, task_id: str) -> str:
-        """Return the id of the next task of a function: it is counted from the second on, as in Airflow."""
+        """Return an unused task ID. As in Airflow, repeated calls get a numeric suffix."""
         whole, count = _check_id(self.group + task_id), 0
         while (whole if not count else f"{whole}__{count}") in self.nodes:
             count += 1
         return whole if not count else f"{whole}__{count}"
 
     def check(self) -> None:
-        """Refuse tasks that could never begin, or not be told apart."""
+        """Raise an error for dependency cycles and for conflicts between task and group IDs."""
         for both in self.nodes.keys() & set(self.groups):
-            raise SdkError(f"a task and a group are called {both}")
+            raise SdkError(f"a task and a task group have the same ID {both}")
         left = dict.fromkeys(self.nodes)
         while free := next((each for each in left if not left.keys() & self.nodes[each].upstream), None):
             del left[free]
         if left:
-            raise SdkError(f"each of these tasks waits for another one: {', '.join(left)}")
+            raise SdkError(f"a dependency cycle blocks these tasks: {', '.join(left)}")
 
     # -- while a task runs
 
@@ -278,11 +276,11 @@ class Plan:
         return {name: param.default for name, param in self.params.items()}
 
     def is_mapped(self, task_id: str) -> bool:
-        """Return whether a task has an instance for each item of a list."""
+        """Return whether a task is mapped."""
         return task_id in self.nodes and bool(self.nodes[task_id].expanded)
 
     def item_of(self, context: Context) -> Body:
-        """Return what differs between the instances of a mapped task; the last list changes fastest."""
+        """Return the mapped arguments of the current instance. The last list varies fastest."""
         found, index = {}, context.map_index
         node = self.nodes.get(context.task_id)
         for name, items in reversed(node.expanded.items() if node else ()):
@@ -297,15 +295,15 @@ class Plan:
         return [asset["__var"]["name"] for asset in self.nodes[task_id].settings.get("outlets", ())]
 
     def behind(self, task_id: str) -> list[str]:
-        """Return the tasks right behind one."""
+        """Return the direct downstream tasks."""
         return [node.task_id for node in self.nodes.values() if task_id in node.upstream]
 
-    def left_out(self, task_id: str, chosen: Sequence[str]) -> list[str]:
-        """Return those behind a task that its choice leaves out; a chosen one may lead to others of them."""
+    def not_followed(self, task_id: str, chosen: Sequence[str]) -> list[str]:
+        """Return the direct downstream tasks other than the chosen ones, their descendants and teardowns."""
         known = self.behind(task_id)
-        strangers = set(chosen) - set(known)
-        if strangers:
-            raise SdkError(f"{sorted(strangers)} were chosen, and behind {task_id} come {known}")
+        unknown = sorted(set(chosen) - set(known))
+        if unknown:
+            raise SdkError(f"cannot follow {unknown}: the direct downstream tasks of {task_id} are {known}")
         reached, waiting = set(), list(chosen)  # type: set[str], list[str]
         while waiting:
             each = waiting.pop()
@@ -368,7 +366,7 @@ class Plan:
         return stored.cron(self.schedule, self.timezone)
 
     def _dependencies(self) -> Iterator[Body]:
-        """Yield what Airflow's graph of assets and Dags shows."""
+        """Yield the edges of Airflow's asset graph."""
         edges = [("asset", self.dag_id, asset.name) for asset in self._assets()]
         edges += [(self.dag_id, "asset", name) for task_id in self.nodes for name in self.outlets_of(task_id)]
         for source, target, name in edges:
@@ -376,17 +374,17 @@ class Plan:
 
 
 def parsed(file: str, relative: str) -> Body:
-    """Return what a Dag processor is told of the Dags in this process."""
-    # A coordinator says which queue leads to it.
+    """Return the parsing result for all Dags in this process."""
+    # The coordinator passes the queue that is routed to it.
     queue = os.environ.get("AIRFLOW_HANDOFF_QUEUE", "python")
     dags = [{"data": plan.serialized(file, relative, queue)} for plan in DAGS.values()]
     return {"type": "DagFileParsingResult", "fileloc": file, "serialized_dags": dags}
 
 
 def answer(request: Body, problem: BaseException | None) -> Body:
-    """Answer a Dag processor.
+    """Reply to the Dag processor.
 
-    :param problem: why the file could not be loaded: the author reads it on Airflow's page, with its place.
+    :param problem: the error from loading the file, which the Airflow UI shows as an import error.
     """
     file = request["file"]
     relative = os.path.relpath(file, request["bundle_path"])
@@ -399,27 +397,27 @@ def answer(request: Body, problem: BaseException | None) -> Body:
 
         trace = error.__traceback__
         while trace and trace.tb_next and trace.tb_frame.f_code.co_filename.startswith(_HERE):
-            trace = trace.tb_next  # what the author wrote comes first
-        told = "".join(traceback.format_exception(type(error), error, trace))
+            trace = trace.tb_next  # start the traceback in the user's code
+        message = "".join(traceback.format_exception(type(error), error, trace))
         return {
             "type": "DagFileParsingResult", "fileloc": file, "serialized_dags": [],
-            "import_errors": {relative: told},
+            "import_errors": {relative: message},
         }  # fmt: skip
 
 
 def _plan() -> Plan:
     if not _open:
-        raise SdkError("call tasks in a function with @dag; elsewhere name the Dag: @task(dag_id, task_id)")
+        raise SdkError("tasks must be called in a @dag function; for a stub, use @task(dag_id, task_id)")
     return _open[-1]
 
 
 def _nodes(value: Any) -> Sequence[Node]:
-    """Return tasks of a Dag as a list; a function is one only where it is called."""
+    """Return one or more tasks as a list."""
     found = value if isinstance(value, (list, tuple)) else [value]
     for each in found:
         if not isinstance(each, Node):
             name = getattr(each, "task_id", repr(each))
-            raise SdkError(f"{name} is no task of the Dag: where it is a function, call it")
+            raise SdkError(f"{name} is not a task of the Dag; if it is a task function, call it")
     return found
 
 
@@ -437,43 +435,46 @@ def _checked(settings: Body, known: dict[str, tuple[str, str]]) -> Body:
             import difflib
 
             near = difflib.get_close_matches(name, known, 1)
-            raise TypeError(f"there is no option {name!r}{f': is it {near[0]}?' if near else ''}")
+            raise TypeError(f"unknown option {name!r}{f'; did you mean {near[0]}?' if near else ''}")
         key, kind = known[name]
-        if kind == "moment" and isinstance(value, str):
-            try:
-                value = datetime.datetime.fromisoformat(value.replace("Z", "+00:00"))
-            except ValueError:
-                pass  # told below
-        expected, types = _KINDS[kind]
-        if value is None:
-            continue
-        if not isinstance(value, types):
-            raise TypeError(f"{name}: {expected} was expected, and {value!r} came")
-        if kind == "moment":
-            value = value.replace(tzinfo=value.tzinfo or datetime.timezone.utc).timestamp()
-        elif isinstance(value, datetime.timedelta):
-            value = value.total_seconds()
-        elif kind == "assets":
-            value = [stored.asset(getattr(asset, "name", asset)) for asset in value]
-        elif name == "trigger_rule":
-            _one_of(stored.rules(), value, f'trigger_rule: "{value}" is')
-        found[key] = list(value) if kind == "texts" else value
+        if value is not None:
+            found[key] = _option(name, kind, value)
     return found
 
 
-def _one_of(known: Sequence[str], value: str, said: str) -> None:
+def _option(name: str, kind: str, value: Any) -> Any:
+    if kind == "moment" and isinstance(value, str):
+        try:
+            value = datetime.datetime.fromisoformat(value.replace("Z", "+00:00"))
+        except ValueError:
+            pass  # reported below
+    expected, types = _KINDS[kind]
+    if not isinstance(value, types):
+        raise TypeError(f"{name}: expected {expected}, got {value!r}")
+    if kind == "moment":
+        return value.replace(tzinfo=value.tzinfo or datetime.timezone.utc).timestamp()
+    if isinstance(value, datetime.timedelta):
+        return value.total_seconds()
+    if kind == "assets":
+        return [stored.asset(getattr(asset, "name", asset)) for asset in value]
+    if name == "trigger_rule":
+        _one_of(stored.rules(), value, f'invalid trigger_rule "{value}": expected')
+    return list(value) if kind == "texts" else value
+
+
+def _one_of(known: Sequence[str], value: str, prefix: str) -> None:
     if value not in known:
-        raise SdkError(f"{said} none of {', '.join(known)}")
+        raise SdkError(f"{prefix} one of {', '.join(known)}")
 
 
 def _check_id(name: str) -> str:
     if not name or not all(each.isalnum() or each in "_.-" for each in name):
-        raise SdkError(f'"{name}": an id has letters, digits, dashes, dots and underscores')
+        raise SdkError(f'invalid ID "{name}": use only letters, digits, dashes, dots and underscores')
     return name
 
 
 def _partial(option: tuple[str, Any]) -> tuple[str, Any]:
-    """Return an option as a mapped task has it: by the name and with the type of its argument."""
+    """Convert an option for ``partial_kwargs``, which uses the operator's argument names and types."""
     name, value = option
     if name in ("execution_timeout", "retry_delay", "max_retry_delay"):
         return name, {"__type": "timedelta", "__var": value}
@@ -481,7 +482,7 @@ def _partial(option: tuple[str, Any]) -> tuple[str, Any]:
 
 
 def _encoded(value: Any) -> Any:
-    """Return a value as Airflow serializes one: every mapping says what it is."""
+    """Convert a value to Airflow's Dag serialization format, in which every dict is tagged."""
     if isinstance(value, Node):
         return stored.result(value.task_id)
     if isinstance(value, dict):
@@ -490,7 +491,7 @@ def _encoded(value: Any) -> Any:
 
 
 def branch(function: Any = None, **settings: Any) -> Any:
-    """Make a task that chooses: it returns the id, or the ids, of those right behind it that run."""
+    """Define a branching task, which returns the ID or IDs of the direct downstream tasks to run."""
     if function is None:
         return lambda function: branch(function, **settings)
 

@@ -1,14 +1,4 @@
-"""The errors of this SDK, told as a story.
-
-A task process starts and reads who it is. Where its function cannot be given what it asks for, that is a
-:class:`BindingError`. The function asks its supervisor for things: an answer that says no is a
-:class:`SupervisorError`, and :class:`NotFound` or :class:`ApiServerError` where the reason is known. What it
-wants to hand on must be JSON, else :class:`NotJsonSafe`. Where the supervisor has gone, or says what the wire
-does not allow, :class:`ConnectionLost` and :class:`WireError` end the process.
-
-A task that parked may wake up badly: its trigger broke (:class:`TriggerFailed`) or nobody answered
-(:class:`HumanTimeout`). Both are raised in the function and, unless it catches them, fail the attempt.
-"""
+"""The SDK's exceptions. An exception that the task function does not catch fails the try."""
 
 from __future__ import annotations
 
@@ -18,11 +8,11 @@ if TYPE_CHECKING:
 
 
 class SdkError(Exception):
-    """Base of every error that this SDK raises on purpose."""
+    """The base class of the SDK's errors."""
 
 
 class WireError(SdkError):
-    """Bytes that are no MessagePack, or a frame that is not of this protocol."""
+    """The data is not valid MessagePack, or violates the wire protocol."""
 
 
 class ConnectionLost(SdkError):
@@ -30,13 +20,13 @@ class ConnectionLost(SdkError):
 
 
 class BindingError(SdkError, TypeError):
-    """The arguments of the task do not fit the function's parameters."""
+    """The task's arguments do not match the function's parameters."""
 
 
 class NotJsonSafe(SdkError, TypeError):
-    """A value that the wire would carry but Airflow would not accept.
+    """A value is not JSON-compatible, so Airflow would not accept it.
 
-    :param path: where in the value the trouble is, ``$`` being the value itself.
+    :param path: the location of the invalid part. ``$`` is the value itself.
     """
 
     def __init__(self, path: str, reason: str) -> None:
@@ -45,26 +35,26 @@ class NotJsonSafe(SdkError, TypeError):
 
 
 class SupervisorError(SdkError):
-    """The supervisor refused a request.
+    """The supervisor returned an error response.
 
-    :param error: Airflow's code, ``VARIABLE_NOT_FOUND`` for example.
-    :param detail: what Airflow says about it.
-    :param request: the type of the request that was refused.
+    :param error: Airflow's error code, such as ``VARIABLE_NOT_FOUND``.
+    :param detail: the details from Airflow.
+    :param request: the type of the request.
     """
 
     def __init__(self, error: str, detail: dict[str, Any] | None, request: str) -> None:
-        super().__init__(f"{request} was refused: {error}" + (f" {detail}" if detail else ""))
+        super().__init__(f"{request} failed: {error}" + (f" {detail}" if detail else ""))
         self.error = error
         self.detail = detail or {}
         self.request = request
 
 
 class NotFound(SupervisorError, LookupError):
-    """What was asked for does not exist."""
+    """The requested object does not exist."""
 
 
 class ApiServerError(SupervisorError):
-    """The API server refused the supervisor's call; ``detail["status_code"]`` says how."""
+    """The API server returned an error. ``detail["status_code"]`` is the HTTP status."""
 
 
 class TriggerFailed(SdkError):
@@ -72,11 +62,11 @@ class TriggerFailed(SdkError):
 
 
 class HumanTimeout(SdkError):
-    """Nobody answered in time and the question has no defaults."""
+    """A human-in-the-loop request without defaults timed out."""
 
 
 def refusal(body: Any, request: str) -> SupervisorError:
-    """Return the exception for an ``ErrorResponse``, or for whatever else came in its place."""
+    """Return the exception for an ``ErrorResponse``, which may be malformed."""
     if not isinstance(body, dict):
         body = {"detail": {"message": str(body)}}
     code = str(body.get("error") or "GENERIC_ERROR")

@@ -1,4 +1,4 @@
-"""From the first frame to the last: what one task process does."""
+"""Runs a task function and converts its outcome to a terminal message."""
 
 from __future__ import annotations
 
@@ -28,11 +28,9 @@ def run_task(
     registry: Mapping[tuple[str, str], Task],
     import_error: BaseException | None = None,
 ) -> Body:
-    """Run the task that the context names and return the message that ends it.
+    """Run the context's task and return its terminal message. This function never raises.
 
-    Nothing that the function raises leaves here.
-
-    :param import_error: why the file of the tasks could not be loaded.
+    :param import_error: the error from loading the program, if any.
     """
     _current.append(context)
     found = registry.get((context.dag_id, context.task_id))
@@ -46,27 +44,30 @@ def run_task(
         result = _call(context, found)
         if result is not None:
             context.xcom.push_result(result)
-        if context.dag is not None:
-            for name in context.dag.outlets_of(context.task_id):
-                profile = {"name": name, "uri": name, "type": "Asset"}
-                if profile not in context.assets.outlets:
-                    context.assets.outlets.append(profile)
-        return SucceedTask(
-            end_date=_now(),
-            task_outlets=context.assets.outlets,  # type: ignore[arg-type]
-            outlet_events=context.assets.outlet_events,
-            rendered_map_index=_label(context),
-        )
+        return _succeeded(context)
     except Park as park:
         return park.message
     except BaseException as error:
         try:
-            return _ended_by(error, context, found)
+            return _report_error(error, context, found)
         except BaseException as second:
-            # A policy that exits, an error that cannot be told: the attempt still ends with a message.
-            return unsayable(second, context)
+            # The try must report a state even if the policy exits or the error cannot be formatted.
+            return fallback_message(second, context)
     finally:
         _current.pop()
+
+
+def _succeeded(context: Context) -> Body:
+    for name in context.dag.outlets_of(context.task_id) if context.dag is not None else ():
+        profile = {"name": name, "uri": name, "type": "Asset"}
+        if profile not in context.assets.outlets:
+            context.assets.outlets.append(profile)
+    return SucceedTask(
+        end_date=_now(),
+        task_outlets=context.assets.outlets,  # type: ignore[arg-type]
+        outlet_events=context.assets.outlet_events,
+        rendered_map_index=_label(context),
+    )
 
 
 def _call(context: Context, found: Task) -> Any:
@@ -78,11 +79,11 @@ def _call(context: Context, found: Task) -> Any:
         raise _no_resume(name, kwargs, found)
     from airflow_handoff_sdk.jsonsafe import revive
 
-    return function(**bind(function, context, _offered(function, revive(kwargs or {}))))
+    return function(**bind(function, context, _resume_arguments(function, revive(kwargs or {}))))
 
 
-def _offered(function: Callable[..., Any], kwargs: Body) -> Body:
-    """Return the resume arguments; the event is left out where the function does not want it."""
+def _resume_arguments(function: Callable[..., Any], kwargs: Body) -> Body:
+    """Return the resume arguments, without ``event`` if the function does not accept it."""
     from airflow_handoff_sdk.binding import parameters
 
     names, _, open_ended = parameters(function)
@@ -94,18 +95,20 @@ def _no_resume(name: str, kwargs: Body | None, found: Task) -> SdkError:
         return TriggerFailed(str((kwargs or {}).get("error") or "the trigger failed"))
     known = sorted(found.resumes) or "none"
     return SdkError(
-        f"{found.dag_id}.{found.task_id} was to resume in {name!r} and has {known}: "
+        f"{found.dag_id}.{found.task_id} has no resume function {name!r} (registered: {known}): "
         f"register it with @{found.__name__}.resume({name!r})"
     )
 
 
 def _removed(context: Context, registry: Mapping[tuple[str, str], Task]) -> Body:
-    known = ", ".join(sorted(f"{dag}.{task}" for dag, task in registry)) or "nothing"
-    log.error("No function for %s.%s: this program runs %s.", context.dag_id, context.task_id, known)
+    known = ", ".join(sorted(f"{dag}.{task}" for dag, task in registry)) or "none"
+    log.error(
+        "No function is registered for %s.%s. Registered tasks: %s.", context.dag_id, context.task_id, known
+    )
     return TaskState(state="removed", end_date=_now())
 
 
-def _ended_by(error: BaseException, context: Context, found: Task | None) -> Body:
+def _report_error(error: BaseException, context: Context, found: Task | None) -> Body:
     if isinstance(error, Skip):
         log.info("Skipped. %s", error)
         return TaskState(state="skipped", end_date=_now(), rendered_map_index=_label(context))
@@ -113,15 +116,15 @@ def _ended_by(error: BaseException, context: Context, found: Task | None) -> Bod
     if decided is not error or not isinstance(error, (Fail, Retry)):
         log.error("The task function failed.", exc_info=error)
     if isinstance(decided, Fail):
-        log.error("Failed for good. %s", decided)
+        log.error("Failed without retries. %s", decided)
         return _failed(context)
     delay = decided.after if isinstance(decided, Retry) else None
-    reason = _said(decided) or _reason(error)
-    # Airflow 3.3 takes a RetryTask even where no retry is left, and then repeats for ever.
+    reason = _retry_reason(decided) or _reason(error)
+    # Airflow 3.3 accepts a RetryTask with no retries left, and would retry forever.
     if not context.should_retry:
-        log.error("Failed: no retry is left. %s", reason)
+        log.error("Failed with no retries left. %s", reason)
         return _failed(context)
-    log.warning("Trying again%s. %s", "" if delay is None else f" after {seconds(delay):g} s", reason)
+    log.warning("Retrying%s. %s", "" if delay is None else f" after {seconds(delay):g} s", reason)
     return RetryTask(
         end_date=_now(),
         retry_delay_seconds=UNSET if delay is None else seconds(delay),
@@ -130,19 +133,19 @@ def _ended_by(error: BaseException, context: Context, found: Task | None) -> Bod
     )
 
 
-def unsayable(error: BaseException, context: Context) -> Body:
-    """Return what ends an attempt whose own last message could not be made or sent."""
+def fallback_message(error: BaseException, context: Context) -> Body:
+    """Return a failure message for a try whose terminal message could not be built or encoded."""
     reason = _reason(error)
-    log.error("The end of the task could not be told as it was. %s", reason)
+    log.error("Cannot build the task's terminal message. %s", reason)
     if not context.should_retry:
         return TaskState(state="failed", end_date=_now())
     return RetryTask(end_date=_now(), retry_reason=reason[:500])
 
 
 def _decided(error: BaseException, context: Context, found: Task | None) -> Exception | None:
-    """Return what the task's retry policy makes of an error, and what is done without one."""
+    """Return the retry policy's decision about an error, or the default decision."""
     decided = _by_policy(error, context, found)
-    # That nobody answered is a decision: asking again from the start would undo it.
+    # A timeout is final, because a retry would ask the question again.
     return Fail(str(error)) if decided is None and isinstance(error, HumanTimeout) else decided
 
 
@@ -152,7 +155,7 @@ def _by_policy(error: BaseException, context: Context, found: Task | None) -> Ex
     try:
         decided = found.retry_policy(error, context)
     except Exception:
-        log.exception("The retry policy failed; Airflow's own rules apply.")
+        log.exception("The retry policy failed, so Airflow's default behavior applies.")
         return None
     if decided is None or isinstance(decided, (Fail, Retry)):
         return decided
@@ -172,7 +175,7 @@ def _reason(error: BaseException) -> str:
     return f"{type(error).__name__}: {text}" if text else type(error).__name__
 
 
-def _said(decided: Exception | None) -> str:
+def _retry_reason(decided: Exception | None) -> str:
     return decided.reason.encode("utf-8", "replace").decode() if isinstance(decided, Retry) else ""
 
 

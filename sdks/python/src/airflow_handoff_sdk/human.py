@@ -1,4 +1,4 @@
-"""Asking a person in the middle of a function."""
+"""Human-in-the-loop requests from within a task function."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class Answer:
-    """What a person answered, or the defaults where nobody did in time."""
+    """The user's response, or the defaults if the request timed out."""
 
     __slots__ = ("chosen_options", "params_input", "responded_at", "responded_by", "timedout")
 
@@ -31,7 +31,7 @@ class Answer:
 
     @property
     def choice(self) -> str:
-        """The first chosen option; empty where none was chosen."""
+        """The first chosen option, or an empty string if there is none."""
         return self.chosen_options[0] if self.chosen_options else ""
 
 
@@ -46,21 +46,21 @@ def ask_human(
     assigned_users: Sequence[dict[str, str]] | None = None,
     timeout: Duration | None = None,
 ) -> Answer:
-    """Ask a person and return the answer.
+    """Request input from a user and return the answer.
 
-    The process ends while the question waits. When the answer is there the function runs again from its
-    start, in a new process, and this call returns. So keep what comes before it cheap and repeatable.
-    A function that resumed a deferral runs again with the same event.
+    The process exits while the request is pending. After the answer, the function runs again from the start
+    in a new process, and this call returns. Code before the call must therefore be cheap and safe to repeat.
+    A resume function runs again with the same event.
 
-    :param options: one or more, each once.
-    :param defaults: options that count as chosen at the timeout.
-    :param multiple: allow more than one option.
-    :param params: a form: names to values, or to ``{"value": ..., "schema": {...}, "description": ...}``.
-    :param assigned_users: ``{"id": ..., "name": ...}`` of those who may answer; everybody without it.
+    :param options: one or more unique options.
+    :param defaults: the options that are chosen if the request times out.
+    :param multiple: whether the user can choose more than one option.
+    :param params: form fields by name: a value, or ``{"value": ..., "schema": {...}, "description": ...}``.
+    :param assigned_users: the users who can answer, as ``{"id": ..., "name": ...}``. Defaults to all users.
     :param timeout: seconds or a ``timedelta``.
-    :raises HumanTimeout: after the timeout, where there are no defaults. It is a decision and no fault: the
-        task fails for good unless the function catches it or the retry policy says otherwise.
-    :raises ValueError: for no options, one that is there twice, or defaults that nobody could choose.
+    :raises HumanTimeout: if a request without defaults times out. The task then fails without retries, unless
+        the function catches the error or the retry policy decides otherwise.
+    :raises ValueError: for empty or duplicate options, or invalid defaults.
     """
     context = current_context()
     replay = context.replay
@@ -93,16 +93,15 @@ def ask_human(
 
 def _check_options(options: list[str], defaults: list[str], multiple: bool) -> None:
     if not options or len(set(options)) < len(options):
-        raise ValueError(f"a question needs options, each of them once, and has {options!r}")
-    strangers = [option for option in defaults if option not in options]
-    if strangers or (len(defaults) > 1 and not multiple):
+        raise ValueError(f"options must be non-empty and unique, got {options!r}")
+    if not set(defaults) <= set(options) or (len(defaults) > 1 and not multiple):
         raise ValueError(
-            f"the defaults {defaults!r} are no choice among {options!r} with multiple={multiple}"
+            f"the defaults {defaults!r} are not a valid choice from {options!r} with multiple={multiple}"
         )
 
 
 def form(params: dict[str, Any]) -> dict[str, Any]:
-    """Return the form's fields in the long shape that Airflow's page reads."""
+    """Return the form fields in the expanded format that the Airflow UI expects."""
     fields = {}
     for name, given in params.items():
         long = isinstance(given, dict) and "schema" in given

@@ -1,4 +1,4 @@
-"""What Airflow accepts as an XCom, a state value or resume arguments."""
+"""Validation and conversion of XComs, state values and resume arguments."""
 
 from __future__ import annotations
 
@@ -10,69 +10,68 @@ if TYPE_CHECKING:
     from typing import Any
 
 _INFINITIES = (float("inf"), float("-inf"))
+_JSON_TYPES = frozenset((type(None), bool, int, float, str, list, tuple, dict))
 
 
 def check(value: Any, path: str = "$", depth: int = 0) -> Any:
-    """Return ``value`` if it is JSON.
+    """Return ``value`` if it is JSON-compatible.
 
-    The supervisor of Airflow 3.3 never answers a request that holds bytes, a datetime or a key that is not
-    text, and the task would hang; so it is refused here.
+    Airflow 3.3's supervisor never replies to a request that contains bytes, a datetime or a non-string key,
+    so the task would hang.
 
-    :raises NotJsonSafe: with the place and the type of the first part that is not.
+    :raises NotJsonSafe: with the path and type of the first invalid part.
     """
-    kind = type(value)
-    if value is None or kind is str or kind is bool:
+    _walk(value, path, depth, check)
+    return value
+
+
+def serialize(value: Any, path: str = "$", depth: int = 0) -> Any:
+    """Like :func:`check`, but convert dates, decimals and similar objects to Airflow's serialized form."""
+    if type(value) not in _JSON_TYPES:
+        from airflow_handoff_sdk.objects import encode
+
+        try:
+            value = encode(value)
+        except TypeError as error:
+            raise NotJsonSafe(path, str(error)) from None
+    return _walk(value, path, depth, serialize)
+
+
+def _walk(value: Any, path: str, depth: int, visit: Any) -> Any:
+    if value is None or isinstance(value, str):
         return value
-    if kind is int:
+    if not isinstance(value, (dict, list, tuple)):
+        return _number(value, path)
+    if depth == MAX_DEPTH:
+        raise NotJsonSafe(f"{path[:40]}...", f"is nested deeper than {MAX_DEPTH} levels, or contains itself")
+    if not isinstance(value, dict):
+        return [visit(item, f"{path}[{index}]", depth + 1) for index, item in enumerate(value)]
+    for key in value:
+        if not isinstance(key, str):
+            raise NotJsonSafe(path, f"has the key {key!r}, but JSON keys must be strings")
+    return {key: visit(item, f"{path}.{key}", depth + 1) for key, item in value.items()}
+
+
+def _number(value: Any, path: str) -> Any:
+    if isinstance(value, int):
         if not -(1 << 63) <= value < 1 << 64:
             raise NotJsonSafe(path, f"is an integer of more than 64 bits: {value}")
-        return value
-    if isinstance(value, float):
-        if value != value or value in _INFINITIES:
-            raise NotJsonSafe(path, f"is {value}, which JSON has not")
-        return value
-    if depth == MAX_DEPTH and isinstance(value, (dict, list, tuple)):
-        raise NotJsonSafe(f"{path[:40]}...", f"is nested deeper than {MAX_DEPTH} levels, or holds itself")
-    if isinstance(value, dict):
-        for key, item in value.items():
-            if not isinstance(key, str):
-                raise NotJsonSafe(path, f"has the key {key!r}, and JSON keys are text")
-            check(item, f"{path}.{key}", depth + 1)
-        return value
-    if isinstance(value, (list, tuple)):
-        for index, item in enumerate(value):
-            check(item, f"{path}[{index}]", depth + 1)
-        return value
-    if isinstance(value, (str, int)):
-        return value
-    hint = "; use .isoformat()" if hasattr(value, "isoformat") else ""
-    raise NotJsonSafe(path, f"is a {kind.__name__}, which JSON has not{hint}")
+    elif not isinstance(value, float):
+        hint = "; use .isoformat()" if hasattr(value, "isoformat") else ""
+        raise NotJsonSafe(path, f"is a {type(value).__name__}, which JSON cannot represent{hint}")
+    elif value != value or value in _INFINITIES:
+        raise NotJsonSafe(path, f"is {value}, which JSON cannot represent")
+    return value
 
 
 def revive(value: Any) -> Any:
-    """Return a value of Airflow's own serialization with its moments, tuples and sets restored.
-
-    Classes that this SDK does not know stay the mappings they are on the wire.
-    """
+    """Decode the objects that Airflow serialized. Dataclasses and models become dicts of their fields."""
     if isinstance(value, list):
         return [revive(item) for item in value]
     if not isinstance(value, dict):
         return value
-    name = value.get("__classname__")
-    if name is None:
+    if "__classname__" not in value:
         return {key: revive(item) for key, item in value.items()}
-    data = value.get("__data__")
-    if name in ("datetime.datetime", "pendulum.datetime.DateTime"):
-        return _moment(data)
-    kinds = {"builtins.tuple": tuple, "builtins.set": set, "builtins.frozenset": frozenset}
-    if name in kinds and isinstance(data, list):
-        return kinds[name](revive(data))
-    return value
+    from airflow_handoff_sdk.objects import decode
 
-
-def _moment(data: Any) -> Any:
-    from datetime import datetime, timezone
-
-    if not isinstance(data, dict) or "timestamp" not in data:
-        return data
-    return datetime.fromtimestamp(data["timestamp"], timezone.utc)
+    return decode(value, revive(value.get("__data__")))

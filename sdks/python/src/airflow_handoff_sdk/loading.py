@@ -1,4 +1,4 @@
-"""From a file, a bundle or a module with tasks to the module that has registered them."""
+"""Loads tasks from a file, a bundle or a module."""
 
 from __future__ import annotations
 
@@ -40,14 +40,14 @@ def load(target: str) -> Any:
 def source_of(data: bytes) -> bytes:
     """Return the source region of a bundle.
 
-    :raises ValueError: where ``data`` is no bundle.
+    :raises ValueError: if ``data`` is not a bundle.
     """
     if len(data) < TRAILER or data[-8:] != MAGIC:
-        raise ValueError("expected a Python file or an AFBNDL01 bundle, and this is neither")
+        raise ValueError("the file is neither a Python file nor an AFBNDL01 bundle")
     source_len = int.from_bytes(data[-64:-60], "little")
     end = len(data) - TRAILER - int.from_bytes(data[-60:-56], "little")
     if end - source_len < 0:
-        raise ValueError("the trailer of this bundle names regions larger than the file")
+        raise ValueError("invalid bundle: its trailer declares regions larger than the file")
     return data[end - source_len : end]
 
 

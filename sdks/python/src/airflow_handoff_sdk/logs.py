@@ -1,4 +1,4 @@
-"""The way of ``logging`` records into the task log."""
+"""Sends ``logging`` records to the task log."""
 
 from __future__ import annotations
 
@@ -42,15 +42,15 @@ _STANDARD = frozenset(
         "asctime",
     ]
 )
-# Names that Airflow 3.3's own log reader uses for itself: as fields they would end the supervisor.
-_TAKEN = frozenset(("event", "level", "logger", "timestamp", "msg", "target", "self", "positional_args"))
+# Airflow 3.3's log reader uses these names itself, and the supervisor crashes if a field has one of them.
+_RESERVED = frozenset(("event", "level", "logger", "timestamp", "msg", "target", "self", "positional_args"))
 
 
 def thresholds(environ: dict[str, str]) -> tuple[int, dict[str, int]]:
-    """Return the global threshold and those of single loggers, as Airflow set them.
+    """Return the global log level and the levels of individual loggers.
 
-    :param environ: ``AIRFLOW__LOGGING__LOGGING_LEVEL`` and ``AIRFLOW__LOGGING__NAMESPACE_LEVELS`` are read;
-        what cannot be understood counts as not set.
+    :param environ: provides ``AIRFLOW__LOGGING__LOGGING_LEVEL`` and ``AIRFLOW__LOGGING__NAMESPACE_LEVELS``.
+        Invalid entries are ignored.
     """
     overall = level_number(environ.get("AIRFLOW__LOGGING__LOGGING_LEVEL", ""))
     single = {}
@@ -63,7 +63,7 @@ def thresholds(environ: dict[str, str]) -> tuple[int, dict[str, int]]:
 
 
 def level_number(text: str) -> int | None:
-    """Return the number of a level given by name or number; ``None`` where it is neither."""
+    """Parse a level name or number. Return ``None`` if it is invalid."""
     text = text.strip().lower()
     if text.isdecimal():
         return int(text)
@@ -79,25 +79,25 @@ def level_name(number: int) -> str:
 
 
 class WireHandler(logging.Handler):
-    """Sends each record as one JSON line; keeps what comes before there is a socket.
+    """Sends each record as a line of JSON, and buffers records until the socket is connected.
 
-    A record that can no longer be sent goes to stderr, which the supervisor reads as well.
+    A record that cannot be sent goes to stderr, which the supervisor also reads.
     """
 
     def __init__(self) -> None:
         super().__init__()
         self.overall, self.single = thresholds(dict(os.environ))
         self._sock: socket.socket | None = None
-        #: Lines on their way, each with how many bytes of it each call has sent.
+        #: Pending lines, each with the number of bytes that each call sent.
         self._lines: list[tuple[bytes, list[int]]] = []
         self._sending = False
         self._ended = False
         self._pid = os.getpid()
 
     def connect(self, sock: socket.socket) -> None:
-        """Send the kept records in their order, and everything from now on.
+        """Flush the buffered records, and send later ones directly.
 
-        :param sock: a connected stream socket; the handler owns it.
+        :param sock: a connected stream socket, which the handler owns.
         """
         self.acquire()
         try:
@@ -107,7 +107,7 @@ class WireHandler(logging.Handler):
             self.release()
 
     def wants(self, record: logging.LogRecord) -> bool:
-        """Say whether a record reaches the threshold of its logger."""
+        """Return whether a record's level is enabled for its logger."""
         name = record.name
         while self.single:
             if name in self.single:
@@ -118,13 +118,13 @@ class WireHandler(logging.Handler):
         return record.levelno >= self.overall
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Send or keep one record."""
+        """Send or buffer one record."""
         try:
             if not self.wants(record):
                 return
             line = to_line(record)
             if os.getpid() != self._pid:
-                # A forked child's line on the same socket could end up inside of one of its parent's.
+                # On the shared socket, a forked child's output could interleave with its parent's.
                 _to_stderr(line)
                 return
             self._lines.append((line, []))
@@ -133,12 +133,12 @@ class WireHandler(logging.Handler):
             self.handleError(record)
 
     def give_up(self) -> None:
-        """Write to stderr what was kept and what still comes: there will be no socket."""
+        """Write buffered and later records to stderr, because the socket is unavailable."""
         self._ended = True
         self.flush()
 
     def flush(self) -> None:
-        """Send what an interrupted record has left behind."""
+        """Send the remainder of an interrupted record."""
         if os.getpid() != self._pid:
             return
         self.acquire()
@@ -149,7 +149,7 @@ class WireHandler(logging.Handler):
             self.release()
 
     def _send(self) -> None:
-        """Send the lines in their order; a signal handler's own line follows the one that it interrupted."""
+        """Send the pending lines in order. A signal handler's line follows the one that it interrupted."""
         if self._sending or (self._sock is None and not self._ended):
             return
         self._sending = True
@@ -164,7 +164,7 @@ class WireHandler(logging.Handler):
         sock = self._sock
         while sock is not None and sum(sent) < len(line):
             try:
-                # One C call, in which no signal handler runs: what was sent is always counted.
+                # No signal handler runs during this single C call, so the sent bytes are always counted.
                 sent.extend(map(sock.send, (memoryview(line)[sum(sent) :],)))
             except OSError:
                 self._sock = sock = None
@@ -192,7 +192,7 @@ def to_line(record: logging.LogRecord) -> bytes:
     }
     for key, value in record.__dict__.items():
         if key not in _STANDARD:
-            fields[f"{key}_" if key in _TAKEN else key] = value
+            fields[f"{key}_" if key in _RESERVED else key] = value
     if record.exc_info and record.exc_info[0] is not None:
         fields["exception"] = exception_chain(record.exc_info[1])
     if record.stack_info:

@@ -1,7 +1,7 @@
-"""MessagePack, as much of it as the wire uses: every core type, and ext -1 for moments in time.
+"""MessagePack without dependencies: all core types, and the timestamp extension.
 
-The package ``msgpack`` does the work where the environment has it, since it is several times as fast. What it
-refuses is tried here once more: this module knows more types, and says better what is wrong.
+The faster ``msgpack`` package is used if it is installed. If it fails, this module tries again, because it
+supports more types and has more specific errors.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ _U16, _U32, _U64 = Struct(">H"), Struct(">I"), Struct(">Q")
 _I8, _I16, _I32, _I64 = Struct(">b"), Struct(">h"), Struct(">i"), Struct(">q")
 _F32, _F64 = Struct(">f"), Struct(">d")
 _T96 = Struct(">Iq")
-#: How deep lists and maps may lie in each other.
+#: The maximum nesting depth of lists and maps.
 MAX_DEPTH = 200
 _BYTES = tuple(map(bytes, zip(range(256))))
 
 
 class Ext:
-    """An extension value other than a moment in time."""
+    """An extension value other than a timestamp."""
 
     __slots__ = ("code", "data")
 
@@ -49,7 +49,7 @@ class Ext:
 def packb(value: Any) -> bytes:
     """Encode a value.
 
-    :raises TypeError: for a type that MessagePack has not.
+    :raises TypeError: for an unsupported type.
     :raises OverflowError: for an integer outside 64 bits.
     """
     if _package is not None:
@@ -61,7 +61,7 @@ def packb(value: Any) -> bytes:
     try:
         _pack(value, parts.append, 0)
     except UnicodeEncodeError as error:
-        raise TypeError(f"text that UTF-8 cannot carry: {error.object!r}") from error
+        raise TypeError(f"the string cannot be encoded as UTF-8: {error.object!r}") from error
     return b"".join(parts)
 
 
@@ -86,9 +86,14 @@ def _pack(value: Any, put: Callable[[bytes], None], depth: int) -> None:
         put(b"\xc3" if value else b"\xc2")
     elif kind is float:
         put(b"\xcb" + _F64.pack(value))
-    elif depth > MAX_DEPTH:
-        raise TypeError(f"a value nested deeper than {MAX_DEPTH} levels, or one that holds itself")
-    elif isinstance(value, dict):
+    else:
+        _pack_container(value, put, depth)
+
+
+def _pack_container(value: Any, put: Callable[[bytes], None], depth: int) -> None:
+    if depth > MAX_DEPTH:
+        raise TypeError(f"the value is nested deeper than {MAX_DEPTH} levels, or contains itself")
+    if isinstance(value, dict):
         put(_head(len(value), 0x80, 16, 0xDE))
         for key, item in value.items():
             _pack(key, put, depth + 1)
@@ -115,8 +120,8 @@ def _pack_rare(value: Any, put: Callable[[bytes], None], depth: int) -> None:
     from datetime import datetime
 
     if isinstance(value, datetime):
-        return _pack_ext(-1, _pack_moment(value), put)
-    raise TypeError(f"{type(value).__name__} is not a type that the wire has: {value!r}")
+        return _pack_ext(-1, _pack_timestamp(value), put)
+    raise TypeError(f"cannot encode the type {type(value).__name__}: {value!r}")
 
 
 def _head(size: int, fix: int, limit: int, wide: int) -> bytes:
@@ -125,7 +130,7 @@ def _head(size: int, fix: int, limit: int, wide: int) -> bytes:
     if size <= 0xFFFF:
         return _BYTES[wide] + _U16.pack(size)
     if size > 0xFFFFFFFF:
-        raise OverflowError(f"{size} items, and a frame holds at most 4294967295")
+        raise OverflowError(f"{size} items exceed the limit of 4294967295")
     return _BYTES[wide + 1] + _U32.pack(size)
 
 
@@ -178,11 +183,11 @@ def _pack_ext(code: int, data: bytes, put: Callable[[bytes], None]) -> None:
     put(_I8.pack(code) + data)
 
 
-def _pack_moment(value: datetime) -> bytes:
+def _pack_timestamp(value: datetime) -> bytes:
     from datetime import datetime, timezone
 
     if value.utcoffset() is None:
-        raise TypeError(f"a datetime without a time zone: {value!r}")
+        raise TypeError(f"expected a datetime with a time zone, got {value!r}")
     delta = value - datetime(1970, 1, 1, tzinfo=timezone.utc)
     seconds = delta.days * 86400 + delta.seconds
     nanoseconds = delta.microseconds * 1000
@@ -194,9 +199,9 @@ def _pack_moment(value: datetime) -> bytes:
 
 
 def unpackb(data: bytes, at: int = 0, end: int | None = None) -> Any:
-    """Decode one value that fills ``data``, or what lies between two offsets.
+    """Decode ``data[at:end]``, which must contain exactly one value.
 
-    :raises WireError: with the offset of the first byte that breaks the format.
+    :raises WireError: with the offset of the invalid data.
     """
     size = len(data) if end is None else end
     if _package is not None:
@@ -209,11 +214,11 @@ def unpackb(data: bytes, at: int = 0, end: int | None = None) -> Any:
     try:
         value, found = _unpack(data, at, 0)
     except (IndexError, StructError) as error:
-        raise WireError(f"MessagePack ends early, after {size} bytes") from error
+        raise WireError(f"the MessagePack data is truncated after {size} bytes") from error
     except UnicodeDecodeError as error:
-        raise WireError(f"text that is not UTF-8: {error}") from error
+        raise WireError(f"a string is not valid UTF-8: {error}") from error
     if found != size:
-        raise WireError(f"a value that ends at offset {found}, in {size} bytes")
+        raise WireError(f"the value ends at offset {found}, but the data has {size} bytes")
     return value
 
 
@@ -225,7 +230,7 @@ _WIDTHS = {0: (Struct(">B"), 1), 1: (_U16, 2), 2: (_U32, 4)}
 
 
 def _unpack(data: bytes, at: int, depth: int) -> tuple[Any, int]:
-    """Return the value at an offset and where it ends; where that is behind the data, it was cut."""
+    """Return the value at an offset and its end offset, which is beyond the data if it is truncated."""
     byte = data[at]
     at += 1
     if byte < 0x80:
@@ -247,7 +252,7 @@ def _unpack(data: bytes, at: int, depth: int) -> tuple[Any, int]:
     if byte >= 0xE0:
         return byte - 256, at
     if byte == 0xC1:
-        raise WireError(f"byte c1 at offset {at - 1} begins no value")
+        raise WireError(f"invalid marker c1 at offset {at - 1}")
     return _unpack_sized(data, at, byte, depth)
 
 
@@ -284,7 +289,7 @@ def _map(data: bytes, at: int, size: int, depth: int) -> tuple[dict[Any, Any], i
     for _ in range(size):
         start = at
         byte = data[at]
-        if 0xA0 <= byte < 0xC0:  # nearly every key: a call for it would take longer than the rest
+        if 0xA0 <= byte < 0xC0:  # inlined for speed, because nearly all keys are short strings
             at += byte - 0x9F
             key: Any = data[start + 1 : at].decode()
         else:
@@ -293,17 +298,17 @@ def _map(data: bytes, at: int, size: int, depth: int) -> tuple[dict[Any, Any], i
         try:
             items[key] = value
         except TypeError as error:
-            raise WireError(f"a key at offset {start} that cannot be one") from error
+            raise WireError(f"unhashable map key at offset {start}") from error
     return items, at
 
 
 def _ext(data: bytes, at: int, size: int) -> tuple[Any, int]:
     code = _I8.unpack_from(data, at)[0]
     body = data[at + 1 : at + 1 + size]
-    return (_moment(body, at) if code == -1 else Ext(code, body)), at + 1 + size
+    return (_timestamp(body, at) if code == -1 else Ext(code, body)), at + 1 + size
 
 
-def _moment(body: bytes, at: int) -> datetime:
+def _timestamp(body: bytes, at: int) -> datetime:
     from datetime import datetime, timedelta, timezone
 
     if len(body) == 4:
@@ -314,9 +319,9 @@ def _moment(body: bytes, at: int) -> datetime:
     elif len(body) == 12:
         nanoseconds, seconds = _T96.unpack(body)
     else:
-        raise WireError(f"a moment of {len(body)} bytes at offset {at}")
+        raise WireError(f"invalid timestamp of {len(body)} bytes at offset {at}")
     epoch = datetime(1970, 1, 1, tzinfo=timezone.utc)
     try:
         return epoch + timedelta(seconds=seconds, microseconds=nanoseconds // 1000)
     except OverflowError as error:
-        raise WireError(f"a moment at offset {at} outside the years 1 to 9999") from error
+        raise WireError(f"the timestamp at offset {at} is outside the years 1 to 9999") from error

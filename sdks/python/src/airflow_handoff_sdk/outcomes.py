@@ -1,4 +1,4 @@
-"""How a task function ends other than by returning."""
+"""The outcomes of a task function other than success."""
 
 from __future__ import annotations
 
@@ -11,18 +11,18 @@ if TYPE_CHECKING:
 
 
 class Skip(Exception):
-    """Raise it to end the task as skipped."""
+    """Raise this to skip the task."""
 
 
 class Fail(Exception):
-    """Raise it to end the task as failed, whatever retries remain."""
+    """Raise this to fail the task without retries."""
 
 
 class Retry(Exception):
-    """Raise it to try again later, where retries remain; the task fails where none do.
+    """Raise this to retry the task. The task fails if it has no retries left.
 
-    :param reason: shown in Airflow.
-    :param after: seconds or a ``timedelta``; without it the delay of the task in the Dag applies.
+    :param reason: shown in the Airflow UI.
+    :param after: the delay, in seconds or as a ``timedelta``. Defaults to the task's ``retry_delay``.
     """
 
     def __init__(self, reason: str = "", *, after: Duration | None = None) -> None:
@@ -34,11 +34,11 @@ class Retry(Exception):
 
 
 class Park(BaseException):
-    """Ends the process with a message that lets the task wait without it.
+    """Suspends the task and lets its process exit.
 
-    Not an ``Exception``: a function that catches everything must not lose it.
+    It is not an ``Exception``, so that ``except Exception`` in a task does not catch it.
 
-    :param message: what is sent to the supervisor before the process ends.
+    :param message: the terminal message for the supervisor.
     """
 
     def __init__(self, message: dict[str, Any]) -> None:
@@ -49,7 +49,7 @@ class Park(BaseException):
 def seconds(duration: Duration) -> float:
     """Return a duration in seconds.
 
-    :raises ValueError: for one without an end.
+    :raises ValueError: if it is not finite.
     """
     value = float(duration.total_seconds()) if hasattr(duration, "total_seconds") else float(duration)
     if value != value or abs(value) == float("inf"):
@@ -58,22 +58,22 @@ def seconds(duration: Duration) -> float:
 
 
 def iso_duration(duration: Duration) -> str:
-    """Return a duration as the ISO 8601 text of the wire: 5 is ``PT5S``."""
+    """Format a duration as ISO 8601, such as ``PT5S``."""
     return f"PT{seconds(duration):.6f}".rstrip("0").rstrip(".") + "S"
 
 
 def iso_moment(moment: datetime) -> str:
-    """Return an aware moment as RFC 3339 text.
+    """Format an aware datetime as RFC 3339.
 
-    :raises ValueError: for one without a time zone.
+    :raises ValueError: if it has no time zone.
     """
     if moment.utcoffset() is None:
-        raise ValueError(f"a datetime without a time zone: {moment!r}")
+        raise ValueError(f"expected a datetime with a time zone, got {moment!r}")
     return moment.isoformat()
 
 
 def now() -> datetime:
-    """Return the present moment, in UTC."""
+    """Return the current time in UTC."""
     from datetime import datetime, timezone
 
     return datetime.now(timezone.utc)
@@ -87,13 +87,13 @@ def defer(
     kwargs: dict[str, Any] | None = None,
     timeout: Duration | None = None,
 ) -> NoReturn:
-    """End the process and wait for a trigger without it.
+    """Defer the task until a trigger fires. The process exits in the meantime.
 
-    :param trigger: dotted path of the trigger class, importable by Airflow's triggerer.
-    :param trigger_kwargs: its arguments: JSON, aware datetimes and timedeltas.
-    :param resume: name of the function, registered with ``@yourtask.resume(name)``, that runs when the
-        trigger fires. It runs in a new process and gets ``event`` and ``kwargs`` by name.
-    :param kwargs: what that function gets besides the event; JSON.
+    :param trigger: the import path of a trigger class that the triggerer can load.
+    :param trigger_kwargs: the trigger's arguments: JSON values, aware datetimes and timedeltas.
+    :param resume: the name of a function that is registered with ``@yourtask.resume(name)``. It runs in a new
+        process when the trigger fires.
+    :param kwargs: JSON-compatible arguments for that function, in addition to ``event``.
     :param timeout: seconds or a ``timedelta`` until :class:`~airflow_handoff_sdk.TriggerFailed` is raised.
     """
     from airflow_handoff_sdk.jsonsafe import check
@@ -125,12 +125,12 @@ def _for_trigger(value: Any) -> Any:
 
 
 def reschedule(when: datetime | Duration) -> NoReturn:
-    """End the process and run the function again from its start, as the same try.
+    """Exit the process and run the function again later, from the start and as the same try.
 
-    Give Airflow ten seconds or more: where a task is due again before the scheduler has seen its first
-    process end, Airflow 3.3 can fail it ("state mismatch"). The same holds for a trigger that fires at once.
+    Wait at least ten seconds. Airflow 3.3 can fail a task with "state mismatch" if it is due before the
+    scheduler has seen its previous process exit. This also applies to triggers that fire immediately.
 
-    :param when: an aware moment, or seconds or a ``timedelta`` from now.
+    :param when: an aware datetime, or a delay in seconds or as a ``timedelta``.
     """
     from datetime import timedelta
 

@@ -1,11 +1,12 @@
-"""Tasks as one file that says what it holds: ``python -m airflow_handoff_sdk.pack TASKS -o BUNDLE``.
+"""Pack tasks and their manifest into a bundle: ``python -m airflow_handoff_sdk.pack TASKS -o BUNDLE``.
 
-The name of the bundle decides its form. ``.py``: the file itself, with its manifest in a comment; nothing is
-executed to learn what it holds. ``.pyz``: a folder whose ``__main__.py`` imports the tasks, as one archive.
-Any other name: an executable (format AFBNDL01), which is a shell line that starts Python on the file itself,
-the source, the manifest and a trailer. It runs where native programs run; ``$AIRFLOW_HANDOFF_PYTHON`` names
-the interpreter, ``python3`` without it, and the SDK must be importable there. A coordinator passes neither
-that name nor ``PYTHONPATH`` on by itself: give them to it as ``env``.
+The extension of the bundle selects its format. ``.py`` is the source file with the manifest in a comment,
+which can be read without running it. ``.pyz`` is an archive of a folder whose ``__main__.py`` imports the
+tasks. Any other name produces an executable (format AFBNDL01) that consists of a shell launcher, the source,
+the manifest and a trailer.
+
+An executable bundle runs with ``$AIRFLOW_HANDOFF_PYTHON`` (default: ``python3``), which must be able to
+import the SDK. Coordinators do not forward that variable or ``PYTHONPATH``, so set both in ``env``.
 """
 
 from __future__ import annotations
@@ -33,14 +34,14 @@ def manifest(source: str) -> str:
     from airflow_handoff_sdk.requests import OLDEST_SCHEMA_VERSION, SCHEMA_VERSION
     from airflow_handoff_sdk.tasks import DAGS, by_dag
 
-    # An Airflow that takes whole Dags speaks the newest, and only there has a task its arguments.
-    spoken = SCHEMA_VERSION if DAGS else OLDEST_SCHEMA_VERSION
+    # Native Dags require Airflow 3.4, and task arguments require its schema.
+    schema = SCHEMA_VERSION if DAGS else OLDEST_SCHEMA_VERSION
     lines = [
         'airflow_bundle_metadata_version: "1.0"',
         "sdk:",
         "  language: python",
         f'  version: "{__version__}"',
-        f'  supervisor_schema_version: "{spoken}"',
+        f'  supervisor_schema_version: "{schema}"',
         f'  newest_schema_version: "{SCHEMA_VERSION}"',
         f"source: {json.dumps(source)}",
         *([f"entrypoint_path: {json.dumps(source)}"] if DAGS else []),
@@ -68,7 +69,7 @@ def bundle(source: bytes, metadata: str) -> bytes:
 
 
 def script(source: bytes, metadata: str) -> bytes:
-    """Return a source with its manifest in a comment, behind a shebang and a coding line."""
+    """Insert the manifest into a source file as a comment, after any shebang and coding line."""
     from base64 import b64encode
 
     # A byte order mark is only allowed in front, and UTF-8 is the default without it.
@@ -89,7 +90,7 @@ def archive(folder: str, metadata: str) -> bytes:
     from zipfile import ZIP_DEFLATED, ZipFile
 
     out = io.BytesIO()
-    # Builds that can be repeated set times that a zip archive has not.
+    # Reproducible builds use timestamps that the zip format cannot represent.
     with ZipFile(out, "w", ZIP_DEFLATED, strict_timestamps=False) as packed:
         packed.writestr(ARCHIVE_MANIFEST, metadata)
         for parent, folders, names in os.walk(folder):
@@ -115,12 +116,12 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("-o", "--output", required=True, help="where to write the bundle")
     options = parser.parse_args(argv)
     if os.path.isdir(options.tasks) != options.output.endswith(".pyz"):
-        parser.error("a folder is packed as .pyz, and nothing else is")
+        parser.error("a folder must be packed as .pyz, and a .pyz requires a folder")
     load(options.tasks)
     if not REGISTRY:
         sys.stderr.write(
             f"{options.tasks} registers no task: decorate a function with @task(dag_id, task_id), "
-            "or call the one with @dag\n"
+            "or call the @dag function\n"
         )
         return 1
     metadata = manifest(os.path.basename(os.path.normpath(options.tasks)))

@@ -1,4 +1,4 @@
-"""What a function that asks people has been answered in its earlier attempts."""
+"""Replays earlier answers when a function runs again after a human-in-the-loop request."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-#: The dispatch key of a task that waits for an answer.
+#: The ``next_method`` of a task that is awaiting input.
 ASKED = "handoff_sdk.ask_human"
 _ANSWERS = "handoff_sdk_answers"
 _SUBJECT = "handoff_sdk_subject"
@@ -16,12 +16,12 @@ _RESUME = "handoff_sdk_resume"
 
 
 class Replay:
-    """The answers that this attempt has had so far, and how many of them were handed out again."""
+    """The answers that this try has received, and how many of them have been replayed."""
 
     def __init__(self, next_method: str | None, next_kwargs: Any) -> None:
         self.answers: list[dict[str, Any]] = []
         self.used = 0
-        #: The function that asked and what it was given, where it is one that resumed a deferral.
+        #: The name and arguments of the resume function that asked, if any.
         self.asker: tuple[str, dict[str, Any]] | None = None
         if next_method == ASKED and isinstance(next_kwargs, dict):
             self.answers = list(next_kwargs.get(_ANSWERS) or ())
@@ -31,22 +31,22 @@ class Replay:
                 self.asker = (next_kwargs[_RESUME]["name"], next_kwargs[_RESUME]["kwargs"])
 
     def next(self, subject: str) -> dict[str, Any] | None:
-        """Return the event of the next answer, ``None`` where this question is new."""
+        """Return the event of the next answer, or ``None`` if the question is new."""
         if self.used >= len(self.answers):
             return None
         answer = self.answers[self.used]
         if answer["subject"] != subject:
             raise SdkError(
-                f"question {self.used + 1} was {answer['subject']!r} and is now {subject!r}: a function that "
-                "asks must ask the same questions in the same order each time it runs"
+                f"question {self.used + 1} changed from {answer['subject']!r} to {subject!r}: a task "
+                "must ask the same questions in the same order each time it runs"
             )
         self.used += 1
         return answer["event"]  # type: ignore[no-any-return]
 
     def kept(self, subject: str, method: str | None, kwargs: dict[str, Any] | None) -> dict[str, Any]:
-        """Return what the next attempt is given, beside the answer to a question that is asked now.
+        """Return the ``next_kwargs`` for a new question.
 
-        :param method: what this attempt resumed in, with ``kwargs``.
+        :param method: the resume function that is running with ``kwargs``, if any.
         """
         kept: dict[str, Any] = {_ANSWERS: self.answers, _SUBJECT: subject}
         if method is not None and method != ASKED:

@@ -1,9 +1,8 @@
-"""The program of a task process.
+"""The entry point of a task process.
 
 ``python -m airflow_handoff_sdk.run TASKS --comm=HOST:PORT --logs=HOST:PORT`` runs one task. ``TASKS`` is a
-Python file, a module name, or a bundle made by ``airflow_handoff_sdk.pack``. With ``--airflow-metadata``
-instead of the addresses the program prints the manifest of what the file holds, with ``--airflow-dags`` the
-Dags that it defines, as Airflow stores them.
+Python file, a module name, or a bundle from ``airflow_handoff_sdk.pack``. With ``--airflow-metadata`` the
+program prints the bundle manifest instead, and with ``--airflow-dags`` the serialized Dags.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 _USAGE = "usage: python -m airflow_handoff_sdk.run FILE_OR_MODULE --comm=HOST:PORT --logs=HOST:PORT"
-_PARKS = ("DeferTask", "AwaitInputTask", "RescheduleTask")
+_SUSPENDING = ("DeferTask", "AwaitInputTask", "RescheduleTask")
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -60,7 +59,7 @@ def _arguments(argv: list[str]) -> tuple[str | None, dict[str, str]]:
 
 def _connect(address: str) -> socket.socket:
     host, _, port = address.rpartition(":")
-    # As bytes, since text would load the codec of international names.
+    # Passing bytes avoids importing the IDNA codec.
     numeric: Any = host.strip("[]").encode()
     sock = socket.create_connection((numeric, int(port)))
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -69,7 +68,7 @@ def _connect(address: str) -> socket.socket:
 
 def _serve(target: str, options: dict[str, str]) -> int:
     handler = logs.install()
-    # Printed lines should reach the log when they are printed, between the records around them.
+    # Line buffering keeps printed output in order with log records.
     for stream in (sys.stdout, sys.stderr):
         if hasattr(stream, "reconfigure"):
             stream.reconfigure(line_buffering=True)
@@ -78,14 +77,16 @@ def _serve(target: str, options: dict[str, str]) -> int:
         handler.connect(_connect(options["logs"]))
     except (OSError, ValueError) as error:
         handler.give_up()
-        sys.stderr.write(f"cannot reach the supervisor at {options['comm']} and {options['logs']}: {error}\n")
+        sys.stderr.write(
+            f"cannot connect to the supervisor at {options['comm']}, {options['logs']}: {error}\n"
+        )
         return 1
-    # Loaded while the supervisor gets ready: it sends the first frame when both sockets are there.
+    # Load the program while the supervisor prepares the first frame.
     return _work(comm, _problem(target))
 
 
 def _problem(target: str) -> BaseException | None:
-    """Load a program, and return what is wrong with it."""
+    """Load a program and return the error, if any."""
     try:
         load(target)
     except BaseException as error:
@@ -97,7 +98,7 @@ def _work(comm: socket.socket, problem: BaseException | None) -> int:
     from airflow_handoff_sdk.client import Client
     from airflow_handoff_sdk.context import Context
     from airflow_handoff_sdk.errors import SdkError, WireError
-    from airflow_handoff_sdk.execution import log, run_task, unsayable
+    from airflow_handoff_sdk.execution import fallback_message, log, run_task
     from airflow_handoff_sdk.tasks import DAGS, REGISTRY
 
     client = Client(comm)
@@ -113,19 +114,19 @@ def _work(comm: socket.socket, problem: BaseException | None) -> int:
             context = Context(client, startup)
             context.dag = DAGS.get(context.dag_id)
         except (KeyError, TypeError, AttributeError) as error:
-            raise WireError(f"StartupDetails cannot be read: {type(error).__name__} {error}") from error
+            raise WireError(f"invalid StartupDetails: {type(error).__name__} {error}") from error
         message = run_task(context, REGISTRY, problem)
         client.settle()
         try:
             client.request(message)
         except (TypeError, OverflowError) as error:  # it cannot be encoded: nothing was sent yet
-            message = unsayable(error, context)
+            message = fallback_message(error, context)
             client.request(message)
     except SdkError:
-        log.exception("The end of the task could not be reported.")
+        log.exception("Cannot report the task's state.")
         return 1
-    if message["type"] in _PARKS:
-        # A thread of the user's would keep this process beside the one that resumes.
+    if message["type"] in _SUSPENDING:
+        # Exit now, so that the user's threads cannot overlap with the process that resumes.
         try:
             sys.stdout.flush()
             sys.stderr.flush()

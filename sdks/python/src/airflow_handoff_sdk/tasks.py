@@ -1,4 +1,4 @@
-"""Which function runs which task."""
+"""The registry of task functions."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 #: Every task that this process can run, by Dag and task id.
 REGISTRY: dict[tuple[str, str], Task] = {}
-#: Every Dag that this process defines as a whole, by its id.
+#: The native Dags that this process defines, by ID.
 DAGS: dict[str, Any] = {}
 
 
@@ -41,15 +41,15 @@ class Task:
         return self.function(*args, **kwargs)
 
     def resume(self, name: str) -> Callable[[Function], Function]:
-        """Register the function that runs when a deferral with ``resume=name`` ends.
+        """Register the function that runs after a deferral with ``resume=name``.
 
-        :param name: ``"__fail__"`` receives ``error`` where the trigger failed; without such a function
-            :class:`~airflow_handoff_sdk.TriggerFailed` fails the attempt.
+        :param name: if the trigger fails, the function named ``"__fail__"`` receives ``error``. Without one,
+            the try fails with :class:`~airflow_handoff_sdk.TriggerFailed`.
         """
 
         def register(function: Function) -> Function:
             if name in self.resumes:
-                raise ValueError(f"{self.dag_id}.{self.task_id} resumes in {name!r} twice")
+                raise ValueError(f"task {self.dag_id}.{self.task_id} already has a resume function {name!r}")
             self.resumes[name] = function
             return function
 
@@ -64,16 +64,16 @@ def task(
     Parameters are bound by name to the arguments of the stub call; one called ``ctx`` or ``context`` gets
     the :class:`~airflow_handoff_sdk.Context`.
 
-    :param task_id: the function's name where it is left out.
+    :param task_id: defaults to the function's name.
     :param retry_policy: see :class:`Task`.
-    :raises ValueError: where the task has a function already.
+    :raises ValueError: if the task is already registered.
     """
 
     def register(function: Function) -> Task:
         made = Task(dag_id, task_id or function.__name__, function, retry_policy)
         key = (made.dag_id, made.task_id)
         if key in REGISTRY:
-            raise ValueError(f"two functions for the task {key[0]}.{key[1]}")
+            raise ValueError(f"task {key[0]}.{key[1]} is already registered")
         REGISTRY[key] = made
         return made
 

@@ -5,8 +5,8 @@ use std::process::{Command, ExitCode};
 
 const USAGE: &str = "usage: airflow-handoff-pack PROGRAM [--source FILE] -o BUNDLE
 
-PROGRAM is what `cargo build --release` made of a crate whose main() ends in Tasks::run(). It is asked for
-its manifest with --airflow-metadata; FILE is embedded as the source that Airflow may show.
+PROGRAM is an executable whose main() calls Tasks::run(). It is run with --airflow-metadata to get its
+manifest. FILE is embedded as the source code that the Airflow UI shows.
 
 example: airflow-handoff-pack target/release/numbers --source src/main.rs -o bundles/numbers";
 

@@ -1,5 +1,5 @@
-why: An argument that the call leaves out keeps its default.
-spec: messages.md#startupdetails
+why: An omitted argument gets its default value.
+spec: reference/messages.md#startupdetails
 proves: taskflow-binding
 since: '2026-10-30'
 task: arguments

@@ -1,5 +1,5 @@
-why: An argument is the result of another task.
-spec: messages.md#startupdetails
+why: An argument can be the return value of another task.
+spec: reference/messages.md#startupdetails
 proves: taskflow-binding
 since: '2026-10-30'
 task: arguments

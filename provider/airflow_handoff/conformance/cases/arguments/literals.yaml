@@ -1,5 +1,5 @@
-why: The literals of the stub call reach the parameters.
-spec: messages.md#startupdetails
+why: Literal arguments of the stub call are bound to the function's parameters.
+spec: reference/messages.md#startupdetails
 proves: taskflow-binding
 since: '2026-10-30'
 task: arguments

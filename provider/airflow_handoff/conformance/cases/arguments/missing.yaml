@@ -1,5 +1,5 @@
-why: An argument that the function needs and the call leaves out fails the task.
-spec: messages.md#startupdetails
+why: A missing required argument fails the task.
+spec: reference/messages.md#startupdetails
 proves: taskflow-binding
 negative: true
 since: '2026-10-30'
@@ -15,4 +15,3 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

@@ -1,5 +1,5 @@
-why: An argument of another type than the parameter's fails the task and does not reach the function.
-spec: messages.md#startupdetails
+why: An argument of the wrong type fails the task before the function is called.
+spec: reference/messages.md#startupdetails
 proves: taskflow-binding
 negative: true
 since: '2026-10-30'
@@ -18,4 +18,3 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

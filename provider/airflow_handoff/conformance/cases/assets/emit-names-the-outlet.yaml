@@ -1,5 +1,5 @@
-why: The outlet is named by its exact name and URI, or the success makes no event.
-spec: messages.md#succeedtask
+why: The outlet has the asset's exact name and URI. Otherwise Airflow creates no event.
+spec: reference/messages.md#succeedtask
 proves: asset-event-emit
 task: asset_emit
 has:

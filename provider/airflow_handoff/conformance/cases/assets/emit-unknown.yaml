@@ -1,5 +1,5 @@
-why: An event of an asset that Airflow does not know would be lost without a word.
-spec: messages.md#errorresponse
+why: Emitting an event for an unknown asset fails the task, because Airflow would silently drop the event.
+spec: reference/messages.md#errorresponse
 proves: asset-event-emit
 negative: true
 task: asset_emit
@@ -9,4 +9,3 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

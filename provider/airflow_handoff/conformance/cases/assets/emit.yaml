@@ -1,5 +1,5 @@
-why: An event is made when the task succeeds, with its extra.
-spec: messages.md#succeedtask
+why: An asset event and its extra are sent when the task succeeds.
+spec: reference/messages.md#succeedtask
 proves: asset-event-emit
 task: asset_emit
 has:

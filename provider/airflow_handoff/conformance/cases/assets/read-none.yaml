@@ -1,5 +1,5 @@
-why: An asset without an event.
-spec: messages.md#asseteventsresult
+why: An asset without events yields an empty list.
+spec: reference/messages.md#asseteventsresult
 proves: asset-event-read
 task: asset_read
 has:

@@ -1,5 +1,5 @@
-why: Events that could not be read are not an empty list.
-spec: messages.md#errorresponse
+why: An error while reading asset events is not treated as an empty list.
+spec: reference/messages.md#errorresponse
 proves: asset-event-read
 negative: true
 task: asset_read
@@ -16,4 +16,3 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

@@ -1,5 +1,5 @@
-why: The events of an asset, oldest first.
-spec: messages.md#asseteventsresult
+why: Asset events are returned oldest first.
+spec: reference/messages.md#asseteventsresult
 proves: asset-event-read
 task: asset_read
 has:

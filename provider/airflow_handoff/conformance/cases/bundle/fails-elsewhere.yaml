@@ -1,5 +1,5 @@
-why: Moved elsewhere a failure is still the task's own, and not that of a missing file.
-spec: bundles.md
+why: A relocated bundle reports the task's own failure, not a missing file.
+spec: language-sdks/bundles.md
 proves: self-contained-bundle
 negative: true
 kind: moved
@@ -10,6 +10,5 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any
   messages:
   - type: GetVariable

@@ -1,5 +1,5 @@
-why: The artifact says which Dags it has, so that Airflow finds it.
-spec: bundles.md
+why: The bundle lists its Dags, so that Airflow can find it.
+spec: language-sdks/bundles.md
 proves: self-contained-bundle
 kind: bundle
 expect:

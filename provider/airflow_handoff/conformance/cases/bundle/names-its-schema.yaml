@@ -1,5 +1,5 @@
-why: The artifact says which schema it speaks; Airflow refuses others before the launch.
-spec: bundles.md
+why: The bundle declares its schema version, which Airflow checks before the launch.
+spec: language-sdks/bundles.md
 proves: self-contained-bundle
 kind: bundle
 expect:

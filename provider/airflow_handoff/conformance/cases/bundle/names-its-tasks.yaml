@@ -1,5 +1,5 @@
-why: The artifact says which tasks it has.
-spec: bundles.md
+why: The bundle lists its tasks.
+spec: language-sdks/bundles.md
 proves: self-contained-bundle
 kind: bundle
 expect:

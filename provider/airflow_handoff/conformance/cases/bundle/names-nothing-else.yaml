@@ -1,5 +1,5 @@
-why: The artifact does not name tasks that it does not have.
-spec: bundles.md
+why: The bundle does not list tasks that it does not implement.
+spec: language-sdks/bundles.md
 proves: self-contained-bundle
 negative: true
 kind: bundle

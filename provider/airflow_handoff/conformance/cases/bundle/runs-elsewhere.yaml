@@ -1,5 +1,5 @@
-why: 'The artifact alone, in an empty folder, runs: it needs nothing of the place where it was built.'
-spec: bundles.md
+why: The bundle runs in an empty directory, without any files from the build.
+spec: language-sdks/bundles.md
 proves: self-contained-bundle
 kind: moved
 task: identity

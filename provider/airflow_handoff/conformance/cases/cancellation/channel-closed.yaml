@@ -1,5 +1,5 @@
-why: 'The supervisor goes away while a task asks: nothing of the program is left behind.'
-spec: wire.md#the-session
+why: The program exits if the supervisor disconnects during a request.
+spec: reference/wire-protocol.md#the-session
 proves: mixed-lang-stub-target
 negative: true
 task: xcom_roundtrip

@@ -1,5 +1,5 @@
-why: 'Somebody marks the task as failed while it waits for a reply: TERM ends the program in seconds.'
-spec: wire.md#the-session
+why: SIGTERM stops the program within seconds while it is waiting for a reply, as when the task is marked as failed.
+spec: reference/wire-protocol.md#the-session
 proves: mixed-lang-stub-target
 negative: true
 task: variable_get

@@ -1,5 +1,5 @@
-why: One of four threads is refused; the task fails and does not hang.
-spec: wire.md#frames
+why: If one of four concurrent requests fails, the task fails instead of hanging.
+spec: reference/wire-protocol.md#frames
 proves: mixed-lang-stub-target
 negative: true
 tier: MAY
@@ -21,4 +21,3 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

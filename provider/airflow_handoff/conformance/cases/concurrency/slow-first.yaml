@@ -1,5 +1,5 @@
-why: The first of four answers is late; the others are not mixed up with it.
-spec: wire.md#frames
+why: Replies reach the right threads even if the first of four is delayed.
+spec: reference/wire-protocol.md#frames
 proves: mixed-lang-stub-target
 tier: MAY
 optional: true

@@ -1,5 +1,5 @@
-why: Four threads ask at the same time, and each gets its own answer.
-spec: wire.md#frames
+why: Four threads send requests concurrently, and each receives its own reply.
+spec: reference/wire-protocol.md#frames
 proves: mixed-lang-stub-target
 tier: MAY
 optional: true

@@ -1,5 +1,5 @@
-why: A connection with every field.
-spec: messages.md#connectionresult
+why: All fields of a connection are available.
+spec: reference/messages.md#connectionresult
 proves: connection-read
 task: connection
 has:

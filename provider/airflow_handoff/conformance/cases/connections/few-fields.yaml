@@ -1,5 +1,5 @@
-why: A connection of which only the type is known.
-spec: messages.md#connectionresult
+why: A connection can have a type and no other fields.
+spec: reference/messages.md#connectionresult
 proves: connection-read
 task: connection
 has:

@@ -1,5 +1,5 @@
-why: A missing connection is told apart from an error.
-spec: messages.md#errorresponse
+why: A missing connection can be distinguished from other errors.
+spec: reference/messages.md#errorresponse
 proves: connection-read
 negative: true
 task: connection_missing

@@ -1,5 +1,5 @@
-why: A missing connection that nobody expected fails the task.
-spec: messages.md#errorresponse
+why: A missing connection fails the task unless the function handles it.
+spec: reference/messages.md#errorresponse
 proves: connection-read
 negative: true
 task: connection
@@ -9,4 +9,3 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

@@ -1,5 +1,5 @@
-why: A password with quotes, spaces and letters of any script comes through unchanged.
-spec: messages.md#connectionresult
+why: A password with quotes, spaces and non-ASCII characters is unchanged.
+spec: reference/messages.md#connectionresult
 proves: connection-read
 task: connection
 has:

@@ -1,5 +1,5 @@
-why: What was not chosen is skipped, and what was chosen runs.
-spec: howto_native_dags.md#what-airflow-asks-a-program
+why: A branch skips only the tasks that it did not choose.
+spec: language-sdks/native-dags.md#parsing-protocol
 proves: branching
 since: '2026-10-30'
 task: choose

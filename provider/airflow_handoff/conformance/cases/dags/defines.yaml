@@ -1,5 +1,5 @@
-why: A program that no Python file speaks for has its Dags in Airflow, each with its place in the Dag bundle.
-spec: howto_native_dags.md#what-airflow-asks-a-program
+why: The program returns its native Dags, each with its location in the Dag bundle.
+spec: language-sdks/native-dags.md#parsing-protocol
 proves: native-dag-authoring
 since: '2026-10-30'
 kind: dags

@@ -1,5 +1,5 @@
-why: Airflow makes an instance for each item of a result, and for each combination of several lists.
-spec: howto_native_dags.md#what-airflow-asks-a-program
+why: Mapped tasks are serialized so that Airflow creates an instance for each item or combination of items.
+spec: language-sdks/native-dags.md#parsing-protocol
 proves: dynamic-task-mapping
 since: '2026-10-30'
 kind: dags

@@ -1,5 +1,5 @@
-why: Airflow shows the tasks of a group as one.
-spec: howto_native_dags.md#what-airflow-asks-a-program
+why: Task groups are serialized with their tasks.
+spec: language-sdks/native-dags.md#parsing-protocol
 proves: task-group
 since: '2026-10-30'
 kind: dags

@@ -1,5 +1,5 @@
-why: What a task is given stands in the Dag, so that Airflow hands it on.
-spec: howto_native_dags.md#what-airflow-asks-a-program
+why: Task arguments are part of the serialized Dag, so that Airflow passes them to the task.
+spec: language-sdks/native-dags.md#parsing-protocol
 proves: task-args
 since: '2026-10-30'
 kind: dags

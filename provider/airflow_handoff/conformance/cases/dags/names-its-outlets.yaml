@@ -1,5 +1,5 @@
-why: Whoever looks at an asset sees which task updates it.
-spec: howto_native_dags.md#what-airflow-asks-a-program
+why: Outlets are serialized, so that the UI shows which task updates an asset.
+spec: language-sdks/native-dags.md#parsing-protocol
 proves: asset-inlets-outlets
 since: '2026-10-30'
 kind: dags

@@ -1,5 +1,5 @@
-why: Whoever takes a result runs behind the task that returns it, without another word.
-spec: howto_native_dags.md#what-airflow-asks-a-program
+why: Passing a task's result as an argument creates a dependency on that task.
+spec: language-sdks/native-dags.md#parsing-protocol
 proves: taskflow-dependencies
 since: '2026-10-30'
 kind: dags

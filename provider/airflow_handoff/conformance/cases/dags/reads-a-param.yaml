@@ -1,5 +1,5 @@
-why: Who triggers a run may change a param.
-spec: howto_native_dags.md#what-airflow-asks-a-program
+why: The conf of a run overrides the default value of a param.
+spec: language-sdks/native-dags.md#parsing-protocol
 proves: dag-params
 since: '2026-10-30'
 task: extract

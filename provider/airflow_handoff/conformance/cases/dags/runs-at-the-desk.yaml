@@ -1,5 +1,5 @@
-why: An author sees a whole Dag run in one local process before anybody deploys it.
-spec: howto_native_dags.md#run-it-at-the-desk
+why: A native Dag can be run locally before it is deployed.
+spec: language-sdks/native-dags.md#test-locally
 proves: dag-test
 since: '2026-10-30'
 kind: desk

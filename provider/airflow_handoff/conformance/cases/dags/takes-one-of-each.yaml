@@ -1,5 +1,5 @@
-why: Of several lists the last one changes fastest, as in Dags in Python, so that both show the same under a map index.
-spec: howto_native_dags.md#what-a-dag-can-have
+why: In a cross product the last list varies fastest, so that map indexes match those of a Python Dag.
+spec: language-sdks/native-dags.md#dag-features
 proves: dynamic-task-mapping
 since: '2026-10-30'
 task: pair

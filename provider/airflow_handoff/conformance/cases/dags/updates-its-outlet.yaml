@@ -1,5 +1,5 @@
-why: The success of a task is an event of the assets that it updates.
-spec: howto_native_dags.md#what-airflow-asks-a-program
+why: A successful task creates an event for each of its outlets.
+spec: language-sdks/native-dags.md#parsing-protocol
 proves: asset-inlets-outlets
 since: '2026-10-30'
 task: end.close

@@ -1,5 +1,5 @@
-why: 'The time of the task is over while it works: TERM ends the program in seconds.'
-spec: wire.md#the-session
+why: SIGTERM stops a busy program within seconds, as when the task times out.
+spec: reference/wire-protocol.md#the-session
 proves: mixed-lang-stub-target
 negative: true
 task: sleep

@@ -1,5 +1,5 @@
-why: A default is for what is missing, not for what could not be read.
-spec: messages.md#errorresponse
+why: A default applies to a missing variable, but not to one that could not be read.
+spec: reference/messages.md#errorresponse
 proves: variable-read-write
 negative: true
 task: variable_default
@@ -13,4 +13,3 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

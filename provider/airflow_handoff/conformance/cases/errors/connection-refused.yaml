@@ -1,5 +1,5 @@
-why: A connection that could not be read is not a missing one.
-spec: messages.md#errorresponse
+why: An error while reading a connection is not treated as a missing connection.
+spec: reference/messages.md#errorresponse
 proves: connection-read
 negative: true
 task: connection_missing
@@ -13,4 +13,3 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

@@ -1,5 +1,5 @@
-why: Other errors are the body of the reply, and not a value.
-spec: messages.md#errorresponse
+why: An error response in the body of a reply is not treated as a value.
+spec: reference/messages.md#errorresponse
 proves: variable-read-write
 negative: true
 task: variable_get
@@ -17,4 +17,3 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

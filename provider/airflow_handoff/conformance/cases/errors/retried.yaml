@@ -1,5 +1,5 @@
-why: 'A request that failed is a failure like any other: it is tried again while retries remain.'
-spec: messages.md#retrytask
+why: A task whose request fails is retried if it has retries left.
+spec: reference/messages.md#retrytask
 proves: up_for_retry
 negative: true
 task: variable_get
@@ -18,4 +18,3 @@ expect:
     type: RetryTask
   never:
   - type: SucceedTask
-  exit: any

@@ -1,5 +1,5 @@
-why: 'The API server fails: the error is the third element of the reply, and its body is null.'
-spec: messages.md#errorresponse
+why: An API server error arrives as the third element of the reply, with a null body.
+spec: reference/messages.md#errorresponse
 proves: variable-read-write
 negative: true
 task: variable_get
@@ -16,4 +16,3 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

@@ -1,5 +1,5 @@
-why: A variable that could not be written fails the task.
-spec: messages.md#errorresponse
+why: An error while writing a variable fails the task.
+spec: reference/messages.md#errorresponse
 proves: variable-read-write
 negative: true
 task: variable_roundtrip
@@ -17,4 +17,3 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

@@ -1,5 +1,5 @@
-why: An XCom that could not be read is not a missing one.
-spec: messages.md#errorresponse
+why: An error while reading an XCom is not treated as a missing XCom.
+spec: reference/messages.md#errorresponse
 proves: xcom-read-write
 negative: true
 task: xcom_roundtrip
@@ -13,4 +13,3 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

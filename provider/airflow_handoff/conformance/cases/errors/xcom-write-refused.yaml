@@ -1,5 +1,5 @@
-why: 'A result that could not be kept is no success: downstream tasks would read nothing.'
-spec: messages.md#errorresponse
+why: The task fails if its result cannot be stored, because downstream tasks would have no input.
+spec: reference/messages.md#errorresponse
 proves: xcom-read-write
 negative: true
 task: return_number
@@ -13,4 +13,3 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

@@ -1,5 +1,5 @@
-why: 'The supervisor dies while a request waits: the program ends with an error and does not wait for ever.'
-spec: wire.md#frames
+why: If the supervisor dies during a request, the program exits with an error instead of hanging.
+spec: reference/wire-protocol.md#frames
 proves: mixed-lang-stub-target
 negative: true
 task: variable_get

@@ -1,5 +1,5 @@
-why: All replies come byte by byte, also those without a body.
-spec: wire.md#frames
+why: All replies, including empty ones, can arrive one byte at a time.
+spec: reference/wire-protocol.md#frames
 proves: mixed-lang-stub-target
 task: xcom_roundtrip
 has:

@@ -1,5 +1,5 @@
-why: What is no MessagePack ends the program with an error; it is not taken for a value.
-spec: wire.md#frames
+why: A reply that is not valid MessagePack makes the program exit with an error.
+spec: reference/wire-protocol.md#frames
 proves: mixed-lang-stub-target
 negative: true
 task: variable_get

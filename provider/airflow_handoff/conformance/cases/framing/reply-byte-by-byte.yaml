@@ -1,5 +1,5 @@
-why: TCP cuts a stream anywhere; a reader that takes what one read brings for a frame breaks at random.
-spec: wire.md#frames
+why: TCP can split a frame anywhere, so one read does not always return a complete frame.
+spec: reference/wire-protocol.md#frames
 proves: mixed-lang-stub-target
 task: variable_get
 has:

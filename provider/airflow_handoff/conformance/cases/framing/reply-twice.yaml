@@ -1,5 +1,5 @@
-why: Replies belong to requests by their id, so a second reply to the same request changes nothing.
-spec: wire.md#frames
+why: Replies are matched to requests by ID, so a duplicate reply is ignored.
+spec: reference/wire-protocol.md#frames
 proves: mixed-lang-stub-target
 task: variable_two
 has:

@@ -1,5 +1,5 @@
-why: The API server needs a second for an answer; the task waits for it.
-spec: wire.md#frames
+why: The task waits for a reply that takes a second.
+spec: reference/wire-protocol.md#frames
 proves: mixed-lang-stub-target
 task: variable_get
 has:

@@ -1,5 +1,5 @@
-why: A reply to a request that nobody sent is not taken for the answer to the next one.
-spec: wire.md#frames
+why: An unsolicited reply is not mistaken for the reply to the next request.
+spec: reference/wire-protocol.md#frames
 proves: mixed-lang-stub-target
 task: variable_get
 has:

@@ -1,5 +1,5 @@
-why: A newer Airflow adds fields to its replies.
-spec: wire.md#frames
+why: Unknown fields in replies are ignored, because newer Airflow versions add fields.
+spec: reference/wire-protocol.md#frames
 proves: mixed-lang-stub-target
 task: xcom_roundtrip
 has:

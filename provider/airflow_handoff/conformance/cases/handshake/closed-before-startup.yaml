@@ -1,5 +1,5 @@
-why: 'The supervisor dies before it says what to do: the program ends, and does not wait for ever.'
-spec: wire.md#frames
+why: If the supervisor dies before the startup message, the program exits instead of hanging.
+spec: reference/wire-protocol.md#frames
 proves: mixed-lang-stub-target
 negative: true
 task: succeed

@@ -1,5 +1,5 @@
-why: After its report the process ends by itself; Airflow kills one that does not after 20 seconds.
-spec: messages.md#succeedtask
+why: The process exits after its terminal message. Otherwise Airflow kills it after 20 seconds.
+spec: reference/messages.md#succeedtask
 proves: mixed-lang-stub-target
 task: succeed
 expect:

@@ -1,5 +1,5 @@
-why: 'What is no MessagePack is an error of the peer: the program ends and says so by its exit code.'
-spec: wire.md#frames
+why: A startup message that is not valid MessagePack results in a non-zero exit code.
+spec: reference/wire-protocol.md#frames
 proves: mixed-lang-stub-target
 negative: true
 task: succeed

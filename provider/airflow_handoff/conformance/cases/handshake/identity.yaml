@@ -1,5 +1,5 @@
-why: The function knows which task instance it is.
-spec: messages.md#startupdetails
+why: The function can identify its task instance.
+spec: reference/messages.md#startupdetails
 proves: mixed-lang-stub-target
 task: identity
 expect:

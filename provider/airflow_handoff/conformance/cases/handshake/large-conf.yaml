@@ -1,5 +1,5 @@
-why: Somebody triggers the run with a configuration of a megabyte.
-spec: messages.md#startupdetails
+why: A run can have a conf of one megabyte.
+spec: reference/messages.md#startupdetails
 proves: mixed-lang-stub-target
 task: identity
 start:

@@ -1,5 +1,5 @@
-why: An instance of a mapped task knows its index, and its XCom is kept under it.
-spec: messages.md#startupdetails
+why: A mapped task instance knows its map index and stores its XCom under it.
+spec: reference/messages.md#startupdetails
 proves: mixed-lang-stub-target
 task: identity
 start:

@@ -1,5 +1,5 @@
-why: A run that was triggered without a logical date has neither that nor a data interval.
-spec: messages.md#startupdetails
+why: A run can have neither a logical date nor a data interval.
+spec: reference/messages.md#startupdetails
 proves: mixed-lang-stub-target
 task: identity
 start:

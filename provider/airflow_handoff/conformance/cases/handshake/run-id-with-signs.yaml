@@ -1,5 +1,5 @@
-why: Run ids hold colons, plus signs and letters of any script.
-spec: messages.md#startupdetails
+why: Run IDs can contain colons, plus signs and non-ASCII characters.
+spec: reference/messages.md#startupdetails
 proves: mixed-lang-stub-target
 task: identity
 start:

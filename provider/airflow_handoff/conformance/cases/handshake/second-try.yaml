@@ -1,5 +1,5 @@
-why: The number of the try is the supervisor's, not the program's own count.
-spec: messages.md#startupdetails
+why: The try number comes from the supervisor.
+spec: reference/messages.md#startupdetails
 proves: mixed-lang-stub-target
 task: identity
 start:

@@ -1,5 +1,5 @@
-why: A busy supervisor sends the startup details half a second after both channels stand.
-spec: wire.md#frames
+why: The startup message can arrive half a second after both sockets are connected.
+spec: reference/wire-protocol.md#frames
 proves: mixed-lang-stub-target
 task: identity
 misbehave:

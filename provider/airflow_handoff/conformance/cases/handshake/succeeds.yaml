@@ -1,5 +1,5 @@
-why: A task that returns nothing succeeds; everything else rests on this.
-spec: messages.md#succeedtask
+why: A task that returns nothing succeeds. All other cases depend on this.
+spec: reference/messages.md#succeedtask
 proves: success
 task: succeed
 expect:

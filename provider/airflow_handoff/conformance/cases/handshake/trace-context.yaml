@@ -1,5 +1,5 @@
-why: The supervisor hands a W3C trace context over; it is no reason to stumble.
-spec: messages.md#startupdetails
+why: The startup message can contain a W3C trace context.
+spec: reference/messages.md#startupdetails
 proves: mixed-lang-stub-target
 task: identity
 start:

@@ -1,5 +1,5 @@
-why: A newer Airflow adds fields; an SDK that refuses them stops working with the next release.
-spec: messages.md#startupdetails
+why: Unknown startup fields are ignored, because newer Airflow versions add fields.
+spec: reference/messages.md#startupdetails
 proves: mixed-lang-stub-target
 task: identity
 start:

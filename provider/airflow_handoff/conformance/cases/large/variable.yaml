@@ -1,5 +1,5 @@
-why: A variable of half a megabyte.
-spec: messages.md#getvariable
+why: A variable can hold half a megabyte.
+spec: reference/messages.md#getvariable
 proves: variable-read-write
 task: variable_roundtrip
 has:

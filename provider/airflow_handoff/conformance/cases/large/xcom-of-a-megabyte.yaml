@@ -1,5 +1,5 @@
-why: A megabyte comes in many reads and goes in many writes.
-spec: wire.md#frames
+why: An XCom of one megabyte is transferred over many reads and writes.
+spec: reference/wire-protocol.md#frames
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

@@ -1,5 +1,5 @@
-why: Ten megabytes fit into a frame; nothing is cut.
-spec: wire.md#frames
+why: An XCom of ten megabytes is not truncated.
+spec: reference/wire-protocol.md#frames
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

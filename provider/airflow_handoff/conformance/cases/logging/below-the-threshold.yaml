@@ -1,5 +1,5 @@
-why: 'The runtime filters: what is below the threshold of Airflow is not sent.'
-spec: wire.md#logs
+why: The SDK does not send records below Airflow's log level.
+spec: reference/wire-protocol.md#logs
 proves: task-logging
 negative: true
 task: log_levels

@@ -1,5 +1,5 @@
-why: With the threshold at debug everything comes.
-spec: wire.md#logs
+why: All records are sent if the log level is debug.
+spec: reference/wire-protocol.md#logs
 proves: task-logging
 task: log_levels
 env:

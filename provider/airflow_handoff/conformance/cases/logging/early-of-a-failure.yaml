@@ -1,5 +1,5 @@
-why: What the program logs before it is connected matters most where it fails.
-spec: wire.md#logs
+why: Records from before the connection are delivered even if the task fails.
+spec: reference/wire-protocol.md#logs
 proves: task-logging
 task: fail
 expect:

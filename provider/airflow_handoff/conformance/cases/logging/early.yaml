@@ -1,5 +1,5 @@
-why: What the program logs before it is connected is kept and comes first.
-spec: wire.md#logs
+why: Records from before the connection are buffered and delivered first.
+spec: reference/wire-protocol.md#logs
 proves: task-logging
 task: log_fields
 expect:

@@ -1,5 +1,5 @@
-why: Why the function failed stands in the task log, not only in the state.
-spec: wire.md#logs
+why: The task log contains the reason for a failure.
+spec: reference/wire-protocol.md#logs
 proves: task-logging
 negative: true
 task: fail

@@ -1,5 +1,5 @@
-why: Fields come as fields, not in the text.
-spec: wire.md#logs
+why: Structured fields are sent as fields, not as part of the message.
+spec: reference/wire-protocol.md#logs
 proves: task-logging
 task: log_fields
 expect:

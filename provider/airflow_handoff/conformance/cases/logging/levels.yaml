@@ -1,5 +1,5 @@
-why: Every level from info up comes, under its own name.
-spec: wire.md#logs
+why: Records at info and above are sent with the name of their level.
+spec: reference/wire-protocol.md#logs
 proves: task-logging
 task: log_levels
 env:

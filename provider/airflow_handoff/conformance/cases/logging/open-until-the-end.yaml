@@ -1,5 +1,5 @@
-why: The log channel stays open until the last message was answered, so that late records are not lost.
-spec: wire.md#logs
+why: The log socket stays open until the terminal message is acknowledged, so that late records are not lost.
+spec: reference/wire-protocol.md#logs
 proves: task-logging
 task: log_fields
 misbehave:

@@ -1,5 +1,5 @@
-why: Five hundred records come in their order, and none is lost at the end.
-spec: wire.md#logs
+why: Five hundred records arrive in order, and none is lost at exit.
+spec: reference/wire-protocol.md#logs
 proves: task-logging
 task: log_order
 expect:

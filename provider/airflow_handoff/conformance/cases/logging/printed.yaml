@@ -1,5 +1,5 @@
-why: What is printed is in the task log, too.
-spec: wire.md#logs
+why: Standard output and standard error appear in the task log.
+spec: reference/wire-protocol.md#logs
 proves: task-logging
 task: log_output
 expect:

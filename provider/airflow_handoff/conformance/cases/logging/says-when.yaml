@@ -1,5 +1,5 @@
-why: A record says when it was made; the supervisor reads it later.
-spec: wire.md#logs
+why: Each record has a timestamp, because the supervisor may read it later.
+spec: reference/wire-protocol.md#logs
 proves: task-logging
 task: log_fields
 expect:

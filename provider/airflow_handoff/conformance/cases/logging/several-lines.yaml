@@ -1,5 +1,5 @@
-why: 'A text of two lines is one record: a line break inside of it does not end the record.'
-spec: wire.md#logs
+why: A multi-line message is a single record.
+spec: reference/wire-protocol.md#logs
 proves: task-logging
 task: log_text
 expect:

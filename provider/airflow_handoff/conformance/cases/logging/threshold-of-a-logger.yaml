@@ -1,5 +1,5 @@
-why: A logger has a threshold of its own.
-spec: wire.md#logs
+why: A logger can have its own level.
+spec: reference/wire-protocol.md#logs
 proves: task-logging
 task: log_levels
 env:

@@ -1,5 +1,5 @@
-why: The list is separated by commas or spaces, and a name with a lower threshold opens it up.
-spec: wire.md#logs
+why: Logger levels are separated by commas or spaces, and can be lower than the global level.
+spec: reference/wire-protocol.md#logs
 proves: task-logging
 task: log_levels
 env:

@@ -1,5 +1,5 @@
-why: The API server refuses the success. A program that ends as if nothing had happened hides it.
-spec: messages.md#succeedtask
+why: If the API server denies the success message, the program must not exit as if it had succeeded.
+spec: reference/messages.md#succeedtask
 proves: success
 negative: true
 task: succeed

@@ -1,5 +1,5 @@
-why: 'Nothing is read of an XCom that is written after the task has ended: the result comes first.'
-spec: messages.md#setxcom
+why: The result is stored before the success message, because a later XCom would be lost.
+spec: reference/messages.md#setxcom
 proves: xcom-read-write
 task: return_number
 expect:

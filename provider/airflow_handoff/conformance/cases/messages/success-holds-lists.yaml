@@ -1,5 +1,5 @@
-why: The schema calls the two lists optional, the API server answers null with 422 and the task fails.
-spec: messages.md#succeedtask
+why: The success message contains both lists. The schema marks them optional, but the API server returns 422 for null.
+spec: reference/messages.md#succeedtask
 proves: success
 task: succeed
 expect:

@@ -1,5 +1,5 @@
-why: A task says once how it ended; a second message is refused.
-spec: messages.md#succeedtask
+why: A task sends exactly one terminal message, because a second one is denied.
+spec: reference/messages.md#succeedtask
 proves: success
 task: return_number
 expect:

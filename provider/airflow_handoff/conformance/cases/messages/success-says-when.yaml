@@ -1,5 +1,5 @@
-why: The end of the task is a moment with a zone, not a local time.
-spec: messages.md#succeedtask
+why: The end date of a successful task includes a time zone.
+spec: reference/messages.md#succeedtask
 proves: success
 task: succeed
 expect:

@@ -1,5 +1,5 @@
-why: The answer comes back to the function that asked.
-spec: messages.md#startupdetails
+why: The function that requested input receives the answer.
+spec: reference/messages.md#startupdetails
 proves: awaiting_input
 task: ask
 expect:

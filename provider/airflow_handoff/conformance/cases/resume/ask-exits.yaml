@@ -1,5 +1,5 @@
-why: The task waits without a process.
-spec: messages.md#awaitinputtask
+why: The process exits while the task is awaiting input.
+spec: reference/messages.md#awaitinputtask
 proves: awaiting_input
 task: ask
 expect:

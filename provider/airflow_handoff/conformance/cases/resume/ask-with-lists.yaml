@@ -1,5 +1,5 @@
-why: The API server refuses null where a list of people or the fields are expected.
-spec: messages.md#createhitldetailpayload
+why: A request contains its assignees and params even if they are empty, because the API server does not accept null.
+spec: reference/messages.md#createhitldetailpayload
 proves: awaiting_input
 task: ask
 expect:

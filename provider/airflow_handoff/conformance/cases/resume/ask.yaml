@@ -1,5 +1,5 @@
-why: 'A question is written before the task waits: a row that is missing is a task that waits for nobody.'
-spec: messages.md#createhitldetailpayload
+why: The request is created before the task awaits input. Otherwise no user could answer it.
+spec: reference/messages.md#createhitldetailpayload
 proves: awaiting_input
 task: ask
 expect:

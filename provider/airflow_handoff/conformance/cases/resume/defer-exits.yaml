@@ -1,5 +1,5 @@
-why: 'Nobody ends a process that lingers after it has deferred: it ends at once.'
-spec: messages.md#defertask
+why: The process exits immediately after deferring, because Airflow does not terminate it.
+spec: reference/messages.md#defertask
 proves: deferred
 task: defer
 expect:

@@ -1,5 +1,5 @@
-why: A deferral is the end of the process, not of the task.
-spec: messages.md#defertask
+why: A deferral does not mark the task as successful.
+spec: reference/messages.md#defertask
 proves: deferred
 negative: true
 task: defer

@@ -1,5 +1,5 @@
-why: 'A task waits for a trigger: its class, its arguments, its timeout, and where it goes on.'
-spec: messages.md#defertask
+why: A deferral specifies the trigger's class, arguments and timeout, and the method to resume in.
+spec: reference/messages.md#defertask
 proves: deferred
 task: defer
 expect:

@@ -1,5 +1,5 @@
-why: 'Nobody answered in time and the question has no default: a decision is missing, and the task fails.'
-spec: messages.md#startupdetails
+why: The task fails if a request without defaults times out.
+spec: reference/messages.md#startupdetails
 proves: awaiting_input
 negative: true
 task: ask
@@ -16,4 +16,3 @@ then:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

@@ -1,5 +1,5 @@
-why: Where the question could not be written, the task does not wait for an answer to it.
-spec: messages.md#createhitldetailpayload
+why: The task does not await input if its request could not be created.
+spec: reference/messages.md#createhitldetailpayload
 proves: awaiting_input
 negative: true
 task: ask

@@ -1,5 +1,5 @@
-why: Nobody ends a process that lingers after it asked to come back.
-spec: messages.md#rescheduletask
+why: The process exits immediately after rescheduling, because Airflow does not terminate it.
+spec: reference/messages.md#rescheduletask
 proves: up_for_reschedule
 task: reschedule
 expect:

@@ -1,5 +1,5 @@
-why: 'Coming back is no failure: no try is used up, and nothing is returned.'
-spec: messages.md#rescheduletask
+why: Rescheduling does not use up a try or store a result.
+spec: reference/messages.md#rescheduletask
 proves: up_for_reschedule
 negative: true
 task: reschedule

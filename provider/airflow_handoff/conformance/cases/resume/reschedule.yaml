@@ -1,5 +1,5 @@
-why: A task comes back at a moment, as the same try.
-spec: messages.md#rescheduletask
+why: A task can be rescheduled to a given time, as the same try.
+spec: reference/messages.md#rescheduletask
 proves: up_for_reschedule
 task: reschedule
 expect:

@@ -1,5 +1,5 @@
-why: The function sees that it came back, and that the try is the same.
-spec: messages.md#startupdetails
+why: A rescheduled function sees its reschedule count and an unchanged try number.
+spec: reference/messages.md#startupdetails
 proves: up_for_reschedule
 task: reschedule
 start:

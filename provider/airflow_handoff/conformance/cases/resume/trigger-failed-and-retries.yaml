@@ -1,5 +1,5 @@
-why: 'A failed trigger is a failure like any other: it is tried again while retries remain.'
-spec: messages.md#startupdetails
+why: A task whose trigger fails is retried if it has retries left.
+spec: reference/messages.md#startupdetails
 proves: deferred
 negative: true
 task: defer
@@ -16,4 +16,3 @@ then:
     type: RetryTask
   never:
   - type: SucceedTask
-  exit: any

@@ -1,5 +1,5 @@
-why: 'The trigger failed: Airflow calls the name `__fail__`, and the task fails.'
-spec: messages.md#startupdetails
+why: If the trigger fails, Airflow resumes in `__fail__` and the task fails.
+spec: reference/messages.md#startupdetails
 proves: deferred
 negative: true
 task: defer
@@ -14,4 +14,3 @@ then:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

@@ -1,5 +1,5 @@
-why: 'The program was replaced and does not know where to go on: it fails and does not start anew.'
-spec: messages.md#startupdetails
+why: If the resume method no longer exists, the task fails instead of starting again.
+spec: reference/messages.md#startupdetails
 proves: deferred
 negative: true
 task: defer
@@ -15,4 +15,3 @@ then:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

@@ -1,5 +1,5 @@
-why: A trigger brings any JSON.
-spec: messages.md#startupdetails
+why: The payload of a trigger event can be any JSON value.
+spec: reference/messages.md#startupdetails
 proves: deferred
 task: defer
 expect:

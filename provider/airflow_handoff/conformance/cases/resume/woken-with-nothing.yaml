@@ -1,5 +1,5 @@
-why: A trigger brings nothing.
-spec: messages.md#startupdetails
+why: The payload of a trigger event can be null.
+spec: reference/messages.md#startupdetails
 proves: deferred
 task: defer
 expect:

@@ -1,5 +1,5 @@
-why: The task goes on in a new process, with what it kept and what the trigger brought.
-spec: messages.md#startupdetails
+why: The task resumes in a new process with its saved arguments and the trigger's event.
+spec: reference/messages.md#startupdetails
 proves: deferred
 task: defer
 expect:

@@ -1,5 +1,5 @@
-why: 'A function asks for another try and none is left: the task fails, or it would repeat for ever.'
-spec: messages.md#retrytask
+why: A task that requests a retry fails if it has none left. Otherwise it would be retried forever.
+spec: reference/messages.md#retrytask
 proves: retry-policy
 negative: true
 task: retry_later
@@ -9,4 +9,3 @@ expect:
     state: failed
   never:
   - type: RetryTask
-  exit: any

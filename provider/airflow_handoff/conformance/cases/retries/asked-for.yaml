@@ -1,5 +1,5 @@
-why: A function asks for another try, with a delay and a reason of its own.
-spec: messages.md#retrytask
+why: A function can request a retry with a custom delay and reason.
+spec: reference/messages.md#retrytask
 proves: retry-policy
 task: retry_later
 start:
@@ -12,4 +12,3 @@ expect:
       $seconds: 90
     retry_reason:
       $matches: busy
-  exit: any

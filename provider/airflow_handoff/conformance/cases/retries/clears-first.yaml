@@ -1,5 +1,5 @@
-why: The old XComs go before the function runs, or it would remove what it has just written.
-spec: messages.md#deletexcom
+why: Old XComs are deleted before the function runs, so that new ones are not deleted with them.
+spec: reference/messages.md#deletexcom
 proves: up_for_retry
 task: xcom_roundtrip
 start:

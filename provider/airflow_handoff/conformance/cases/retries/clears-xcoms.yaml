@@ -1,5 +1,5 @@
-why: 'XComs of an earlier try would survive a retry: the task removes those that it is told of.'
-spec: messages.md#deletexcom
+why: The task deletes the XComs of the previous try that the startup message lists.
+spec: reference/messages.md#deletexcom
 proves: up_for_retry
 task: succeed
 start:

@@ -1,5 +1,5 @@
-why: A function fails for good, whatever retries remain.
-spec: messages.md#taskstate
+why: A function can fail its task without retries.
+spec: reference/messages.md#taskstate
 proves: retry-policy
 task: fail_for_good
 start:
@@ -11,4 +11,3 @@ expect:
     state: failed
   never:
   - type: RetryTask
-  exit: any

@@ -1,5 +1,5 @@
-why: Airflow takes a RetryTask even where no retry is left, and then repeats for ever.
-spec: messages.md#retrytask
+why: The SDK does not send RetryTask if no retries are left, because Airflow would accept it and retry forever.
+spec: reference/messages.md#retrytask
 proves: up_for_retry
 negative: true
 task: fail
@@ -13,4 +13,3 @@ expect:
     state: failed
   never:
   - type: RetryTask
-  exit: any

@@ -1,5 +1,5 @@
-why: Task code looks at an error and decides when to try again.
-spec: messages.md#retrytask
+why: A retry policy can choose the retry delay based on the error.
+spec: reference/messages.md#retrytask
 proves: retry-policy
 task: retry_policy
 start:
@@ -13,4 +13,3 @@ expect:
     type: RetryTask
     retry_delay_seconds:
       $seconds: 5
-  exit: any

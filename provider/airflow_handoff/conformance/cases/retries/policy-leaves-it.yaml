@@ -1,5 +1,5 @@
-why: An error that the policy does not know is left to Airflow, with the delay of the Dag.
-spec: messages.md#retrytask
+why: An error that the retry policy does not handle is retried with the task's configured delay.
+spec: reference/messages.md#retrytask
 proves: retry-policy
 task: retry_policy
 start:
@@ -13,4 +13,3 @@ expect:
     type: RetryTask
     retry_delay_seconds:
       $absent: 1
-  exit: any

@@ -1,5 +1,5 @@
-why: Task code looks at an error and decides that trying again is of no use.
-spec: messages.md#taskstate
+why: A retry policy can decide that an error is not retried.
+spec: reference/messages.md#taskstate
 proves: retry-policy
 task: retry_policy
 start:
@@ -14,4 +14,3 @@ expect:
     state: failed
   never:
   - type: RetryTask
-  exit: any

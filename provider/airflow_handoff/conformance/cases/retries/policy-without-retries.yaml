@@ -1,5 +1,5 @@
-why: 'A policy cannot make retries: where none is left, the task fails.'
-spec: messages.md#retrytask
+why: A retry policy cannot retry a task that has no retries left.
+spec: reference/messages.md#retrytask
 proves: retry-policy
 negative: true
 task: retry_policy
@@ -12,4 +12,3 @@ expect:
     state: failed
   never:
   - type: RetryTask
-  exit: any

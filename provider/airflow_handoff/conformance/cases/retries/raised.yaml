@@ -1,5 +1,5 @@
-why: A function that fails while retries remain is tried again.
-spec: messages.md#retrytask
+why: A function that fails is retried if it has retries left.
+spec: reference/messages.md#retrytask
 proves: up_for_retry
 task: fail
 start:
@@ -8,4 +8,3 @@ start:
 expect:
   end:
     type: RetryTask
-  exit: any

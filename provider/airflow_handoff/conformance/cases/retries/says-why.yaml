@@ -1,5 +1,5 @@
-why: The reason is shown in Airflow; without it people read logs.
-spec: messages.md#retrytask
+why: A retry includes its reason, which the Airflow UI shows.
+spec: reference/messages.md#retrytask
 proves: up_for_retry
 task: fail
 start:
@@ -12,4 +12,3 @@ expect:
       $matches: broken on purpose
     end_date:
       $moment: 1
-  exit: any

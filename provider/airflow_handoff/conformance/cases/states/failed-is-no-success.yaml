@@ -1,5 +1,5 @@
-why: A failure is not also a success, and leaves no result behind.
-spec: messages.md#taskstate
+why: A failed task neither reports success nor stores a result.
+spec: reference/messages.md#taskstate
 proves: failed
 negative: true
 task: fail
@@ -11,4 +11,3 @@ expect:
   - type: SucceedTask
   - type: SetXCom
     key: return_value
-  exit: any

@@ -1,5 +1,5 @@
-why: The end of a failed task is a moment with a zone.
-spec: messages.md#taskstate
+why: The end date of a failed task includes a time zone.
+spec: reference/messages.md#taskstate
 proves: failed
 task: fail
 expect:
@@ -8,4 +8,3 @@ expect:
     state: failed
     end_date:
       $moment: 1
-  exit: any

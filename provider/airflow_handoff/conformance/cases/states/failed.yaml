@@ -1,9 +1,8 @@
-why: A function that fails, with no retry left, fails the task.
-spec: messages.md#taskstate
+why: A function that fails with no retries left fails the task.
+spec: reference/messages.md#taskstate
 proves: failed
 task: fail
 expect:
   end:
     type: TaskState
     state: failed
-  exit: any

@@ -1,5 +1,5 @@
-why: Trying again would not bring the task into the program.
-spec: messages.md#taskstate
+why: An unknown task is not retried, because the program would still not implement it.
+spec: reference/messages.md#taskstate
 proves: removed
 negative: true
 task: no_such_task
@@ -13,4 +13,3 @@ expect:
   never:
   - type: RetryTask
   - type: SucceedTask
-  exit: any

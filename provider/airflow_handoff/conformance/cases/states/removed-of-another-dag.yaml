@@ -1,5 +1,5 @@
-why: 'A task id belongs to its Dag: the same one in another Dag is another task.'
-spec: messages.md#taskstate
+why: A task with the same ID in another Dag is a different task.
+spec: reference/messages.md#taskstate
 proves: removed
 task: succeed
 start:
@@ -8,4 +8,3 @@ expect:
   end:
     type: TaskState
     state: removed
-  exit: any

@@ -1,5 +1,5 @@
-why: Airflow makes a failure of a skipped task whose process ends with another code than 0.
-spec: messages.md#taskstate
+why: The process exits with code 0 after a skip. Otherwise Airflow fails the task.
+spec: reference/messages.md#taskstate
 proves: skipped
 task: skip
 expect:

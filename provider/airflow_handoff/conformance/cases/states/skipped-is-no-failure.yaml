@@ -1,5 +1,5 @@
-why: 'A skip is a decision: it is neither retried nor counted as a failure.'
-spec: messages.md#taskstate
+why: A skipped task is neither retried nor failed.
+spec: reference/messages.md#taskstate
 proves: skipped
 negative: true
 task: skip

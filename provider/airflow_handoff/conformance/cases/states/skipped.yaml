@@ -1,5 +1,5 @@
-why: A function can end its task as skipped.
-spec: messages.md#taskstate
+why: A function can skip its task.
+spec: reference/messages.md#taskstate
 proves: skipped
 task: skip
 expect:

@@ -1,5 +1,5 @@
-why: What an earlier try stored for the asset is read, and replaced.
-spec: messages.md#getassetstatestorebyname
+why: A value that an earlier try wrote to the asset state store can be read and replaced.
+spec: reference/messages.md#getassetstatestorebyname
 proves: asset-state-store
 task: asset_store
 has:

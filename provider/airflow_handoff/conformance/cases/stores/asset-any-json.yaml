@@ -1,5 +1,5 @@
-why: Any JSON can be stored for the asset.
-spec: messages.md#getassetstatestorebyname
+why: The asset state store holds any JSON value.
+spec: reference/messages.md#getassetstatestorebyname
 proves: asset-state-store
 task: asset_store_get
 has:

@@ -1,5 +1,5 @@
-why: Everything that is stored for the asset is removed at once.
-spec: messages.md#getassetstatestorebyname
+why: The asset state store can be cleared.
+spec: reference/messages.md#getassetstatestorebyname
 proves: asset-state-store
 task: asset_store_clear
 has:

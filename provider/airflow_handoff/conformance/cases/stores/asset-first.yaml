@@ -1,5 +1,5 @@
-why: The first time nothing is stored for the asset; a missing value is no error.
-spec: messages.md#getassetstatestorebyname
+why: The asset state store is initially empty, which is not an error.
+spec: reference/messages.md#getassetstatestorebyname
 proves: asset-state-store
 task: asset_store
 has:

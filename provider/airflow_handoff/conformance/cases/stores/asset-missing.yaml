@@ -1,5 +1,5 @@
-why: A value that is missing for the asset is told apart from an error.
-spec: messages.md#getassetstatestorebyname
+why: A missing key in the asset state store can be distinguished from other errors.
+spec: reference/messages.md#getassetstatestorebyname
 proves: asset-state-store
 negative: true
 task: asset_store_get

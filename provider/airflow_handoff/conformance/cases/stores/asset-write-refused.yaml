@@ -1,5 +1,5 @@
-why: 'What could not be stored for the asset fails the task: the next try would start from the wrong place.'
-spec: messages.md#getassetstatestorebyname
+why: An error while writing asset state fails the task, because the next try would use stale state.
+spec: reference/messages.md#getassetstatestorebyname
 proves: asset-state-store
 negative: true
 task: asset_store
@@ -22,4 +22,3 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

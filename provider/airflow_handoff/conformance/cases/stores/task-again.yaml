@@ -1,5 +1,5 @@
-why: What an earlier try stored for the task is read, and replaced.
-spec: messages.md#gettaskstatestore
+why: A value that an earlier try wrote to the task state store can be read and replaced.
+spec: reference/messages.md#gettaskstatestore
 proves: task-state-store
 task: task_store
 has:

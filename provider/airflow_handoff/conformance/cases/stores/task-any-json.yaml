@@ -1,5 +1,5 @@
-why: Any JSON can be stored for the task.
-spec: messages.md#gettaskstatestore
+why: The task state store holds any JSON value.
+spec: reference/messages.md#gettaskstatestore
 proves: task-state-store
 task: task_store_get
 has:

@@ -1,5 +1,5 @@
-why: Everything that is stored for the task is removed at once.
-spec: messages.md#gettaskstatestore
+why: The task state store can be cleared.
+spec: reference/messages.md#gettaskstatestore
 proves: task-state-store
 task: task_store_clear
 has:

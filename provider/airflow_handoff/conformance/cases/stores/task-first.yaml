@@ -1,5 +1,5 @@
-why: The first time nothing is stored for the task; a missing value is no error.
-spec: messages.md#gettaskstatestore
+why: The task state store is initially empty, which is not an error.
+spec: reference/messages.md#gettaskstatestore
 proves: task-state-store
 task: task_store
 has: {}

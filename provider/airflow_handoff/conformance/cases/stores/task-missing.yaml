@@ -1,5 +1,5 @@
-why: A value that is missing for the task is told apart from an error.
-spec: messages.md#gettaskstatestore
+why: A missing key in the task state store can be distinguished from other errors.
+spec: reference/messages.md#gettaskstatestore
 proves: task-state-store
 negative: true
 task: task_store_get

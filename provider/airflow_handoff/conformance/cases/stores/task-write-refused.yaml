@@ -1,5 +1,5 @@
-why: 'What could not be stored for the task fails the task: the next try would start from the wrong place.'
-spec: messages.md#gettaskstatestore
+why: An error while writing task state fails the task, because the next try would use stale state.
+spec: reference/messages.md#gettaskstatestore
 proves: task-state-store
 negative: true
 task: task_store
@@ -16,4 +16,3 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

@@ -1,5 +1,5 @@
-why: A variable holds text of any script, and lines.
-spec: messages.md#putvariable
+why: A variable can contain any Unicode text, including line breaks.
+spec: reference/messages.md#putvariable
 proves: variable-read-write
 task: variable_roundtrip
 has:

@@ -1,5 +1,5 @@
-why: An empty variable is not a missing one.
-spec: messages.md#putvariable
+why: An empty variable is not treated as missing.
+spec: reference/messages.md#putvariable
 proves: variable-read-write
 task: variable_roundtrip
 has:

@@ -1,5 +1,5 @@
-why: Two requests one after the other get their own answers.
-spec: messages.md#getvariable
+why: Two consecutive requests each receive their own reply.
+spec: reference/messages.md#getvariable
 proves: variable-read-write
 task: variable_two
 has:

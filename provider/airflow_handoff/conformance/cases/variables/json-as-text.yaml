@@ -1,5 +1,5 @@
-why: A variable that looks like JSON is still a text.
-spec: messages.md#putvariable
+why: A variable that looks like JSON is still returned as a string.
+spec: reference/messages.md#putvariable
 proves: variable-read-write
 task: variable_roundtrip
 has:

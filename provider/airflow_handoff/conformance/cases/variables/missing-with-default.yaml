@@ -1,5 +1,5 @@
-why: A missing variable is told apart from an error, so that a default can be taken.
-spec: messages.md#errorresponse
+why: A missing variable can be distinguished from other errors, so that a default can be used.
+spec: reference/messages.md#errorresponse
 proves: variable-read-write
 negative: true
 task: variable_default

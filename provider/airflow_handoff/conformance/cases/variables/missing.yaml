@@ -1,5 +1,5 @@
-why: A missing variable that nobody expected fails the task.
-spec: messages.md#errorresponse
+why: A missing variable fails the task unless the function handles it.
+spec: reference/messages.md#errorresponse
 proves: variable-read-write
 negative: true
 task: variable_get
@@ -9,4 +9,3 @@ expect:
     state: failed
   never:
   - type: SucceedTask
-  exit: any

@@ -1,5 +1,5 @@
-why: A variable is read, written, read again and removed.
-spec: messages.md#putvariable
+why: A variable can be read, written, read again and deleted.
+spec: reference/messages.md#putvariable
 proves: variable-read-write
 task: variable_roundtrip
 has:

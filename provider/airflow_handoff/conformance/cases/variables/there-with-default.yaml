@@ -1,5 +1,5 @@
-why: A default is not taken where the variable is there.
-spec: messages.md#getvariable
+why: The default is not used if the variable exists.
+spec: reference/messages.md#getvariable
 proves: variable-read-write
 task: variable_default
 has:

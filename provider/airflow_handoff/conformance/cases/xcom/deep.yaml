@@ -1,5 +1,5 @@
-why: Lists in lists, fifty deep.
-spec: messages.md#getxcom
+why: Lists can be nested fifty levels deep.
+spec: reference/messages.md#getxcom
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

@@ -1,5 +1,5 @@
-why: An empty map is not a list.
-spec: messages.md#getxcom
+why: An empty map does not become a list.
+spec: reference/messages.md#getxcom
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

@@ -1,5 +1,5 @@
-why: An empty text is a value, not the lack of one.
-spec: messages.md#getxcom
+why: An empty string is not treated as a missing value.
+spec: reference/messages.md#getxcom
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

@@ -1,5 +1,5 @@
-why: A number with a fraction.
-spec: messages.md#getxcom
+why: A floating-point number is unchanged.
+spec: reference/messages.md#getxcom
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

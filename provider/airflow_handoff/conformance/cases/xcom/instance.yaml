@@ -1,5 +1,5 @@
-why: An XCom of one instance of a mapped task.
-spec: messages.md#getxcom
+why: The XCom of one instance of a mapped task can be read.
+spec: reference/messages.md#getxcom
 proves: xcom-read-write
 task: xcom_instance
 has:

@@ -1,5 +1,5 @@
-why: A small whole number.
-spec: messages.md#getxcom
+why: A small integer is unchanged.
+spec: reference/messages.md#getxcom
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

@@ -1,5 +1,5 @@
-why: An XCom under another key than that of the result.
-spec: messages.md#getxcom
+why: An XCom with a custom key can be read.
+spec: reference/messages.md#getxcom
 proves: xcom-read-write
 task: xcom_key
 has:

@@ -1,5 +1,5 @@
-why: A number above 32 bits, as ids and milliseconds are.
-spec: messages.md#getxcom
+why: An integer beyond 32 bits, such as an ID or a timestamp in milliseconds, is unchanged.
+spec: reference/messages.md#getxcom
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

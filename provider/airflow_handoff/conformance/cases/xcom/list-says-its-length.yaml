@@ -1,5 +1,5 @@
-why: 'A downstream task expands over the list: Airflow must know its length.'
-spec: messages.md#setxcom
+why: A returned list includes its length, which Airflow needs in order to expand a downstream task.
+spec: reference/messages.md#setxcom
 proves: xcom-read-write
 task: return_list
 expect:

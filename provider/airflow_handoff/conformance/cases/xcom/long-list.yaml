@@ -1,5 +1,5 @@
-why: More items than the short form of MessagePack can count.
-spec: messages.md#getxcom
+why: A list can be too long for MessagePack's fixarray format.
+spec: reference/messages.md#getxcom
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

@@ -1,5 +1,5 @@
-why: Longer than the second form of MessagePack can count.
-spec: messages.md#getxcom
+why: A string can be too long for MessagePack's short string formats.
+spec: reference/messages.md#getxcom
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

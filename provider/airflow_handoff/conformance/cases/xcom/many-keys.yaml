@@ -1,5 +1,5 @@
-why: More keys than the short form of MessagePack can count.
-spec: messages.md#getxcom
+why: A map can be too large for MessagePack's fixmap format.
+spec: reference/messages.md#getxcom
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

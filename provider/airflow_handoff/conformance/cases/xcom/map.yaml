@@ -1,5 +1,5 @@
-why: A map with nested values, also null.
-spec: messages.md#getxcom
+why: A map can contain nested values and nulls.
+spec: reference/messages.md#getxcom
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

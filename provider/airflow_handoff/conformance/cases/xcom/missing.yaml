@@ -1,5 +1,5 @@
-why: 'A missing XCom is a null value and no error: the function sees that there is none.'
-spec: messages.md#xcomresult
+why: A missing XCom is returned as null, not as an error.
+spec: reference/messages.md#xcomresult
 proves: xcom-read-write
 negative: true
 task: xcom_roundtrip

@@ -1,5 +1,5 @@
-why: A negative number, which MessagePack writes in another form.
-spec: messages.md#getxcom
+why: A negative integer, which has its own MessagePack formats, is unchanged.
+spec: reference/messages.md#getxcom
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

@@ -1,5 +1,5 @@
-why: A length belongs to what can be expanded over, and to nothing else.
-spec: messages.md#setxcom
+why: A result that cannot be expanded over has no mapped length.
+spec: reference/messages.md#setxcom
 proves: xcom-read-write
 task: return_number
 expect:

@@ -1,5 +1,5 @@
-why: An XCom is written under the Dag, run and task that run.
-spec: messages.md#setxcom
+why: An XCom is stored under the current Dag, run and task.
+spec: reference/messages.md#setxcom
 proves: xcom-read-write
 task: return_number
 expect:

@@ -1,5 +1,5 @@
-why: Text of any script comes back as it was.
-spec: messages.md#getxcom
+why: A string with any Unicode characters is unchanged.
+spec: reference/messages.md#getxcom
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

@@ -1,5 +1,5 @@
-why: A boolean stays one and does not become a number.
-spec: messages.md#getxcom
+why: A boolean does not become a number.
+spec: reference/messages.md#getxcom
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

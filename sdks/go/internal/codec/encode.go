@@ -1,0 +1,237 @@
+package codec
+
+import (
+	"bytes"
+	"encoding"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"math"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/tinylib/msgp/msgp"
+)
+
+// Append encodes a value at the end of out. Unlike encoding/json, it encodes nil slices and maps as empty ones.
+func Append(out []byte, value any) (Raw, error) { return encodeAny(out, value, 0) }
+
+func encodeAny(out []byte, value any, depth int) ([]byte, error) {
+	if value == nil {
+		return msgp.AppendNil(out), nil
+	}
+	v := reflect.ValueOf(value)
+	return encode(out, v, infoOf(v.Type()), depth)
+}
+
+func encode(out []byte, v reflect.Value, info *typeInfo, depth int) ([]byte, error) {
+	if depth > maxDepth {
+		return nil, errTooDeep
+	}
+	if info.customEncode {
+		return encodeCustom(out, v, info, depth)
+	}
+	return encodeKind(out, v, info, depth)
+}
+
+func encodeCustom(out []byte, v reflect.Value, info *typeInfo, depth int) ([]byte, error) {
+	switch v.Type() {
+	case rawType:
+		if v.Len() == 0 {
+			return msgp.AppendNil(out), nil
+		}
+		return append(out, v.Bytes()...), nil
+	case numberType:
+		return encodeNumber(out, v.String())
+	}
+	switch value := receiver(v).(type) {
+	case pythonValue:
+		return encodeObject(out, value, depth)
+	case time.Time, *time.Time:
+		return encodeText(out, value.(encoding.TextMarshaler))
+	case json.Marshaler:
+		return encodeJSON(out, value, depth)
+	case encoding.TextMarshaler:
+		return encodeText(out, value)
+	}
+	// The marshaler has a pointer receiver, as that of big.Int does, so it needs an addressable copy.
+	copied := reflect.New(v.Type()).Elem()
+	copied.Set(v)
+	return encodeCustom(out, copied, info, depth)
+}
+
+func encodeKind(out []byte, v reflect.Value, info *typeInfo, depth int) ([]byte, error) {
+	switch v.Kind() {
+	case reflect.Bool:
+		return msgp.AppendBool(out, v.Bool()), nil
+	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
+		return msgp.AppendInt64(out, v.Int()), nil
+	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64, reflect.Uintptr:
+		return msgp.AppendUint64(out, v.Uint()), nil
+	case reflect.Float32: // float32(0.1) must arrive as 0.1, not as 0.10000000149
+		shortest, _ := strconv.ParseFloat(strconv.FormatFloat(v.Float(), 'g', -1, 32), 64)
+		return encodeFloat(out, shortest)
+	case reflect.Float64:
+		return encodeFloat(out, v.Float())
+	case reflect.String:
+		return encodeString(out, v.String())
+	case reflect.Interface:
+		return encodeAny(out, v.Interface(), depth)
+	case reflect.Pointer:
+		if v.IsNil() {
+			return msgp.AppendNil(out), nil
+		}
+		return encode(out, v.Elem(), info.elem, depth+1)
+	case reflect.Slice, reflect.Array:
+		return encodeList(out, v, info.elem, depth+1)
+	case reflect.Map:
+		return encodeMap(out, v, info.elem, depth+1)
+	case reflect.Struct:
+		return encodeStruct(out, v, info.fields, depth+1)
+	}
+	return nil, fmt.Errorf("the type %s cannot be represented in JSON", v.Type())
+}
+
+func encodeFloat(out []byte, number float64) ([]byte, error) {
+	if math.IsNaN(number) || math.IsInf(number, 0) {
+		return nil, fmt.Errorf("expected a finite number, got %v", number)
+	}
+	return msgp.AppendFloat64(out, number), nil
+}
+
+func encodeString(out []byte, text string) ([]byte, error) {
+	if !utf8.ValidString(text) {
+		return nil, fmt.Errorf("the string %.60q is not valid UTF-8", text)
+	}
+	return msgp.AppendString(out, text), nil
+}
+
+func encodeNumber(out []byte, text string) ([]byte, error) {
+	if signed, err := strconv.ParseInt(text, 10, 64); err == nil || text == "" {
+		return msgp.AppendInt64(out, signed), nil
+	}
+	if unsigned, err := strconv.ParseUint(text, 10, 64); err == nil {
+		return msgp.AppendUint64(out, unsigned), nil
+	}
+	number, err := strconv.ParseFloat(text, 64)
+	if err != nil || !strings.ContainsAny(text, ".eE") {
+		return nil, fmt.Errorf("%.60s is not a 64-bit number; use a Decimal or a string", text)
+	}
+	return encodeFloat(out, number)
+}
+
+func encodeText(out []byte, value encoding.TextMarshaler) ([]byte, error) {
+	text, err := value.MarshalText()
+	if err != nil {
+		return nil, err
+	}
+	return encodeString(out, string(text))
+}
+
+func encodeJSON(out []byte, value json.Marshaler, depth int) ([]byte, error) {
+	text, err := json.Marshal(value)
+	if err != nil {
+		return nil, err
+	}
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	var parsed any
+	if err := decoder.Decode(&parsed); err != nil {
+		return nil, err
+	}
+	return encodeAny(out, parsed, depth)
+}
+
+func isBytes(v reflect.Value) bool {
+	return v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Uint8
+}
+
+func encodeList(out []byte, v reflect.Value, elem *typeInfo, depth int) (_ []byte, err error) {
+	if isBytes(v) && !elem.customEncode {
+		return msgp.AppendString(out, base64.StdEncoding.EncodeToString(v.Bytes())), nil
+	}
+	out = msgp.AppendArrayHeader(out, uint32(v.Len()))
+	for n := range v.Len() {
+		if cap(out)-len(out) < len(out)/16 { // append grows a large slice by only a quarter at a time
+			out = slices.Grow(out, len(out))
+		}
+		if out, err = encode(out, v.Index(n), elem, depth); err != nil {
+			return nil, atIndex(n, err)
+		}
+	}
+	return out, nil
+}
+
+func encodeMap(out []byte, v reflect.Value, elem *typeInfo, depth int) (_ []byte, err error) {
+	type entry struct {
+		key   string
+		value reflect.Value
+	}
+	entries := make([]entry, 0, v.Len())
+	for iter := v.MapRange(); iter.Next(); {
+		key, err := formatKey(iter.Key())
+		if err != nil {
+			return nil, err
+		}
+		entries = append(entries, entry{key, iter.Value()})
+	}
+	slices.SortFunc(entries, func(a, b entry) int { return strings.Compare(a.key, b.key) })
+	out = msgp.AppendMapHeader(out, uint32(len(entries)))
+	for _, entry := range entries {
+		if out, err = encodeString(out, entry.key); err != nil {
+			return nil, err
+		}
+		if out, err = encode(out, entry.value, elem, depth); err != nil {
+			return nil, atKey(entry.key, err)
+		}
+	}
+	return out, nil
+}
+
+func formatKey(key reflect.Value) (string, error) {
+	if key.Kind() == reflect.String {
+		return key.String(), nil
+	}
+	if marshaler, ok := key.Interface().(encoding.TextMarshaler); ok {
+		text, err := marshaler.MarshalText()
+		return string(text), err
+	}
+	switch {
+	case key.CanInt():
+		return strconv.FormatInt(key.Int(), 10), nil
+	case key.CanUint():
+		return strconv.FormatUint(key.Uint(), 10), nil
+	}
+	return "", fmt.Errorf("map keys must be strings, integers or text marshalers, got %s", key.Type())
+}
+
+func encodeStruct(out []byte, v reflect.Value, fields []Field, depth int) (_ []byte, err error) {
+	var count uint32
+	for n := range fields {
+		if _, present := fields[n].output(v); present {
+			count++
+		}
+	}
+	out = msgp.AppendMapHeader(out, count)
+	for n := range fields {
+		field := &fields[n]
+		if value, present := field.output(v); present {
+			if out, err = field.encode(msgp.AppendString(out, field.Name), value, depth); err != nil {
+				return nil, atKey(field.Name, err)
+			}
+		}
+	}
+	return out, nil
+}
+
+func (f *Field) encode(out []byte, v reflect.Value, depth int) ([]byte, error) {
+	if f.quoted && !f.info.customEncode && reflect.Indirect(v).IsValid() {
+		text, err := json.Marshal(v.Interface())
+		return msgp.AppendStringFromBytes(out, text), err
+	}
+	return encode(out, v, f.info, depth)
+}

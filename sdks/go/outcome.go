@@ -1,0 +1,93 @@
+package airflowhandoff
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"airflowhandoff/messages"
+)
+
+// terminal is a message that reports the state in which the process leaves the task.
+type terminal = messages.Request[messages.Nothing]
+
+// Use errors.Is to check which outcome a task function returned, for example in a test.
+var (
+	ErrSkip  = errors.New("the task is skipped")
+	ErrFail  = errors.New("the task failed without retries")
+	ErrRetry = errors.New("the task requested a retry")
+)
+
+// outcome is an error that selects the task's next state.
+type outcome struct {
+	kind    error
+	reason  string
+	after   *time.Duration
+	suspend terminal
+}
+
+func (o *outcome) Error() string { return o.reason }
+func (o *outcome) Unwrap() error { return o.kind }
+
+// Skip returns an error that marks the task as skipped.
+func Skip(reason string) error { return &outcome{kind: ErrSkip, reason: reason} }
+
+// Fail returns an error that fails the task without retries.
+func Fail(reason string) error { return &outcome{kind: ErrFail, reason: reason} }
+
+// Retry returns an error that retries the task after its retry_delay, if it has retries left.
+func Retry(reason string) error { return &outcome{kind: ErrRetry, reason: reason} }
+
+// RetryAfter is like Retry, with a custom delay.
+func RetryAfter(after time.Duration, reason string) error {
+	return &outcome{kind: ErrRetry, reason: reason, after: &after}
+}
+
+// Reschedule returns an error that runs the task again at the given time, as the same try.
+func Reschedule(at time.Time) error {
+	return &outcome{reason: "the task is rescheduled", suspend: messages.RescheduleTask{EndDate: now(), RescheduleDate: at}}
+}
+
+// report logs the outcome and returns its message. The reason includes any context that was wrapped around it.
+func (o *outcome) report(ctx *Context, reason string) terminal {
+	log := Logger(sdkLogger)
+	switch {
+	case o.suspend != nil:
+		return o.suspend
+	case o.kind == ErrSkip:
+		log.Info("Skipped. " + reason)
+		return state("skipped")
+	case o.kind == ErrFail:
+		log.Error("Failed without retries. " + reason)
+		return state("failed")
+	case !ctx.ShouldRetry: // Airflow 3.3 accepts a RetryTask with no retries left, and would retry forever
+		log.Error("Failed with no retries left. " + reason)
+		return state("failed")
+	}
+	log.Warn("Retrying. " + reason)
+	retry := messages.RetryTask{EndDate: now(), RetryReason: strings.ToValidUTF8(reason[:min(len(reason), 500)], "?")}
+	if o.after != nil {
+		seconds := o.after.Seconds()
+		retry.RetryDelaySeconds = &seconds
+	}
+	return retry
+}
+
+func success(ctx *Context) terminal {
+	ctx.effects.Lock()
+	defer ctx.effects.Unlock()
+	if task := ctx.dag.find(ctx.TaskID); task != nil {
+		for _, asset := range task.outlets {
+			ctx.effects.addOutlet(messages.AssetProfile{Type: "Asset", Name: asset, URI: asset})
+		}
+	}
+	return messages.SucceedTask{EndDate: now(), // Airflow requires both lists, even if they are empty
+		TaskOutlets:  append([]messages.AssetProfile{}, ctx.effects.outlets...),
+		OutletEvents: append([]object{}, ctx.effects.events...)}
+}
+
+func state(name string) terminal {
+	return messages.TaskState{State: name, EndDate: now()}
+}
+
+func now() time.Time { return time.Now().UTC() }

@@ -1,0 +1,116 @@
+package airflowhandoff
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+
+	"airflowhandoff/internal/codec"
+	"airflowhandoff/messages"
+)
+
+func expect(t *testing.T, got, want any) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %#v, want %#v", got, want)
+	}
+}
+
+func returns(value any, err error) Function { return func(*Context) (any, error) { return value, err } }
+
+// record replaces the supervisor with one that accepts and records every request.
+func record(ctx *Context) *[]object {
+	var requests []object
+	ctx.client.exchange = func(request object) (fields, error) {
+		plain, err := codec.Normalize(request)
+		requests = append(requests, plain.(object))
+		return nil, err
+	}
+	return &requests
+}
+
+func TestReasonIsLogged(t *testing.T) {
+	for _, outcome := range []func(string) error{Fail, Skip, Retry} {
+		output := captureLogs(t)
+		err := fmt.Errorf("booking: %w", outcome("the ledger is closed"))
+		New().Task("test", "test", returns(nil, err)).execute(NewTestContext(TestInputs{}))
+		expect(t, strings.Contains(output.String(), "booking: the ledger is closed"), true)
+	}
+}
+
+func TestNilResults(t *testing.T) {
+	ctx := NewTestContext(TestInputs{})
+	requests := record(ctx)
+	expect(t, errors.Join(ctx.pushResult((*int)(nil)), ctx.pushResult([]Connection(nil))), nil)
+	expect(t, len(*requests), 1)
+	expect(t, (*requests)[0]["value"], []any{})
+	expect(t, (*requests)[0]["mapped_length"], int64(0))
+}
+
+func TestBranchAcceptsNamedTypesAndPointers(t *testing.T) {
+	type route string
+	left := route("left")
+	for _, chosen := range []any{left, &left, []route{left}, []any{"left"}, 5} {
+		ctx := NewTestContext(TestInputs{})
+		ctx.dag = NewDag("test")
+		branch := ctx.dag.Branch("test", returns(chosen, nil))
+		ctx.dag.Task("left", nil).After(branch)
+		ctx.dag.Task("right", nil).After(branch)
+		ctx.dag.Task("cleanup", nil).After(branch).AsTeardown()
+		requests := record(ctx)
+		_, err := branch.function(ctx)
+		expect(t, err != nil, chosen == 5)
+		if err == nil {
+			expect(t, (*requests)[0]["value"], object{"skipped": []any{"right"}, "followed": []any{"left", "cleanup"}})
+		}
+	}
+}
+
+func TestTypedArguments(t *testing.T) {
+	type args struct {
+		OrderID int
+		Note    *string
+	}
+	function := Typed(func(_ *Context, given *args) (args, error) { return *given, nil })
+	result, err := function(NewTestContext(TestInputs{Arguments: object{"order_id": 7}}))
+	expect(t, []any{result, err}, []any{args{OrderID: 7}, nil})
+	for _, invalid := range []object{{}, {"order_id": nil}, {"order_id": "7"}} {
+		_, err := function(NewTestContext(TestInputs{Arguments: invalid}))
+		expect(t, strings.Contains(fmt.Sprint(err), "OrderID"), true)
+	}
+}
+
+func TestQuestionInResumeFunction(t *testing.T) {
+	ask := func(ctx *Context, args struct{ Event string }) (string, error) {
+		answer, err := ctx.AskHuman(Question{Subject: "Load?"})
+		return args.Event + " " + answer.Choice(), err
+	}
+	tasks := New().Task("", "", returns(nil, Fail("must not run"))).Resume("", "", "arrived", Typed(ask))
+	run := func(method string, kwargs object) (terminal, []object) {
+		ctx := newContext(NewTestContext(TestInputs{}), &client{},
+			object{"ti_context": object{"next_method": method, "next_kwargs": kwargs}})
+		requests := record(ctx)
+		message := tasks.execute(ctx)
+		return message, *requests
+	}
+	first, _ := run("arrived", object{"event": "orders.csv"})
+	stored, _ := codec.Normalize(first.(messages.AwaitInputTask).NextKwargs)
+	_, requests := run(askMethod, merged(stored.(object), object{"event": object{"chosen_options": []any{"OK"}}}))
+	expect(t, requests[0]["value"], "orders.csv OK")
+}
+
+func TestTestContext(t *testing.T) {
+	ctx := NewTestContext(TestInputs{Params: object{"limit": nil}, XComs: object{"extract": []int{1}},
+		Variables: map[string]string{"region": "eu"}, Connections: []Connection{{ID: "db", Type: "postgres"}}})
+	limit := new(int)
+	expect(t, errors.Join(ctx.Param("limit", &limit), ctx.Push("total", Decimal("1.50"))), nil)
+	rows, _, _ := Pull[[]int](ctx, "extract", XComQuery{})
+	total, _, _ := Pull[Decimal](ctx, ctx.TaskID, XComQuery{Key: "total"})
+	region, _ := ctx.Variable("region")
+	db, _ := ctx.Connection("db")
+	_, err := ctx.Variable("missing")
+	expect(t, []any{limit == nil, rows, total, region, db.Type, IsNotFound(err)},
+		[]any{true, []int{1}, Decimal("1.50"), "eu", "postgres", true})
+}

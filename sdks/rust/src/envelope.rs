@@ -1,0 +1,84 @@
+//! Airflow's serialized form of Python objects: `{"__classname__": ..., "__version__": ..., "__data__": ...}`.
+
+use rmp::Marker;
+
+use crate::msgpack::{Failure, Reader, Result};
+use crate::revive;
+use crate::value::Value;
+
+/// The kind of Rust type that a value is read into.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Target {
+    Any,
+    String,
+    Integer,
+    Float,
+    Duration,
+    /// A struct that declares the envelope's fields in order to unpack it itself.
+    Envelope,
+}
+
+pub(crate) struct Envelope<'a> {
+    class: &'a str,
+    pub(crate) data: Reader<'a>,
+    /// The bytes after the envelope.
+    pub(crate) rest: Reader<'a>,
+}
+
+impl<'a> Envelope<'a> {
+    /// Returns the envelope at the reader's position, if there is one.
+    #[inline]
+    pub(crate) fn at(reader: Reader<'a>) -> Option<Self> {
+        if reader.peek() == Marker::FixMap(3) {
+            Self::parse(Reader(&reader.0[1..]))
+        } else {
+            None
+        }
+    }
+
+    // The keys can have any order, because PostgreSQL sorts them.
+    fn parse(mut rest: Reader<'a>) -> Option<Self> {
+        let (mut class, mut data) = (None, None);
+        for _ in 0..3 {
+            match rest.string().ok()? {
+                "__classname__" => class = Some(rest.string().ok()?),
+                "__data__" => data = Some(Reader(rest.skip().ok()?)),
+                "__version__" => _ = rest.skip().ok()?,
+                _ => return None,
+            }
+        }
+        Some(Envelope { class: class?, data: data?, rest })
+    }
+
+    /// Converts the data for the target type. Returns `None` if the data can be read as it is.
+    pub(crate) fn convert(&self, target: Target) -> Result<Option<Value>> {
+        let convert: fn(&Value) -> Option<Value> = match (self.class, target) {
+            ("datetime.datetime" | "pendulum.datetime.DateTime", _) => {
+                |data| revive::timestamp(data.get("timestamp")?)
+            }
+            ("datetime.timedelta", Target::Duration) => |data| match revive::timestamp(data)? {
+                Value::Moment { seconds: seconds @ 0.., nanos } => Some(vec![seconds, nanos.into()].into()),
+                _ => None,
+            },
+            ("decimal.Decimal", Target::String) => |data| Some(digits(data).into()),
+            ("decimal.Decimal", Target::Integer | Target::Float) => |data| {
+                let text = digits(data);
+                let integer = text.parse().map(Value::Int).or_else(|_| text.parse().map(Value::UInt));
+                integer.or_else(|_| text.parse().map(Value::Float)).ok()
+            },
+            _ => return Ok(None),
+        };
+        let data = { self.data }.value(0)?;
+        let invalid = || Failure::new(format_args!("this type cannot hold the {} {data}", self.class));
+        convert(&data).map(Some).ok_or_else(invalid)
+    }
+}
+
+/// Returns a number, or a string that contains one, in decimal notation.
+pub(crate) fn digits(number: &Value) -> String {
+    match number {
+        Value::Str(text) => text.clone(),
+        Value::Float(number) => number.to_string(),
+        other => other.to_string(),
+    }
+}

@@ -1,0 +1,124 @@
+//! Types that arrive in a Python task as `datetime`, `date`, `timedelta`, `Decimal` and `UUID`.
+//!
+//! They are needed only for writing. Python's values can also be read into strings, numbers,
+//! [`Duration`](std::time::Duration) and the types of other crates.
+
+pub use chrono;
+use serde::{de, ser, Deserialize, Deserializer, Serialize, Serializer};
+
+/// A `datetime` in UTC, with microsecond precision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct DateTime(pub chrono::DateTime<chrono::Utc>);
+
+/// A `date`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Date(pub chrono::NaiveDate);
+
+/// A `timedelta`, which can be negative.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct TimeDelta(pub chrono::TimeDelta);
+
+/// A `Decimal`, as a string such as `"19.99"`.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Decimal(pub String);
+
+/// A `UUID`, as a string.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Deserialize)]
+pub struct Uuid(pub String);
+
+#[derive(Serialize)]
+struct Object<T> {
+    __classname__: &'static str,
+    __version__: u8,
+    __data__: T,
+}
+
+fn object<T>(class: &'static str, version: u8, data: T) -> Object<T> {
+    Object { __classname__: class, __version__: version, __data__: data }
+}
+
+impl Serialize for DateTime {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        struct Data<T> {
+            timestamp: f64,
+            tz: T,
+        }
+        let tz = object("builtins.tuple", 1, ("UTC", "pendulum.tz.timezone.FixedTimezone", 1, true));
+        let data = Data { timestamp: self.0.timestamp_micros() as f64 / 1e6, tz };
+        object("datetime.datetime", 2, data).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for DateTime {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        parsed(deserializer, "a timestamp with a time zone").map(DateTime)
+    }
+}
+
+impl Serialize for Date {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        object("datetime.date", 2, self.0.to_string()).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Date {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        parsed(deserializer, "a date").map(Date)
+    }
+}
+
+fn parsed<'de, D: Deserializer<'de>, T: std::str::FromStr>(from: D, expected: &str) -> Result<T, D::Error> {
+    let text = String::deserialize(from)?;
+    text.parse().map_err(|_| de::Error::invalid_value(de::Unexpected::Str(&text), &expected))
+}
+
+impl Serialize for TimeDelta {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let micros =
+            self.0.num_microseconds().ok_or_else(|| ser::Error::custom("the duration is too long"))?;
+        object("datetime.timedelta", 2, micros as f64 / 1e6).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for TimeDelta {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let micros = (f64::deserialize(deserializer)? * 1e6).round();
+        if micros.abs() < i64::MAX as f64 {
+            return Ok(TimeDelta(chrono::TimeDelta::microseconds(micros as i64)));
+        }
+        Err(de::Error::custom("the duration is too long"))
+    }
+}
+
+impl Decimal {
+    fn validate(&self) -> Result<(), String> {
+        self.0.parse::<f64>().map(drop).map_err(|_| format!("expected a decimal number, got {:?}", self.0))
+    }
+}
+
+impl Serialize for Decimal {
+    // Airflow writes a Decimal as a float but also reads a string, which keeps every digit.
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.validate().map_err(ser::Error::custom)?;
+        object("decimal.Decimal", 1, &self.0).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Decimal {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let decimal =
+            Decimal(crate::envelope::digits(&deserializer.deserialize_any(crate::value::AnyValue)?));
+        decimal.validate().map(|()| decimal).map_err(de::Error::custom)
+    }
+}
+
+impl Serialize for Uuid {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let digits = self.0.replace('-', "");
+        if digits.len() != 32 || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+            return Err(ser::Error::custom(format!("expected a UUID, got {:?}", self.0)));
+        }
+        object("uuid.UUID", 1, &self.0).serialize(serializer)
+    }
+}

@@ -1,0 +1,264 @@
+// The target of the conformance kit: what each task does stands in `handoff conformance tasks`.
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	handoff "airflowhandoff"
+)
+
+const dag = "conformance"
+
+func orNone(text string, err error) (any, error) {
+	if handoff.IsNotFound(err) {
+		return "none", nil
+	}
+	return text, err
+}
+
+func text(found *string) any {
+	if found == nil {
+		return nil
+	}
+	return *found
+}
+
+func xcomRoundtrip(ctx *handoff.Context) (any, error) {
+	value, err := ctx.XCom("upstream", handoff.XComQuery{})
+	if err != nil || value == nil {
+		return nil, err
+	}
+	return value, ctx.Push("copy", value)
+}
+
+func variableRoundtrip(ctx *handoff.Context) (any, error) {
+	value, err := ctx.Variable("source")
+	if err != nil {
+		return nil, err
+	}
+	if err := ctx.SetVariable("target", value); err != nil {
+		return nil, err
+	}
+	if value, err = ctx.Variable("target"); err != nil {
+		return nil, err
+	}
+	return value, ctx.DeleteVariable("source")
+}
+
+func two(first, second string) handoff.Function {
+	return func(ctx *handoff.Context) (any, error) {
+		one, err := ctx.Variable(first)
+		if err != nil {
+			return nil, err
+		}
+		other, err := ctx.Variable(second)
+		return []any{one, other}, err
+	}
+}
+
+func parallel(ctx *handoff.Context) (any, error) {
+	var all sync.WaitGroup
+	found, failed := make([]string, 4), make([]error, 4)
+	for n := range found {
+		all.Add(1)
+		go func(n int) {
+			defer all.Done()
+			found[n], failed[n] = ctx.Variable(fmt.Sprintf("v%d", n))
+		}(n)
+	}
+	all.Wait()
+	return found, errors.Join(failed...)
+}
+
+func connection(ctx *handoff.Context) (any, error) {
+	db, err := ctx.Connection("db")
+	if err != nil {
+		return nil, err
+	}
+	var port any
+	if db.Port != nil {
+		port = *db.Port
+	}
+	return []any{db.Type, text(db.Host), text(db.Login), text(db.Password), port, text(db.Schema)}, nil
+}
+
+func policy(err error, _ *handoff.Context) error {
+	switch err.Error() {
+	case "later":
+		return handoff.RetryAfter(5*time.Second, "later")
+	case "never":
+		return handoff.Fail("never")
+	}
+	return nil
+}
+
+func say(logger string, records ...string) handoff.Function {
+	return func(*handoff.Context) (any, error) {
+		for _, record := range records {
+			handoff.Logger(logger).Info(record)
+		}
+		return nil, nil
+	}
+}
+
+type given struct {
+	Name  string
+	Count int
+	Ratio float64
+}
+
+func arguments(_ *handoff.Context, given given) (any, error) {
+	return []any{given.Name, given.Count, given.Ratio}, nil
+}
+
+type row struct{ Row, Factor int }
+
+type rows struct{ Rows []int }
+
+type letterAndNumber struct {
+	Letter string
+	Number int
+}
+
+func pair(ctx *handoff.Context, given letterAndNumber) (any, error) {
+	return []any{given.Letter, given.Number}, ctx.SetMapIndexLabel(fmt.Sprint(given.Letter, given.Number))
+}
+
+// dags are a whole Dag, and one that waits for its asset.
+func dags() (*handoff.Dag, *handoff.Dag) {
+	dag := handoff.NewDag("conformance_dag").Schedule("@daily").Tags("kit").Param("limit", 3).
+		StartDate(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
+	nothing := func(*handoff.Context) (any, error) { return nil, nil }
+	numbers := dag.Task("extract", func(ctx *handoff.Context) (any, error) {
+		var limit int
+		err := ctx.Param("limit", &limit)
+		found := make([]int, limit)
+		for n := range found {
+			found[n] = n + 1
+		}
+		return found, err
+	})
+	scale := func(_ *handoff.Context, given row) (any, error) { return given.Row * given.Factor, nil }
+	scaled := dag.Task("scale", handoff.WithArguments(scale, row{})).Expand("row", numbers).Arg("factor", 2)
+	add := func(_ *handoff.Context, given rows) (any, error) {
+		sum := 0
+		for _, each := range given.Rows {
+			sum += each
+		}
+		return sum, nil
+	}
+	sum := dag.Task("total", handoff.WithArguments(add, rows{})).Arg("rows", scaled)
+	choice := dag.Branch("choose", func(ctx *handoff.Context) (any, error) {
+		var total int
+		if _, err := ctx.XComInto("total", &total); err != nil || total <= 5 {
+			return "small", err
+		}
+		return "large", nil
+	}).After(sum)
+	large := dag.Task("large", nothing).After(choice)
+	dag.Task("small", nothing).After(choice)
+	dag.Group("end").Task("close", nothing).After(large).Outlet("report")
+	waiting := handoff.NewDag("conformance_assets").ScheduleAssets("report")
+	read := waiting.Task("read", func(*handoff.Context) (any, error) { return []int{5, 6, 7}, nil })
+	waiting.Task("pair", handoff.WithArguments(pair, letterAndNumber{})).
+		Expand("letter", []string{"a", "b"}).Expand("number", read)
+	return dag, waiting
+}
+
+func main() {
+	whole, waiting := dags()
+	handoff.Logger("conformance.load").Info("loading")
+	tasks := handoff.New().Dag(whole).Dag(waiting)
+	run := func(taskID string, function handoff.Function) { tasks.Task(dag, taskID, function) }
+	gives := func(value any, err error) handoff.Function {
+		return func(*handoff.Context) (any, error) { return value, err }
+	}
+	run("succeed", gives(nil, nil))
+	run("fail", func(*handoff.Context) (any, error) { panic("broken on purpose") })
+	run("fail_for_good", gives(nil, handoff.Fail("never again")))
+	run("skip", gives(nil, handoff.Skip("nothing to do")))
+	run("retry_later", gives(nil, handoff.RetryAfter(90*time.Second, "busy")))
+	run("retry_policy", func(ctx *handoff.Context) (any, error) {
+		text, err := ctx.Variable("error")
+		if err == nil {
+			err = errors.New(text)
+		}
+		return nil, err
+	})
+	tasks.RetryPolicy(dag, "retry_policy", policy)
+	run("reschedule", func(ctx *handoff.Context) (any, error) {
+		if ctx.RescheduleCount == 0 {
+			return nil, handoff.Reschedule(time.Now().Add(time.Minute))
+		}
+		return []int64{ctx.TryNumber, ctx.RescheduleCount}, nil
+	})
+	run("ask", func(ctx *handoff.Context) (any, error) {
+		answer, err := ctx.AskHuman(handoff.Question{Subject: "Publish?", Options: []string{"yes", "no"},
+			Body: "The report is ready.", Params: map[string]any{"reason": "none"}})
+		return answer.Choice(), err
+	})
+	run("identity", func(ctx *handoff.Context) (any, error) {
+		return []any{ctx.DagID, ctx.TaskID, ctx.RunID, ctx.TryNumber, ctx.MapIndex}, nil
+	})
+	run("xcom_roundtrip", xcomRoundtrip)
+	run("xcom_key", func(ctx *handoff.Context) (any, error) {
+		return ctx.XCom("upstream", handoff.XComQuery{Key: "part"})
+	})
+	run("xcom_instance", func(ctx *handoff.Context) (any, error) {
+		index := int64(2)
+		return ctx.XCom("mapped", handoff.XComQuery{MapIndex: &index})
+	})
+	run("return_list", gives([]int{1, 2, 3}, nil))
+	run("return_number", gives(5, nil))
+	run("variable_roundtrip", variableRoundtrip)
+	run("variable_default", func(ctx *handoff.Context) (any, error) { return orNone(ctx.Variable("missing")) })
+	run("variable_get", func(ctx *handoff.Context) (any, error) { return ctx.Variable("source") })
+	run("variable_two", two("first", "second"))
+	run("parallel", parallel)
+	run("connection", connection)
+	run("connection_missing", func(ctx *handoff.Context) (any, error) {
+		found, err := ctx.Connection("missing")
+		if err != nil {
+			return orNone("", err)
+		}
+		return found.Type, nil
+	})
+	run("log_levels", func(*handoff.Context) (any, error) {
+		log := handoff.Logger("conformance.levels")
+		log.Debug("debug")
+		log.Info("info")
+		log.Warn("warning")
+		log.Error("error")
+		return nil, nil
+	})
+	run("log_fields", func(*handoff.Context) (any, error) {
+		handoff.Logger("conformance.fields").Info("fields", "rows", 3, "who", "Grüße")
+		return nil, nil
+	})
+	run("log_text", say("conformance.text", "Grüße, 世界 🚀", "two\nlines"))
+	many := make([]string, 500)
+	for n := range many {
+		many[n] = fmt.Sprintf("record %d", n)
+	}
+	run("log_order", say("conformance.order", many...))
+	run("log_long", say("conformance.long", strings.Repeat("x", 200_000)))
+	run("log_output", func(*handoff.Context) (any, error) {
+		fmt.Println("to stdout")
+		fmt.Fprintln(os.Stderr, "to stderr")
+		return nil, nil
+	})
+	run("sleep", func(ctx *handoff.Context) (any, error) {
+		if _, err := ctx.Variable("ready"); err != nil {
+			return nil, err
+		}
+		time.Sleep(time.Minute)
+		return nil, nil
+	})
+	run("arguments", handoff.WithArguments(arguments, given{Ratio: 0.5}))
+	os.Exit(tasks.Run())
+}

@@ -1,0 +1,66 @@
+//! A whole Dag with a person in it; examples/sales in Go and examples/sales.py in Python are the same.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use airflow_handoff_sdk::{AssetRef, Context, Dag, Question, TaskResult};
+use serde::Deserialize;
+
+fn extract(ctx: &Context) -> TaskResult<Vec<i64>> {
+    let limit: i64 = ctx.param("limit")?;
+    Ok((1..=limit).collect())
+}
+
+#[derive(Deserialize)]
+struct One {
+    row: i64,
+    factor: i64,
+    plus: i64,
+}
+
+fn scale(_: &Context, given: One) -> TaskResult<i64> {
+    Ok(given.row * given.factor + given.plus)
+}
+
+#[derive(Deserialize)]
+struct Rows {
+    rows: Vec<i64>,
+}
+
+fn total(_: &Context, given: Rows) -> TaskResult<i64> {
+    Ok(given.rows.iter().sum())
+}
+
+fn choose(ctx: &Context) -> TaskResult<&'static str> {
+    let total: i64 = ctx.xcom("total").get()?.unwrap_or_default();
+    Ok(if total > 5 { "approve" } else { "small" })
+}
+
+fn done(_: &Context) -> TaskResult<()> {
+    tracing::info!("done");
+    Ok(())
+}
+
+fn main() -> ExitCode {
+    let sales = Dag::new("sales_rust")
+        .schedule("@daily")
+        .start_date("2026-01-01")
+        .tags(["example"])
+        .param("limit", 3);
+    let rows = sales.task("extract", extract).retries(2).retry_delay(Duration::from_secs(5));
+    let scaled = sales.task("scale", scale).expand("row", rows).expand("factor", [1, 10]).arg("plus", 1);
+    let sum = sales.task("total", total).arg("rows", scaled);
+    let choice = sales.branch("choose", choose).after(sum);
+    let approve = sales
+        .approval("approve", |ctx| {
+            let total: i64 = ctx.xcom("total").get()?.unwrap_or_default();
+            Ok(Question::new(format!("Pay {total}?")))
+        })
+        .after(choice);
+    sales.task("small", done).after(choice);
+    let books = sales.group("books");
+    let opened = books.task("unlock", done).after(approve);
+    let paid = books.task("pay", done).after(opened).outlet(AssetRef::Name("books"));
+    books.task("lock", done).after(paid).as_teardown([opened]);
+    sales.run()
+}

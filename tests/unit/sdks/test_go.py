@@ -1,0 +1,48 @@
+"""The Go SDK's own tests, its style checks and its source compatibility."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from airflow_handoff.compat.versions import HAS_COORDINATORS
+from airflow_handoff.conformance.starter import write_go_module
+
+ROOT = Path(__file__).resolve().parents[3]
+SDK = ROOT / "sdks" / "go"
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not HAS_COORDINATORS, reason="does not depend on the Airflow version"),
+]
+
+
+def run(*command: str, folder: Path = SDK) -> str:
+    """Run a Go tool and return its output. A missing tool fails in CI and skips elsewhere."""
+    if shutil.which(command[0]) is None:
+        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)(f"{command[0]} is not installed")
+    environment = {**os.environ, "CGO_ENABLED": "0"}
+    done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def test_unit_tests_pass():
+    """They cover the codec, the slog handler and the test context."""
+    assert run("go", "test", "./...").count("ok ") == 2
+
+
+def test_gofmt_and_vet_report_nothing():
+    """Generated files are included."""
+    assert run("gofmt", "-l", ".") == run("go", "vet", "./...") == ""
+
+
+def test_programs_for_version_0_1_compile(tmp_path):
+    """Only their go.mod and go.sum need the SDK's dependencies."""
+    folder = shutil.copytree(ROOT / "tests" / "languages" / "sdk_0_1" / "go", tmp_path / "old")
+    write_go_module(folder, "old", SDK)
+    assert run("go", "build", "./...", folder=folder) == ""
