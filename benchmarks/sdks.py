@@ -1,15 +1,14 @@
-"""How long an SDK takes to reach user code, and how many requests a second it makes.
+"""Measure the SDKs' launch time, request rate and encoding speed. Exit with 1 if a target is missed.
 
-``python benchmarks/sdks.py`` builds what it needs (with cc and cargo), runs every contestant in turns, and
-prints medians, best runs, and the ratios that the SDKs promise: Rust within 20 % of C; Python starts in at
-most 1.3 times the time of a script with nothing but the standard library, and makes at least 0.7 of its
-requests where the package ``msgpack`` is installed, else half. It exits 1 where a promise is broken. Medians
-are judged; ``--judge best`` compares best runs instead, for a machine that does other work as well, which
-makes a run slower and never faster. Round trips are measured with both ends on one core. The Rust program is
-built with the settings of its README, word for word: statically linked. The C program is built as ``cc -O2``
-does it; one that is linked statically as well is measured beside it, and no promise is about that one.
+The script builds the programs with cc, cargo and go, and runs them in turns. Rust is built as its README
+describes and compared with C; both are statically linked. Python is compared with a script that uses only the
+standard library. Round trips run on one core. Targets apply to medians; on a busy machine, use ``--judge
+best``.
 
-The whole conformance kit runs against the Rust SDK's target, too, which is to take less than a minute.
+Rust and Go also read and write an XCom of 100,000 rows. The peer is a minimal client in the same process that
+uses rmp-serde or vmihailenco/msgpack and its own socket. These figures are CPU time.
+
+Finally, the conformance test suite is timed with the Rust target.
 """
 
 from __future__ import annotations
@@ -17,6 +16,7 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import platform
 import re
 import socket
 import statistics
@@ -25,6 +25,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -40,19 +41,20 @@ Command = list[str]
 
 def build(folder: Path) -> dict[str, Command]:
     """Build the programs and return the command of each contestant."""
-    wire, static = folder / "wire", folder / "wire-static"
-    compiler = ["cc", "-O2", "-s", "-D_GNU_SOURCE", str(HERE / "wire.c"), "-o"]
-    subprocess.run([*compiler, str(wire)], check=True)
-    subprocess.run([*compiler, str(static), "-static"], check=True)
+    wire, go = folder / "wire", folder / "go"
+    subprocess.run(["cc", "-O2", "-s", "-static", "-D_GNU_SOURCE", HERE / "wire.c", "-o", wire], check=True)
+    subprocess.run(
+        ["go", "build", "-o", go], cwd=HERE / "go", check=True, env={**os.environ, "CGO_ENABLED": "0"}
+    )
     python = getattr(sys, "_base_executable", sys.executable)
     (folder / "installed").mkdir()
     (folder / "installed" / "msgpack").symlink_to(Path(msgpack.__file__).parent)
     os.environ["PYTHONPATH"] = f"{SDK}:{folder / 'installed'}"
     sdk = [python, "-m", "airflow_handoff_sdk.run", str(HERE / "round_trips.py")]
     return {
-        "c": [str(wire)],
-        "c-static": [str(static)],
-        "rust": [str(build_rust(folder))],
+        "c-static": [str(wire)],
+        "rust": [str(build_rust(folder, RUST, "--example", "tasks") / "examples" / "tasks")],
+        "go": [str(go)],
         "bare-python": [python, str(HERE / "bare.py")],
         "python": sdk,
         "python-alone": ["env", f"PYTHONPATH={SDK}", *sdk],
@@ -60,55 +62,54 @@ def build(folder: Path) -> dict[str, Command]:
 
 
 def readme_config(host: str) -> str:
-    """Return the cargo configuration that the Rust README tells its reader to write, for this machine."""
+    """Return the cargo configuration from the Rust README, adapted to this machine."""
     blocks = re.findall(r"^```toml\n(.*?)^```", (RUST / "README.md").read_text(), re.DOTALL | re.MULTILINE)
     (config,) = (block for block in blocks if "rustflags" in block)
     return str(config).replace("x86_64-unknown-linux-gnu", host)
 
 
-def build_rust(folder: Path) -> Path:
-    """Build the Rust example as the README builds a program, and return it."""
+def build_rust(folder: Path, crate: Path, *targets: str) -> Path:
+    """Build a crate with the README's settings and return the output directory."""
     about = subprocess.run(["rustc", "-vV"], check=True, capture_output=True, text=True).stdout
     host = next(line.split()[1] for line in about.splitlines() if line.startswith("host:"))
     config = folder / "config.toml"
     config.write_text(readme_config(host))
-    cargo = ["cargo", "build", "--quiet", "--release", "--example", "tasks", "--config", str(config)]
-    # It would come before the configuration.
-    environment = {name: value for name, value in os.environ.items() if name != "RUSTFLAGS"}
-    subprocess.run(cargo, cwd=RUST, check=True, env=environment)
     target = Path(os.environ.get("CARGO_TARGET_DIR", RUST / "target"))
-    return target / host / "release" / "examples" / "tasks"
+    cargo = ["cargo", "build", "-q", "--release", *targets, f"--config={config}", f"--target-dir={target}"]
+    # RUSTFLAGS would override the configuration.
+    environment = {name: value for name, value in os.environ.items() if name != "RUSTFLAGS"}
+    subprocess.run(cargo, cwd=crate, check=True, env=environment)
+    return target / host / "release"
 
 
 def conformance_seconds(folder: Path) -> float:
-    """Return how long the whole conformance kit takes with the Rust SDK's target, once that is built."""
-    build = ["cargo", "build", "--quiet", "--release", "--example", "conformance"]
-    subprocess.run([*build, "--bin", "airflow-handoff-pack"], cwd=RUST, check=True)
-    built = Path(os.environ.get("CARGO_TARGET_DIR", RUST / "target")) / "release"
+    """Return the duration of the conformance test suite with the Rust target, excluding its build."""
+    built = build_rust(folder, RUST, "--example", "conformance", "--bin", "airflow-handoff-pack")
     source, bundle = RUST / "conformance" / "target.rs", folder / "conformance"
     program = built / "examples" / "conformance"
-    subprocess.run([built / "airflow-handoff-pack", program, "--source", source, "-o", bundle], check=True)
-    kit = [sys.executable, "-m", "airflow_handoff.cli", "conformance", "run", "--quiet"]
+    pack = [built / "airflow-handoff-pack", program, "--source", source, "-o", bundle]
+    subprocess.run(pack, check=True, stdout=subprocess.DEVNULL)
+    suite = [sys.executable, "-m", "airflow_handoff.cli", "conformance", "run", "--quiet"]
     claims = ["--manifest", str(RUST / "capabilities.yaml"), "--bundle", str(bundle), "--", str(bundle)]
     began = time.perf_counter()
-    done = subprocess.run([*kit, *claims], check=False, capture_output=True, text=True)
+    done = subprocess.run([*suite, *claims], check=False, capture_output=True, text=True)
     took = time.perf_counter() - began
     if done.returncode:
-        raise SystemExit(f"the conformance kit ended with {done.returncode}\n{done.stdout}{done.stderr}")
+        raise SystemExit(f"The conformance suite exited with {done.returncode}.\n{done.stdout}{done.stderr}")
     return took
 
 
-def first_frame() -> bytes:
-    """Return a captured ``StartupDetails`` frame, made out to the task of this benchmark."""
+def first_frame(task_id: str = "round_trips") -> bytes:
+    """Return a captured ``StartupDetails`` frame that is addressed to a task of this benchmark."""
     vector = json.loads((ROOT / "tests" / "vectors" / "StartupDetails.json").read_text())[0]
     payload = bytes.fromhex(vector["hex"])[4:]
-    for old, new in ((b"\xa8n_timing", b"\xabround_trips"), (b"\xa6dag_id\xa1d", b"\xa6dag_id\xa3dag")):
+    for old, new in ((b"\xa8n_timing", msgpack.packb(task_id)), (b"\xa6dag_id\xa1d", b"\xa6dag_id\xa3dag")):
         payload = payload.replace(old, new)
     return len(payload).to_bytes(4, "big") + payload
 
 
 def environment(rounds: int) -> dict[str, str]:
-    """Return what a contestant is started with; in Python it has the package ``msgpack``."""
+    """Return the environment of a contestant. Python can import ``msgpack``."""
     return {
         "PATH": os.environ["PATH"],
         "PYTHONPATH": os.environ["PYTHONPATH"],
@@ -169,6 +170,47 @@ def round_trips(command: Command, frame: bytes, wire: str, rounds: int) -> float
     return (int(count) - 1) / int(nanoseconds) * 1e9
 
 
+def serve_rows(sock: socket.socket, rows: list[dict[str, Any]]) -> Any:
+    """Serve the rows as an XCom, check that they are written back unchanged, and return the task's result."""
+    encoded, result = msgpack.packb({"key": "return_value", "value": rows, "type": "XComResult"}), None
+    with sock:
+        while frame := read_frame(sock):
+            number, body, *_ = msgpack.unpackb(frame)
+            reading = body == "GetXCom" or body.get("type") == "GetXCom"
+            if not reading and body.get("key") == "return_value":
+                result = body["value"]
+            elif not reading and body.get("value", rows) != rows:
+                raise SystemExit("The rows were changed in transit.")
+            reply = b"\x92" + msgpack.packb(number) + (encoded if reading else b"\xc0")
+            sock.sendall(len(reply).to_bytes(4, "big") + reply)
+    return result
+
+
+def row_times(command: Command) -> dict[str, list[float]]:
+    """Return the CPU milliseconds of each step for 100,000 rows, without the warm-up round."""
+    rows = [
+        {"id": n, "customer": f"customer-{n % 5000}", "amount": n * 0.37, "quantity": n % 20,
+         "paid": n % 3 != 0, "note": None if n % 4 else "gift wrap"}
+        for n in range(100_000)
+    ]  # fmt: skip
+    (server, comm), (logs_server, logs) = listen(), listen()
+    command, env = [*command, f"--comm={comm}", f"--logs={logs}"], {**environment(16), "HANDOFF_PEER": comm}
+    with server, logs_server, subprocess.Popen(command, env=env), ThreadPoolExecutor() as pool:
+        task, _ = server.accept()
+        task.sendall(first_frame("rows"))
+        peer = pool.submit(serve_rows, server.accept()[0], rows)
+        times = serve_rows(task, rows)
+        peer.result()
+    return {step: values[1:] for step, values in times.items()}
+
+
+def machine() -> str:
+    """Return the CPU model and the number of cores."""
+    info = Path("/proc/cpuinfo")
+    model = re.search(r"model name\s*: (.*)", info.read_text()) if info.exists() else None
+    return f"{model[1] if model else platform.machine()}, {os.cpu_count()} cores"
+
+
 def interleaved(contestants: dict[str, Command], runs: int, measure: Callable[[Command], float]) -> Any:
     """Return every contestant's figures, taken in turns; the first turn warms up and does not count."""
     figures: dict[str, list[float]] = {name: [] for name in contestants}
@@ -181,7 +223,7 @@ def interleaved(contestants: dict[str, Command], runs: int, measure: Callable[[C
 
 
 def best(figures: dict[str, list[float]], pick: Callable[[list[float]], float]) -> dict[str, float]:
-    """Return the best figure of each contestant: the least time, or the most requests."""
+    """Reduce the measurements of each contestant to one figure."""
     return {name: pick(values) for name, values in figures.items()}
 
 
@@ -191,29 +233,35 @@ def rounded(figures: dict[str, float], digits: int | None) -> dict[str, float]:
 
 
 def on_one_core() -> None:
-    """Keep this process and what it starts on one core, where the system can.
+    """Pin this process and its children to one core, if the system supports that.
 
-    A round trip between two cores takes three times as long as one on the same core, and which of them a run
-    gets is chance.
+    A round trip across cores takes three times as long, and the scheduler's placement is unpredictable.
     """
     if hasattr(os, "sched_setaffinity"):
         os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
 
 
-def ratios(launch_ms: dict[str, float], per_second: dict[str, float]) -> dict[str, float]:
-    """Return what the promises are about."""
+def ratios(
+    launch_ms: dict[str, float], per_second: dict[str, float], rows: dict[str, float]
+) -> dict[str, float]:
+    """Return the ratios that have targets."""
     return {
-        "rust_launch_to_c": round(launch_ms["rust"] / launch_ms["c"], 3),
+        **{
+            f"{step}_to_library": round(
+                rows[f"{step}_sdk"] / (rows[f"{step}_library"] + rows[f"{step}_socket"]), 3
+            )
+            for step in ("rust_read", "rust_write", "go_read", "go_write")
+        },
         "rust_launch_to_static_c": round(launch_ms["rust"] / launch_ms["c-static"], 3),
         "python_launch_to_bare": round(launch_ms["python"] / launch_ms["bare-python"], 3),
-        "rust_round_trips_to_c": round(per_second["rust"] / per_second["c"], 3),
+        "rust_round_trips_to_c": round(per_second["rust"] / per_second["c-static"], 3),
         "python_round_trips_to_bare": round(per_second["python"] / per_second["bare-python"], 3),
         "python_alone_round_trips_to_bare": round(per_second["python-alone"] / per_second["bare-python"], 3),
     }
 
 
 def main() -> int:
-    """Measure, print, judge."""
+    """Run the benchmarks and compare the results with the targets."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -225,41 +273,46 @@ def main() -> int:
     with tempfile.TemporaryDirectory() as folder:
         contestants = build(Path(folder))
         frame = first_frame()
-        kit = conformance_seconds(Path(folder))
-        wire = contestants["c"][0]
+        suite = conformance_seconds(Path(folder))
+        wire = contestants["c-static"][0]
+        programs = {"rust": [str(build_rust(Path(folder), HERE / "rust") / "rows")], "go": contestants["go"]}
+        rows = {f"{name}_{step}": ms for name, c in programs.items() for step, ms in row_times(c).items()}
         launches = interleaved(contestants, options.runs, lambda c: launch(c, frame))
         on_one_core()
-        natives = {name: contestants[name] for name in ("c", "rust")}
+        natives = {name: contestants[name] for name in ("c-static", "rust", "go")}
         trips = interleaved(natives, 15, lambda c: round_trips(c, frame, wire, options.rounds))
         both = {name: contestants[name] for name in ("bare-python", "python", "python-alone")}
         trips |= interleaved(both, 15, lambda c: round_trips(c, frame, wire, options.rounds // 4))
-    middle = best(launches, statistics.median), best(trips, statistics.median)
-    quick = best(launches, min), best(trips, max)
+    middle = best(launches, statistics.median), best(trips, statistics.median), best(rows, statistics.median)
+    quick = best(launches, min), best(trips, max), best(rows, min)
     result: dict[str, Any] = {
+        "machine": machine(),
+        "rows_cpu_ms": rounded(middle[2], 1),
         "launch_ms": rounded(middle[0], 2),
         "launch_ms_best": rounded(quick[0], 2),
         "round_trips_per_second": rounded(middle[1], None),
         "round_trips_per_second_best": rounded(quick[1], None),
-        "conformance_seconds": round(kit, 1),
+        "conformance_seconds": round(suite, 1),
         "median": ratios(*middle),
         "best": ratios(*quick),
     }
     judged = result[options.judge]
     kept = {
-        "rust_launch_to_c <= 1.2": judged["rust_launch_to_c"] <= 1.2,
+        **{f"{name} <= 1.3": ratio <= 1.3 for name, ratio in judged.items() if name.endswith("_to_library")},
+        "rust_launch_to_static_c <= 1.2": judged["rust_launch_to_static_c"] <= 1.2,
         "python_launch_to_bare <= 1.3": judged["python_launch_to_bare"] <= 1.3,
         "rust_round_trips_to_c >= 0.8": judged["rust_round_trips_to_c"] >= 0.8,
         "python_round_trips_to_bare >= 0.7": judged["python_round_trips_to_bare"] >= 0.7,
         "python_alone_round_trips_to_bare >= 0.5": judged["python_alone_round_trips_to_bare"] >= 0.5,
-        "conformance_seconds <= 60": kit <= 60,
+        "conformance_seconds <= 60": suite <= 60,
     }
     if options.json:
-        print(json.dumps({**result, "kept": kept}))
+        print(json.dumps({**result, "kept": kept}, indent=2))
     else:
         for name, figure in result.items():
             print(f"{name}: {figure}")
-        for promise, holds in kept.items():
-            print(f"{'kept' if holds else 'BROKEN'}: {promise}")
+        for target, met in kept.items():
+            print(f"{'met' if met else 'MISSED'}: {target}")
     return 0 if all(kept.values()) else 1
 
 

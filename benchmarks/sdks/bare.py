@@ -1,4 +1,4 @@
-"""The bare wire in Python: the least that a task process could do, with the modules that any needs."""
+"""A minimal Python task that implements the wire protocol without an SDK."""
 
 import json  # noqa: F401
 import logging  # noqa: F401

@@ -1,4 +1,4 @@
-/* The bare wire in C: what benchmarks/sdks.py compares the SDKs with.
+/* The wire protocol in plain C, as the baseline for benchmarks/sdks.py.
  *
  *   wire --comm=HOST:PORT --logs=HOST:PORT [ROUNDS]   a task: reads the first frame, asks for a variable
  *   wire serve                                        a supervisor: reads the first frame from stdin, prints

@@ -5,7 +5,7 @@ oldest_schema_version: '2026-06-16'
 states:
   success: {supported: true, since: '3.3', sdk_version: 0.1.0}
   failed: {supported: true, since: '3.3', sdk_version: 0.1.0}
-  up_for_retry: {supported: true, since: '3.3', sdk_version: 0.1.0, note: only while should_retry}
+  up_for_retry: {supported: true, since: '3.3', sdk_version: 0.1.0, note: only if should_retry is set}
   skipped: {supported: true, since: '3.3', sdk_version: 0.1.0}
   deferred: {supported: true, since: '3.3', sdk_version: 0.2.0}
   up_for_reschedule: {supported: true, since: '3.3', sdk_version: 0.1.0}
@@ -13,7 +13,7 @@ states:
   removed: {supported: true, since: '3.3', sdk_version: 0.1.0, note: a task that the program does not register}
 capabilities:
   mixed-lang-stub-target: {supported: true, since: '3.3', sdk_version: 0.1.0}
-  taskflow-binding: {supported: true, since: '3.4', sdk_version: 0.1.0, note: with @task.runtime from Airflow 3.1 on}
+  taskflow-binding: {supported: true, since: '3.4', sdk_version: 0.1.0, note: with @task.runtime on Airflow 3.1 or later}
   task-logging: {supported: true, since: '3.3', sdk_version: 0.1.0, note: log/slog}
   xcom-read-write: {supported: true, since: '3.3', sdk_version: 0.1.0}
   connection-read: {supported: true, since: '3.3', sdk_version: 0.1.0}

@@ -15,7 +15,7 @@ states:
     supported: true
     since: '3.3'
     sdk_version: 0.1.0
-    note: only while should_retry; the reason travels as retry_reason
+    note: only if should_retry is set; the reason is sent as retry_reason
   skipped:
     supported: true
     since: '3.3'
@@ -46,7 +46,7 @@ capabilities:
     supported: true
     since: '3.4'
     sdk_version: 0.1.0
-    note: with @task.runtime from Airflow 3.1 on
+    note: with @task.runtime on Airflow 3.1 or later
   task-logging:
     supported: true
     since: '3.3'

@@ -51,25 +51,25 @@ def succeed():
 
 @task(DAG)
 def fail():
-    """Fail as a function does."""
+    """Raise an exception."""
     raise RuntimeError("broken on purpose")
 
 
 @task(DAG)
 def fail_for_good():
-    """Fail whatever retries remain."""
+    """Fail without retries."""
     raise Fail("never again")
 
 
 @task(DAG)
 def skip():
-    """End as skipped."""
+    """Skip the task."""
     raise Skip("nothing to do")
 
 
 @task(DAG)
 def retry_later():
-    """Ask for another try."""
+    """Request a retry."""
     raise Retry("busy", after=90)
 
 
@@ -93,13 +93,13 @@ def defer_once():
 
 @defer_once.resume("woken")
 def woken(event, kept):
-    """Go on."""
+    """Resume after the trigger."""
     return [kept, event]
 
 
 @task(DAG, "reschedule")
 def reschedule_once(ctx):
-    """Come back once."""
+    """Reschedule once."""
     if ctx.reschedule_count == 0:
         reschedule(60)
     return [ctx.try_number, ctx.reschedule_count]
@@ -107,13 +107,13 @@ def reschedule_once(ctx):
 
 @task(DAG)
 def ask():
-    """Ask a person."""
+    """Request human input."""
     return ask_human("Publish?", ["yes", "no"], body="The report is ready.", params={"reason": "none"}).choice
 
 
 @task(DAG)
 def identity(ctx):
-    """Say which task instance this is."""
+    """Identify this task instance."""
     return [ctx.dag_id, ctx.task_id, ctx.run_id, ctx.try_number, ctx.map_index]
 
 
@@ -260,7 +260,7 @@ def asset_store_clear(ctx):
 
 @task(DAG)
 def asset_emit(ctx):
-    """Make an event."""
+    """Emit an asset event."""
     ctx.assets.emit(name="report", extra={"rows": 3})
 
 
@@ -286,7 +286,7 @@ def log_fields():
 
 @task(DAG)
 def log_text():
-    """Write what is not plain."""
+    """Log non-ASCII and multi-line messages."""
     log = logging.getLogger("conformance.text")
     log.info("Grüße, 世界 \N{ROCKET}")
     log.info("two\nlines")
@@ -328,7 +328,7 @@ def arguments(name: str, count: int, ratio: float = 0.5):
 
 @dag(schedule="@daily", start_date="2026-01-01", tags=["kit"], params={"limit": 3})
 def conformance_dag():
-    """Define a whole Dag."""
+    """Define a native Dag."""
 
     @task
     def extract(ctx):

@@ -1,4 +1,4 @@
-"""A whole Dag with a person in it; examples/sales.rs in Rust and examples/sales in Go are the same."""
+"""A native Dag with an approval task. The Rust and Go SDKs contain the same example."""
 
 import logging
 from datetime import timedelta
@@ -10,7 +10,7 @@ log = logging.getLogger(__name__)
 
 @dag(schedule="@daily", start_date="2026-01-01", tags=["example"], params={"limit": 3})
 def sales_python():
-    """Ask a person before it pays."""
+    """Request an approval before paying."""
 
     @task(retries=2, retry_delay=timedelta(seconds=5))
     def extract(ctx):

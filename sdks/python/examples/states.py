@@ -1,4 +1,4 @@
-"""One task for each state a task can end in, and for what it can do on the way."""
+"""Example tasks for every task state and for the main operations."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def retry(ctx):
 
 @task(DAG, "reschedule")
 def reschedule_once(ctx):
-    """Come back ten seconds later, as the same try."""
+    """Reschedule by ten seconds, as the same try."""
     if ctx.reschedule_count == 0:
         reschedule(datetime.now(timezone.utc) + timedelta(seconds=10))
     return [ctx.try_number, ctx.reschedule_count]
@@ -56,20 +56,20 @@ def reschedule_once(ctx):
 
 @task(DAG, "defer")
 def defer_once():
-    """Wait for a trigger without a process."""
+    """Defer to a trigger."""
     moment = datetime.now(timezone.utc) + timedelta(seconds=20)
     defer(TRIGGER, {"moment": moment}, resume="woken", kwargs={"kept": [1, 2]})
 
 
 @defer_once.resume("woken")
 def woken(event, kept):
-    """Go on when the trigger has fired; it says at which moment."""
+    """Resume with the time at which the trigger fired."""
     return [kept, isinstance(event, datetime)]
 
 
 @task(DAG)
 def ask():
-    """Ask a person."""
+    """Request human input."""
     answer = ask_human("Publish?", ["yes", "no"], body="The **report** is ready.", params={"reason": "none"})
     log.info("chosen: %s", answer.choice)
     return [answer.choice, answer.params_input, answer.responded_by["name"]]
@@ -85,21 +85,21 @@ def interview():
 
 @task(DAG)
 def defer_then_ask():
-    """Wait for a moment before anybody is asked."""
+    """Defer before requesting input."""
     moment = datetime.now(timezone.utc) + timedelta(seconds=20)
     defer(TRIGGER, {"moment": moment}, resume="ready", kwargs={"kept": [7]})
 
 
 @defer_then_ask.resume("ready")
 def ready(event, kept):
-    """Ask in the function that resumed; the answer comes back to it."""
+    """Request input from a resume function, which then receives the answer."""
     answer = ask_human("Now?", ["yes", "no"])
     return [kept, isinstance(event, datetime), answer.choice]
 
 
 @task(DAG)
 def unanswered():
-    """Ask, and go on without an answer."""
+    """Request input, and continue after a timeout."""
     try:
         return ask_human("Anybody?", timeout=12).choice
     except HumanTimeout:
@@ -114,19 +114,19 @@ def listed():
 
 @task(DAG)
 def emit(ctx):
-    """Make an asset event."""
+    """Emit an asset event."""
     ctx.assets.emit(name=f"{DAG}_report", extra={"rows": 3})
 
 
 @task(DAG)
 def emit_alias(ctx):
-    """Make an asset event through an alias."""
+    """Emit an asset event through an alias."""
     ctx.assets.emit(name=f"{DAG}_report", alias=f"{DAG}_alias", extra={"rows": 4})
 
 
 @task(DAG)
 def reach(ctx):
-    """Use what has a type or a moment: JSON, expiry, the time and the alias of asset events."""
+    """Use JSON values, expiring state, and asset event queries by time and alias."""
     limit = ctx.conf["limit"]
     ctx.variables.set(f"{DAG}_json", {"limit": limit + 1}, serialize_json=True)
     kept = ctx.variables.get(f"{DAG}_json", deserialize_json=True)
@@ -149,13 +149,13 @@ def reach(ctx):
 
 
 def policy(error, ctx):
-    """Give a server that is away three seconds, whatever the Dag says."""
+    """Retry after three seconds if the server is unavailable, regardless of the task's retry delay."""
     return Retry("the policy says so", after=3) if isinstance(error, ConnectionError) else None
 
 
 @task(DAG, retry_policy=policy)
 def everything(ctx):
-    """Retry twice before its time, then read and write what Airflow keeps."""
+    """Retry twice with a short delay, then read and write Airflow's data."""
     if ctx.try_number == 1:
         raise Retry("too early", after=3)
     if ctx.try_number == 2:

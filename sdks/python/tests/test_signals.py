@@ -141,7 +141,7 @@ class Signals(unittest.TestCase):
         self.start(supervise)
         self.ring(ask, 0.05)
         self.assertEqual(client.request({"type": "GetVariable", "key": "j"}), {"said": "first"})
-        self.assertIn("raise in the handler", seen[0])
+        self.assertIn("signal handler", seen[0])
 
     def test_a_handler_that_logs(self):
         """Its record follows the one that it interrupted; none is torn, and the last one is kept."""

@@ -53,24 +53,24 @@ class Json(unittest.TestCase):
         self.assertIs(check(value), value)
         value = {"self": [value]}
         value["self"].append(value)
-        with self.assertRaisesRegex(NotJsonSafe, "deeper than 200 levels, or holds itself"):
+        with self.assertRaisesRegex(NotJsonSafe, "deeper than 200 levels"):
             check(value)
 
     def test_airflows_own_values_are_restored(self):
-        """Moments, tuples and sets of Airflow's serialization come back; strangers stay mappings."""
+        """Datetimes, tuples and sets are restored, and other objects become their fields."""
 
         def wrapped(name, data):
             return {"__classname__": name, "__version__": 1, "__data__": data}
 
         moment = wrapped("datetime.datetime", {"timestamp": 0.5, "tz": None})
-        stranger = wrapped("a.B", {"x": 1})
+        other = wrapped("a.B", {"x": 1})
         value = {
             "t": wrapped("builtins.tuple", [1, moment]),
             "s": wrapped("builtins.set", [1]),
-            "o": stranger,
+            "o": other,
         }
         epoch = datetime(1970, 1, 1, 0, 0, 0, 500000, tzinfo=timezone.utc)
-        self.assertEqual(revive(value), {"t": (1, epoch), "s": {1}, "o": stranger})
+        self.assertEqual(revive(value), {"t": (1, epoch), "s": {1}, "o": {"x": 1}})
 
 
 class Conversion(unittest.TestCase):

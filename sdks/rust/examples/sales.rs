@@ -1,4 +1,4 @@
-//! A whole Dag with a person in it; examples/sales in Go and examples/sales.py in Python are the same.
+//! A native Dag with an approval task. The Go and Python SDKs contain the same example.
 
 use std::process::ExitCode;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! One task for each state a task can end in, and for what it can do on the way.
+//! Example tasks for every task state and for the main operations.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -43,7 +43,7 @@ fn retry(ctx: &Context) -> TaskResult<(i64, Option<String>)> {
     Ok((ctx.try_number(), ctx.xcom("retry").key("draft").get()?))
 }
 
-/// Come back ten seconds later, as the same try.
+/// Reschedule by ten seconds, as the same try.
 fn reschedule(ctx: &Context) -> TaskResult<(i64, i64)> {
     if ctx.reschedule_count() == 0 {
         return ctx.reschedule(SystemTime::now() + Duration::from_secs(10));
@@ -56,7 +56,7 @@ struct Keep {
     kept: Vec<i64>,
 }
 
-/// Wait for a trigger without a process.
+/// Defer to a trigger.
 fn defer(ctx: &Context) -> TaskResult<()> {
     ctx.defer(Defer::for_duration(Duration::from_secs(20), "woken").kwargs(&Keep { kept: vec![1, 2] }))
 }
@@ -67,12 +67,12 @@ struct Woken {
     event: Value,
 }
 
-/// Go on when the trigger has fired; it says at which moment.
+/// Resume with the time at which the trigger fired.
 fn woken(_: &Context, woken: Woken) -> TaskResult<(Vec<i64>, bool)> {
     Ok((woken.kept, woken.event.as_moment().is_some()))
 }
 
-/// Ask a person.
+/// Request human input.
 fn ask(ctx: &Context) -> TaskResult<(String, Value, String)> {
     let question = Question::new("Publish?").options(["yes", "no"]).body("The **report** is ready.");
     let answer = ctx.ask_human(question.field("reason", &"none"))?;
@@ -89,19 +89,19 @@ fn interview(ctx: &Context) -> TaskResult<(String, String)> {
     Ok((first.choice().to_owned(), second.choice().to_owned()))
 }
 
-/// Wait for a moment before anybody is asked.
+/// Defer before requesting input.
 fn defer_then_ask(ctx: &Context) -> TaskResult<()> {
     let wait = Defer::until(SystemTime::now() + Duration::from_secs(20), "ready");
     ctx.defer(wait.kwargs(&Keep { kept: vec![7] }))
 }
 
-/// Ask in the function that resumed; the answer comes back to it.
+/// Request input from a resume function, which then receives the answer.
 fn ready(ctx: &Context, woken: Woken) -> TaskResult<(Vec<i64>, bool, String)> {
     let answer = ctx.ask_human(Question::new("Now?").options(["yes", "no"]))?;
     Ok((woken.kept, woken.event.as_moment().is_some(), answer.choice().to_owned()))
 }
 
-/// Ask, and go on without an answer.
+/// Request input, and continue after a timeout.
 fn unanswered(ctx: &Context) -> TaskResult<String> {
     match ctx.ask_human(Question::new("Anybody?").timeout(Duration::from_secs(12))) {
         Err(TaskError::Error(error)) if error.is::<HumanTimeout>() => Ok("nobody answered".into()),
@@ -114,13 +114,13 @@ fn listed(_: &Context) -> TaskResult<Vec<i64>> {
     Ok(vec![1, 2, 3])
 }
 
-/// Make an asset event.
+/// Emit an asset event.
 fn emit(ctx: &Context) -> TaskResult<()> {
     ctx.emit(AssetRef::Name("sdks_rust_report"), &BTreeMap::from([("rows", 3)]))?;
     Ok(())
 }
 
-/// Make an asset event through an alias.
+/// Emit an asset event through an alias.
 fn emit_alias(ctx: &Context) -> TaskResult<()> {
     let report = AssetRef::Name("sdks_rust_report");
     let rows = BTreeMap::from([("rows", 4)]);
@@ -135,7 +135,7 @@ struct Limit {
 
 type Reach = ((i64, i64, i64), (Option<i64>, Option<i64>), Vec<usize>, Option<String>);
 
-/// Use what has a type or a moment: JSON, expiry, the time and the alias of asset events.
+/// Use JSON values, expiring state, and asset event queries by time and alias.
 fn reach(ctx: &Context) -> TaskResult<Reach> {
     let conf: Limit = ctx.conf()?;
     ctx.set_variable_json("sdks_rust_json", &Limit { limit: conf.limit + 1 }, None)?;
@@ -157,7 +157,7 @@ fn reach(ctx: &Context) -> TaskResult<Reach> {
     Ok((limits, stored, counts, ctx.variable_json_if_set("sdks_rust_gone")?))
 }
 
-/// Give a server that is away three seconds, whatever the Dag says.
+/// Retry after three seconds if the server is unavailable, regardless of the task's retry delay.
 fn policy(error: &TaskError, _: &Context) -> Decision {
     match error.to_string().as_str() {
         "the server is away" => {
@@ -169,7 +169,7 @@ fn policy(error: &TaskError, _: &Context) -> Decision {
 
 type Found = (i64, (Option<String>, Value), String, Option<Value>, Vec<Value>);
 
-/// Retry twice before its time, then read and write what Airflow keeps.
+/// Retry twice with a short delay, then read and write Airflow's data.
 fn everything(ctx: &Context) -> TaskResult<Found> {
     match ctx.try_number() {
         1 => return Err(TaskError::retry_after(Duration::from_secs(3), "too early")),

@@ -1,4 +1,4 @@
-//! One task for each thing that a task can do; the tests of the SDK run this program.
+//! One task for each operation. The SDK's tests run this program.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -242,7 +242,7 @@ fn logs(_: &Context) -> TaskResult<()> {
     Ok(())
 }
 
-/// Asks for a variable again and again, as fast as it can: `benchmarks/sdks.py` counts.
+/// Reads a variable in a loop, for `benchmarks/sdks.py`.
 fn round_trips(ctx: &Context) -> TaskResult<()> {
     let rounds: u32 = std::env::var("HANDOFF_ROUNDS").ok().and_then(|n| n.parse().ok()).unwrap_or(1);
     for _ in 0..rounds {

@@ -14,7 +14,7 @@ const LIMIT: Duration = Duration::from_secs(30);
 const TERMINAL: [&str; 6] =
     ["SucceedTask", "TaskState", "RetryTask", "DeferTask", "AwaitInputTask", "RescheduleTask"];
 
-/// What one task process said.
+/// The output of one task process.
 struct Run {
     frames: Vec<Json>,
     logs: Vec<Json>,
@@ -40,7 +40,7 @@ impl Run {
     }
 }
 
-/// What the supervisor answers by type: `{"$refuse": {...}}` goes into the third element.
+/// The supervisor's reply to each request type. `{"$refuse": {...}}` is sent as the third element.
 type Script = HashMap<&'static str, Box<dyn Fn(&Json) -> Json>>;
 
 fn script(replies: Json) -> Script {
@@ -99,7 +99,7 @@ fn write_frame(stream: &mut TcpStream, frame: &Json) {
     Value::from_json(frame).unwrap().encode(&mut payload);
     let mut bytes = (payload.len() as u32).to_be_bytes().to_vec();
     bytes.extend(payload);
-    // A program that has ended already reads no reply.
+    // The program may have exited already.
     let _ = stream.write_all(&bytes);
 }
 
@@ -120,7 +120,7 @@ fn answer(stream: &mut TcpStream, frame: &Json, script: &Script) {
     write_frame(stream, &json!([frame[0], body, error]));
 }
 
-/// Start the program, be its supervisor until it ends, and say what it said.
+/// Runs the program under a scripted supervisor and returns its output.
 ///
 /// `hold` requests for variables are collected and answered in reverse order.
 fn run(first: Json, script: Script, hold: usize, environment: &[(&str, &str)]) -> Run {
@@ -286,7 +286,7 @@ fn each_answer_runs_the_function_again() {
     let third = simple(again(&second, late));
     assert_eq!(third.of("SetXCom")[0]["value"], json!(["yes", "tested", "no", true]));
     let in_vain = simple(again(&first, json!({"error": "too late", "error_type": "timeout"})));
-    // Although a retry is left: that nobody answered is a decision.
+    // A timeout is final, even though a retry is left.
     assert_eq!(in_vain.last()["state"], "failed");
 }
 
@@ -545,7 +545,7 @@ fn a_refused_end_is_an_exit_code() {
     let refusal = json!({"$refuse": {"type": "ErrorResponse", "error": "API_SERVER_ERROR", "detail": {}}});
     let run = run(plain("nothing"), script(json!({"SucceedTask": refusal})), 1, &[]);
     assert_eq!(run.code, Some(1));
-    assert!(run.events().last().unwrap().contains("could not be reported"));
+    assert!(run.events().last().unwrap().contains("SucceedTask"));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 import { ConnectionNotFoundError, Dag, DagRegistry, serveDags, type TaskHandlerArgs } from "apache-airflow-ts-sdk";
 
-// The target of the conformance kit on the published SDK: what it has no call for is left out.
+// The conformance target for the published SDK. It omits the tasks that the SDK has no API for.
 const dag = new Dag("conformance");
 const none = (value: string | null | undefined) => value ?? null;
 console.info("loading");

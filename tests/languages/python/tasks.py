@@ -1,4 +1,4 @@
-"""Tasks for the SDK that the package carries."""
+"""Tasks for the bundled Python SDK."""
 
 import logging
 
@@ -27,7 +27,7 @@ for dag_id in ("language_python", "language_python_hosted"):
 
 @task("runtime_values", "pair")
 def pair():
-    """Return a value with names."""
+    """Return a dict."""
     log.info("pairing in python")
     return {"first": 1, "second": "two"}
 
@@ -40,14 +40,14 @@ def listed():
 
 @task("runtime_values", "scale")
 def scale(number, by):
-    """Multiply, one of several."""
+    """Multiply one item of a mapped task."""
     log.info("scaling %d by %d", number, by)
     return number * by
 
 
 @task("runtime_values", "emit")
 def emit(ctx):
-    """Make an asset event, and say a secret aloud."""
+    """Emit an asset event and log a secret."""
     ctx.assets.emit(name="runtime_values_report", extra={"rows": 3})
     log.info("the password is %s", ctx.connection("runtime_values_db").password)
     log.info("the key is %s", ctx.variables.get("runtime_values_api_key"))

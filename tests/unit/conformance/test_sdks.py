@@ -126,6 +126,8 @@ def test_the_readme_of_the_go_sdk_leads_to_a_running_task(tmp_path):
     folder.mkdir()
     (folder / "go.mod").write_text(module.replace("../sdks/go", str(SDKS / "go")))
     (folder / "main.go").write_text(program)
+    if go := shutil.which("go"):
+        subprocess.run([go, "mod", "tidy"], cwd=folder, check=True, capture_output=True)
     bundle = build_go(tmp_path, folder)
     target, given = make_target([str(bundle)]), Holdings(xcoms={"values": {"return_value": [1, 2]}})
     trial = try_task(target, "numbers.double", has=given)

@@ -129,7 +129,9 @@ def test_go(tmp_path: Path) -> None:
     sdk = Path(__file__).resolve().parents[3] / "sdks" / "go"
     (tmp_path / "main.go").write_text(GO.replace("LINES", "\n\t".join(line for _, line, _ in BOTH)))
     write_go_module(tmp_path, "sales", sdk)
-    process = subprocess.run([go, "run", ".", "--airflow-dags"], cwd=tmp_path, capture_output=True, check=False)
+    process = subprocess.run(
+        [go, "run", ".", "--airflow-dags"], cwd=tmp_path, capture_output=True, check=False
+    )
     [problems] = json.loads(process.stdout)["import_errors"].values()
     for _, line, expected in BOTH:
         assert expected in problems, line

@@ -70,7 +70,9 @@ def test_programs_for_version_0_1_compile(tmp_path):
         tracing = {{ version = "0.1", default-features = false, features = ["std"] }}
     """)
     target = os.environ.get("CARGO_TARGET_DIR", str(SDK / "target"))
-    assert cargo("check", "-q", "--manifest-path", str(tmp_path / "Cargo.toml"), CARGO_TARGET_DIR=target) == ""
+    assert (
+        cargo("check", "-q", "--manifest-path", str(tmp_path / "Cargo.toml"), CARGO_TARGET_DIR=target) == ""
+    )
 
 
 def test_the_api_docs_build_without_a_warning():

@@ -1,0 +1,16 @@
+module benchmark
+
+go 1.22
+
+require (
+	airflowhandoff v0.2.0
+	github.com/vmihailenco/msgpack/v5 v5.4.1
+)
+
+require (
+	github.com/philhofer/fwd v1.2.0 // indirect
+	github.com/tinylib/msgp v1.4.0 // indirect
+	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
+)
+
+replace airflowhandoff => ../../../sdks/go
