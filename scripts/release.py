@@ -80,7 +80,7 @@ def build_go(module: str, target: Path) -> str:
     (folder / f"{version}.mod").write_text(named.sub(module, (sources / "go.mod").read_text()))
     with zipfile.ZipFile(folder / f"{version}.zip", "w", zipfile.ZIP_DEFLATED) as packed:
         packed.write(ROOT / "LICENSE", f"{module}@{version}/LICENSE")
-        for path in sorted([*sources.rglob("*.go"), sources / "go.mod"]):
+        for path in sorted([*sources.rglob("*.go"), sources / "go.mod", sources / "go.sum"]):
             name = f"{module}@{version}/{path.relative_to(sources)}"
             packed.writestr(name, named.sub(module, path.read_text()))
     return version
@@ -141,15 +141,18 @@ def try_sdks(go_module: str, go_tree: Path) -> None:
         write_starter("go", go)
         shutil.rmtree(go / "sdk")
         (go / "go.mod").write_text("module tasks/numbers\n\ngo 1.22\n")
-        program = (go / "main.go").read_text()
-        (go / "main.go").write_text(program.replace(f'"{GO_NAME}"', f'"{go_module}"'))
+        for source in go.glob("*.go"):
+            source.write_text(source.read_text().replace(f'"{GO_NAME}"', f'"{go_module}"'))
+        proxy = subprocess.check_output(["go", "env", "GOPROXY"], text=True).strip()
         fetched = {
-            "GOPROXY": go_tree.as_uri(),
+            "GOPROXY": f"{go_tree.as_uri()},{proxy}",  # the second one serves the SDK's dependencies
             "GONOSUMDB": go_module,
             "GOMODCACHE": str(home / "modules"),
             "GOFLAGS": "-modcacherw",
         }
-        run("go", "get", go_module, folder=go, **fetched)
+        version = next(go_tree.rglob("list")).read_text().strip()
+        run("go", "mod", "edit", f"-require={go_module}@{version}", folder=go)
+        run("go", "mod", "tidy", folder=go, **fetched)
         run("go", "build", "-o", "numbers", ".", folder=go, **fetched)
         double(go, "./numbers")
 

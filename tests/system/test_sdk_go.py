@@ -9,6 +9,7 @@ import subprocess
 import pytest
 from dev.stack import NEWEST, ROOT
 
+from airflow_handoff._scaffold.starter import write_go_module
 from tests.system.foreign import CACHE
 from tests.system.languages import available, run, tool
 
@@ -23,8 +24,7 @@ def build() -> None:
     work.mkdir(parents=True)
     root.mkdir(parents=True, exist_ok=True)
     source = shutil.copy(ROOT / "tests" / "languages" / "go_sdk" / "main.go", work)
-    needed = f"require airflowhandoff v0.1.0\n\nreplace airflowhandoff => {ROOT}/sdks/go\n"
-    (work / "go.mod").write_text(f"module numbers\n\ngo 1.22\n\n{needed}")
+    write_go_module(work, "numbers", ROOT / "sdks" / "go")
     run([tool("go"), "build", "-o", "program", "."], work, CGO_ENABLED="0")
     described = subprocess.run([work / "program", "--airflow-metadata"], capture_output=True, check=True)
     (work / "metadata.yaml").write_bytes(described.stdout)

@@ -107,8 +107,8 @@ def build_readme_rust() -> None:
     host = re.search(r"^host: (.*)$", about, re.MULTILINE)[1]
     (crate / ".cargo" / "config.toml").write_text(config.replace("x86_64-unknown-linux-gnu", host))
     (crate / "src" / "main.rs").write_text(blocks("rust", "rust")[0].replace('"numbers"', '"readme_static"'))
-    run([tool("cargo"), "build", "--release"], crate, CARGO_TARGET_DIR=str(crate / "target"))
-    program = crate / "target" / host / "release" / "numbers"
+    run([tool("cargo"), "build", "--release"], crate, CARGO_TARGET_DIR=str(RUST / "target"))
+    program = RUST / "target" / host / "release" / "numbers"
     bundles = README_ROOT / "static"
     bundles.mkdir(exist_ok=True)
     packer = RUST / "target" / "debug" / "airflow-handoff-pack"

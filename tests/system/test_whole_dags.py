@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import subprocess
 import sys
@@ -18,6 +19,7 @@ from tests.system.languages import tool
 pytestmark = pytest.mark.since("3.4")
 
 
+@functools.cache
 def build_rust() -> None:
     """Pack the example with the SDK's own packer."""
     built([tool("cargo"), "build", "--example", "sales", "--bin", "airflow-handoff-pack"], SDKS / "rust")
@@ -26,6 +28,7 @@ def build_rust() -> None:
     packed(made / "airflow-handoff-pack", made / "examples" / "sales", "--source", source, name="sales_rust")
 
 
+@functools.cache
 def build_go() -> None:
     """Pack the example with the command of the package."""
     folder, program = SDKS / "go" / "examples" / "sales", CACHE / "sales_go"
@@ -36,6 +39,7 @@ def build_go() -> None:
     packed(*handoff, program, "--metadata", metadata, "--source", folder / "main.go", name="sales_go")
 
 
+@functools.cache
 def build_python() -> None:
     """Pack the example with the SDK's own packer."""
     pack = [sys.executable, "-m", "airflow_handoff_sdk.pack", SDKS / "python" / "examples" / "sales.py"]
@@ -70,4 +74,17 @@ def test_a_dag_without_a_python_file_asks_a_person(run: Any, name: str) -> None:
     states = run.states()
     assert (states["scale", 3], states["small"], states["books.lock"]) == ("success", "skipped", "success")
     source = run.stack.get(f"dagSources/sales_{name}")["content"]
-    assert "A whole Dag with a person in it" in source
+    assert "A native Dag with an approval task" in source
+
+
+@pytest.mark.parametrize(
+    "name", [whole("rust", build_rust), whole("go", build_go), whole("python", build_python)]
+)
+def test_skipped_tasks_stay_skipped_after_a_clear(run: Any, name: str) -> None:
+    """This applies to the tasks after a rejected approval, and to a branch that was not taken."""
+    assert run.answer("approve", "Reject").status_code == 200
+    assert run.wait_run() == "success", run.describe()
+    run.clear(["books.unlock", "small"], include_downstream=True)
+    assert run.wait_run() == "success", run.describe()
+    states = run.states()
+    assert [states[task] for task in ("books.unlock", "books.pay", "small")] == ["skipped"] * 3

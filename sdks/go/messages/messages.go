@@ -17,7 +17,7 @@ type Request[R any] interface{ Reply() R }
 // Nothing is the reply to a message that is only acknowledged.
 type Nothing struct{}
 
-// AssetAliasReferenceAssetEventDagRun: an asset alias, as an event names it.
+// AssetAliasReferenceAssetEventDagRun: an asset alias referenced by an event.
 type AssetAliasReferenceAssetEventDagRun struct {
 	Name string `json:"name"`
 }
@@ -54,14 +54,14 @@ type AssetEventsResult struct {
 	AssetEvents []AssetEventResponse `json:"asset_events"`
 }
 
-// AssetProfile: an asset as a task names it; `type` is the kind of asset, not of message.
+// AssetProfile: an asset referenced by a task. `type` is the asset type, not a message type.
 type AssetProfile struct {
 	Type string `json:"type"`
 	Name string `json:"name,omitempty"`
 	URI  string `json:"uri,omitempty"`
 }
 
-// AssetReferenceAssetEventDagRun: an asset, as an event names it.
+// AssetReferenceAssetEventDagRun: an asset referenced by an event.
 type AssetReferenceAssetEventDagRun struct {
 	Name  string         `json:"name"`
 	URI   string         `json:"uri"`
@@ -89,12 +89,12 @@ type AssetStateStoreResult struct {
 	Value any `json:"value"`
 }
 
-// AssetsByAliasResult: the assets behind an alias.
+// AssetsByAliasResult: the assets that an alias resolves to.
 type AssetsByAliasResult struct {
 	Assets []AssetResult `json:"assets"`
 }
 
-// AwaitInputTask: the task waits for a person; a new process resumes it with `next_method`.
+// AwaitInputTask: suspend the task to await human input. A new process resumes it with `next_method`.
 type AwaitInputTask struct {
 	NextMethod       string         `json:"next_method"`
 	Timeout          string         `json:"timeout,omitempty"`
@@ -132,7 +132,7 @@ type ClearTaskStateStore struct {
 
 func (ClearTaskStateStore) Reply() (reply OKResponse) { return }
 
-// ConnectionResponse: a connection that is handed out at the start.
+// ConnectionResponse: a connection included in the startup details.
 type ConnectionResponse struct {
 	ConnID   string  `json:"conn_id"`
 	ConnType string  `json:"conn_type"`
@@ -156,7 +156,7 @@ type ConnectionResult struct {
 	Extra    *string `json:"extra"`
 }
 
-// CreateHITLDetailPayload: write the question that a person will answer.
+// CreateHITLDetailPayload: create a human-in-the-loop (HITL) request.
 type CreateHITLDetailPayload struct {
 	TIID          string         `json:"ti_id"`
 	Options       []string       `json:"options"`
@@ -249,7 +249,7 @@ type DagRunStateResult struct {
 	State string `json:"state"`
 }
 
-// DeferTask: the task waits for a trigger; a new process resumes it with `next_method`.
+// DeferTask: defer the task until a trigger fires. A new process resumes it with `next_method`.
 type DeferTask struct {
 	Classpath        string         `json:"classpath"`
 	NextMethod       string         `json:"next_method"`
@@ -304,27 +304,27 @@ type DeleteXCom struct {
 
 func (DeleteXCom) Reply() (reply Nothing) { return }
 
-// ErrorResponse: why a request was not fulfilled.
+// ErrorResponse: the reason that a request failed.
 type ErrorResponse struct {
 	Error  string         `json:"error,omitempty"`
 	Detail map[string]any `json:"detail,omitempty"`
 }
 
-// GetAssetByName: ask for an asset by name.
+// GetAssetByName: get an asset by name.
 type GetAssetByName struct {
 	Name string `json:"name"`
 }
 
 func (GetAssetByName) Reply() (reply AssetResult) { return }
 
-// GetAssetByUri: ask for an asset by exact URI.
+// GetAssetByUri: get an asset by exact URI.
 type GetAssetByUri struct {
 	URI string `json:"uri"`
 }
 
 func (GetAssetByUri) Reply() (reply AssetResult) { return }
 
-// GetAssetEventByAsset: ask for an asset's events.
+// GetAssetEventByAsset: get an asset's events.
 type GetAssetEventByAsset struct {
 	Name                      *string           `json:"name"`
 	URI                       *string           `json:"uri"`
@@ -339,7 +339,7 @@ type GetAssetEventByAsset struct {
 
 func (GetAssetEventByAsset) Reply() (reply AssetEventsResult) { return }
 
-// GetAssetEventByAssetAlias: ask for the events behind an alias.
+// GetAssetEventByAssetAlias: get the events of an asset alias.
 type GetAssetEventByAssetAlias struct {
 	AliasName                 string            `json:"alias_name"`
 	After                     time.Time         `json:"after,omitempty"`
@@ -353,7 +353,7 @@ type GetAssetEventByAssetAlias struct {
 
 func (GetAssetEventByAssetAlias) Reply() (reply AssetEventsResult) { return }
 
-// GetAssetStateStoreByName: ask for a stored value of an asset.
+// GetAssetStateStoreByName: get a stored value of an asset.
 type GetAssetStateStoreByName struct {
 	Name string `json:"name"`
 	Key  string `json:"key"`
@@ -361,7 +361,7 @@ type GetAssetStateStoreByName struct {
 
 func (GetAssetStateStoreByName) Reply() (reply AssetStateStoreResult) { return }
 
-// GetAssetStateStoreByUri: ask for a stored value of an asset.
+// GetAssetStateStoreByUri: get a stored value of an asset.
 type GetAssetStateStoreByUri struct {
 	URI string `json:"uri"`
 	Key string `json:"key"`
@@ -369,14 +369,14 @@ type GetAssetStateStoreByUri struct {
 
 func (GetAssetStateStoreByUri) Reply() (reply AssetStateStoreResult) { return }
 
-// GetAssetsByAlias: ask for the assets behind an alias.
+// GetAssetsByAlias: get the assets that an alias resolves to.
 type GetAssetsByAlias struct {
 	AliasName string `json:"alias_name"`
 }
 
 func (GetAssetsByAlias) Reply() (reply AssetsByAliasResult) { return }
 
-// GetConnection: ask for a connection.
+// GetConnection: get a connection.
 type GetConnection struct {
 	ConnID string `json:"conn_id"`
 }
@@ -393,14 +393,14 @@ type GetDRCount struct {
 
 func (GetDRCount) Reply() (reply DRCount) { return }
 
-// GetDag: ask for a Dag.
+// GetDag: get a Dag.
 type GetDag struct {
 	DagID string `json:"dag_id"`
 }
 
 func (GetDag) Reply() (reply DagResult) { return }
 
-// GetDagRun: ask for a Dag run.
+// GetDagRun: get a Dag run.
 type GetDagRun struct {
 	DagID string `json:"dag_id"`
 	RunID string `json:"run_id"`
@@ -408,7 +408,7 @@ type GetDagRun struct {
 
 func (GetDagRun) Reply() (reply DagRunResult) { return }
 
-// GetDagRunState: ask for a Dag run's state.
+// GetDagRunState: get a Dag run's state.
 type GetDagRunState struct {
 	DagID string `json:"dag_id"`
 	RunID string `json:"run_id"`
@@ -416,21 +416,21 @@ type GetDagRunState struct {
 
 func (GetDagRunState) Reply() (reply DagRunStateResult) { return }
 
-// GetHITLDetailResponse: ask for the answer; Airflow refuses it to a task.
+// GetHITLDetailResponse: get the answer to a HITL request. Airflow does not allow tasks to send this message.
 type GetHITLDetailResponse struct {
 	TIID string `json:"ti_id"`
 }
 
 func (GetHITLDetailResponse) Reply() (reply ErrorResponse) { return }
 
-// GetPrevSuccessfulDagRun: ask for the last successful run.
+// GetPrevSuccessfulDagRun: get the last successful run.
 type GetPrevSuccessfulDagRun struct {
 	TIID string `json:"ti_id"`
 }
 
 func (GetPrevSuccessfulDagRun) Reply() (reply PrevSuccessfulDagRunResult) { return }
 
-// GetPreviousDagRun: ask for the run before a date.
+// GetPreviousDagRun: get the run before a date.
 type GetPreviousDagRun struct {
 	DagID       string    `json:"dag_id"`
 	LogicalDate time.Time `json:"logical_date"`
@@ -439,7 +439,7 @@ type GetPreviousDagRun struct {
 
 func (GetPreviousDagRun) Reply() (reply PreviousDagRunResult) { return }
 
-// GetPreviousTI: ask for an earlier task instance.
+// GetPreviousTI: get an earlier task instance.
 type GetPreviousTI struct {
 	DagID       string    `json:"dag_id"`
 	TaskID      string    `json:"task_id"`
@@ -463,7 +463,7 @@ type GetTICount struct {
 
 func (GetTICount) Reply() (reply TICount) { return }
 
-// GetTaskBreadcrumbs: ask for the trail of a run's task instances.
+// GetTaskBreadcrumbs: get the breadcrumbs of the task instances in a Dag run.
 type GetTaskBreadcrumbs struct {
 	DagID string `json:"dag_id"`
 	RunID string `json:"run_id"`
@@ -471,7 +471,7 @@ type GetTaskBreadcrumbs struct {
 
 func (GetTaskBreadcrumbs) Reply() (reply TaskBreadcrumbsResult) { return }
 
-// GetTaskRescheduleStartDate: ask when the first reschedule began.
+// GetTaskRescheduleStartDate: get the start date of the first reschedule.
 type GetTaskRescheduleStartDate struct {
 	TIID      string `json:"ti_id"`
 	TryNumber *int64 `json:"try_number,omitempty"`
@@ -479,7 +479,7 @@ type GetTaskRescheduleStartDate struct {
 
 func (GetTaskRescheduleStartDate) Reply() (reply TaskRescheduleStartDate) { return }
 
-// GetTaskStateStore: ask for a stored value of this task.
+// GetTaskStateStore: get a stored value of this task.
 type GetTaskStateStore struct {
 	TIID string `json:"ti_id"`
 	Key  string `json:"key"`
@@ -487,7 +487,7 @@ type GetTaskStateStore struct {
 
 func (GetTaskStateStore) Reply() (reply TaskStateStoreResult) { return }
 
-// GetTaskStates: ask for states of task instances.
+// GetTaskStates: get states of task instances.
 type GetTaskStates struct {
 	DagID        string      `json:"dag_id"`
 	MapIndex     *int64      `json:"map_index,omitempty"`
@@ -499,14 +499,14 @@ type GetTaskStates struct {
 
 func (GetTaskStates) Reply() (reply TaskStatesResult) { return }
 
-// GetVariable: ask for a variable.
+// GetVariable: get a variable.
 type GetVariable struct {
 	Key string `json:"key"`
 }
 
 func (GetVariable) Reply() (reply VariableResult) { return }
 
-// GetVariableKeys: ask for the names of variables.
+// GetVariableKeys: get the names of variables.
 type GetVariableKeys struct {
 	Prefix string `json:"prefix,omitempty"`
 	Limit  *int64 `json:"limit,omitempty"`
@@ -515,7 +515,7 @@ type GetVariableKeys struct {
 
 func (GetVariableKeys) Reply() (reply VariableKeysResult) { return }
 
-// GetXCom: ask for one XCom; the reply's value is null where there is none.
+// GetXCom: get an XCom. The value in the reply is null if the XCom does not exist.
 type GetXCom struct {
 	Key               string `json:"key"`
 	DagID             string `json:"dag_id"`
@@ -528,7 +528,7 @@ type GetXCom struct {
 
 func (GetXCom) Reply() (reply XComResult) { return }
 
-// GetXComCount: ask how many mapped task instances pushed this key.
+// GetXComCount: count the mapped task instances that pushed this key.
 type GetXComCount struct {
 	Key               string `json:"key"`
 	DagID             string `json:"dag_id"`
@@ -539,7 +539,7 @@ type GetXComCount struct {
 
 func (GetXComCount) Reply() (reply XComCountResponse) { return }
 
-// GetXComSequenceItem: ask for one item of a mapped task's XComs.
+// GetXComSequenceItem: get one item of a mapped task's XComs.
 type GetXComSequenceItem struct {
 	Key               string `json:"key"`
 	DagID             string `json:"dag_id"`
@@ -551,7 +551,7 @@ type GetXComSequenceItem struct {
 
 func (GetXComSequenceItem) Reply() (reply XComSequenceIndexResult) { return }
 
-// GetXComSequenceSlice: ask for some items of a mapped task's XComs.
+// GetXComSequenceSlice: get a slice of a mapped task's XComs.
 type GetXComSequenceSlice struct {
 	Key               string `json:"key"`
 	DagID             string `json:"dag_id"`
@@ -566,7 +566,7 @@ type GetXComSequenceSlice struct {
 
 func (GetXComSequenceSlice) Reply() (reply XComSequenceSliceResult) { return }
 
-// HITLDetailRequestResult: the question as Airflow stored it.
+// HITLDetailRequestResult: the HITL request as Airflow stored it.
 type HITLDetailRequestResult struct {
 	TIID          string         `json:"ti_id"`
 	Options       []string       `json:"options"`
@@ -578,7 +578,7 @@ type HITLDetailRequestResult struct {
 	AssignedUsers []HITLUser     `json:"assigned_users,omitempty"`
 }
 
-// HITLUser: a person who may answer.
+// HITLUser: a user who is allowed to answer a HITL request.
 type HITLUser struct {
 	ID   string `json:"id"`
 	Name string `json:"name"`
@@ -589,7 +589,7 @@ type InactiveAssetsResult struct {
 	InactiveAssets []AssetProfile `json:"inactive_assets,omitempty"`
 }
 
-// LoopContext: the loop that a task is in, and the pass.
+// LoopContext: the loop that contains the task, and its current iteration.
 type LoopContext struct {
 	NodeID             string `json:"node_id"`
 	Index              int64  `json:"index"`
@@ -602,13 +602,13 @@ type LoopContext struct {
 	ResumesFromIndex   *int64 `json:"resumes_from_index,omitempty"`
 }
 
-// LoopDecisionPayload: whether a loop ends.
+// LoopDecisionPayload: the decision to stop or continue a loop.
 type LoopDecisionPayload struct {
 	Stop   bool   `json:"stop"`
 	Reason string `json:"reason,omitempty"`
 }
 
-// MaskSecret: name a value that must not be readable in logs.
+// MaskSecret: mask a secret value in logs.
 type MaskSecret struct {
 	Value any    `json:"value"`
 	Name  string `json:"name,omitempty"`
@@ -616,12 +616,12 @@ type MaskSecret struct {
 
 func (MaskSecret) Reply() (reply Nothing) { return }
 
-// OKResponse: whether a request was fulfilled.
+// OKResponse: whether a request succeeded.
 type OKResponse struct {
 	Ok bool `json:"ok"`
 }
 
-// PrevSuccessfulDagRunResult: the last successful run, where there is one.
+// PrevSuccessfulDagRunResult: the last successful Dag run, if any.
 type PrevSuccessfulDagRunResult struct {
 	DataIntervalStart time.Time `json:"data_interval_start,omitempty"`
 	DataIntervalEnd   time.Time `json:"data_interval_end,omitempty"`
@@ -629,7 +629,7 @@ type PrevSuccessfulDagRunResult struct {
 	EndDate           time.Time `json:"end_date,omitempty"`
 }
 
-// PreviousDagRunResult: the run before a date, where there is one.
+// PreviousDagRunResult: the last Dag run before a date, if any.
 type PreviousDagRunResult struct {
 	DagRun *DagRun `json:"dag_run,omitempty"`
 }
@@ -650,7 +650,7 @@ type PreviousTIResponse struct {
 	RegionIndex *int64    `json:"region_index,omitempty"`
 }
 
-// PreviousTIResult: an earlier task instance, where there is one.
+// PreviousTIResult: the previous task instance, if any.
 type PreviousTIResult struct {
 	TaskInstance *PreviousTIResponse `json:"task_instance,omitempty"`
 }
@@ -664,7 +664,7 @@ type PutVariable struct {
 
 func (PutVariable) Reply() (reply Nothing) { return }
 
-// RescheduleTask: the same attempt is to run again at a later time.
+// RescheduleTask: reschedule the current attempt for a later time.
 type RescheduleTask struct {
 	RescheduleDate time.Time `json:"reschedule_date"`
 	EndDate        time.Time `json:"end_date"`
@@ -672,12 +672,12 @@ type RescheduleTask struct {
 
 func (RescheduleTask) Reply() (reply Nothing) { return }
 
-// ResendLoggingFD: ask for the log socket again; of no use over TCP.
+// ResendLoggingFD: request the log socket again. This is not supported over TCP.
 type ResendLoggingFD struct{}
 
 func (ResendLoggingFD) Reply() (reply SentFDs) { return }
 
-// RetryTask: the attempt failed and the task is to be tried again.
+// RetryTask: the attempt failed and the task should be retried.
 type RetryTask struct {
 	EndDate           time.Time `json:"end_date"`
 	RenderedMapIndex  string    `json:"rendered_map_index,omitempty"`
@@ -687,7 +687,7 @@ type RetryTask struct {
 
 func (RetryTask) Reply() (reply Nothing) { return }
 
-// SentFDs: file descriptors that follow; of no use over TCP.
+// SentFDs: file descriptors sent with this message. This is not supported over TCP.
 type SentFDs struct {
 	Fds []int64 `json:"fds"`
 }
@@ -710,21 +710,21 @@ type SetAssetStateStoreByUri struct {
 
 func (SetAssetStateStoreByUri) Reply() (reply OKResponse) { return }
 
-// SetExecutionTimeout: say for how long the task may take, above zero: the supervisor ends what goes on for longer.
+// SetExecutionTimeout: set a positive execution timeout, after which the supervisor terminates the task.
 type SetExecutionTimeout struct {
 	TimeoutSeconds float64 `json:"timeout_seconds"`
 }
 
 func (SetExecutionTimeout) Reply() (reply Nothing) { return }
 
-// SetRenderedFields: show these values as the task's rendered fields.
+// SetRenderedFields: set the task's rendered fields.
 type SetRenderedFields struct {
 	RenderedFields map[string]any `json:"rendered_fields"`
 }
 
 func (SetRenderedFields) Reply() (reply Nothing) { return }
 
-// SetRenderedMapIndex: show this text in place of the map index.
+// SetRenderedMapIndex: set the label that the UI shows instead of the map index.
 type SetRenderedMapIndex struct {
 	RenderedMapIndex string `json:"rendered_map_index"`
 }
@@ -762,7 +762,7 @@ type SkipDownstreamTasks struct {
 
 func (SkipDownstreamTasks) Reply() (reply Nothing) { return }
 
-// StartupDetails: the first frame of every run, never asked for.
+// StartupDetails: the first message of every run, which the supervisor sends without a request.
 type StartupDetails struct {
 	TI                TaskInstance `json:"ti"`
 	DagRelPath        string       `json:"dag_rel_path"`
@@ -788,7 +788,7 @@ type TICount struct {
 	Count int64 `json:"count"`
 }
 
-// TIRunContext: what the API server says about this attempt.
+// TIRunContext: the context that the API server provides for this attempt.
 type TIRunContext struct {
 	DagRun                       DagRun               `json:"dag_run"`
 	MaxTries                     int64                `json:"max_tries"`
@@ -807,12 +807,12 @@ type TIRunContext struct {
 	MultiTeam                    *bool                `json:"multi_team,omitempty"`
 }
 
-// TaskBreadcrumbsResult: the trail of a run's task instances.
+// TaskBreadcrumbsResult: the breadcrumbs of the task instances in a Dag run.
 type TaskBreadcrumbsResult struct {
 	Breadcrumbs []map[string]any `json:"breadcrumbs"`
 }
 
-// TaskInstance: the task instance that is to run.
+// TaskInstance: the task instance to run.
 type TaskInstance struct {
 	ID             string         `json:"id"`
 	TaskID         string         `json:"task_id"`
@@ -828,12 +828,12 @@ type TaskInstance struct {
 	RegionIndex    *int64         `json:"region_index,omitempty"`
 }
 
-// TaskRescheduleStartDate: when the first reschedule began, where there was one.
+// TaskRescheduleStartDate: the start date of the first reschedule, if any.
 type TaskRescheduleStartDate struct {
 	StartDate *time.Time `json:"start_date"`
 }
 
-// TaskState: the task failed for good, was skipped, or was removed.
+// TaskState: the task failed without retries, was skipped, or was removed.
 type TaskState struct {
 	State            string               `json:"state"`
 	EndDate          time.Time            `json:"end_date,omitempty"`
@@ -868,7 +868,7 @@ type TriggerDagRun struct {
 
 func (TriggerDagRun) Reply() (reply OKResponse) { return }
 
-// UpdateDagRunNote: write the note of the task's Dag run; an empty one removes it, and null leaves it as it is.
+// UpdateDagRunNote: set the note of the task's Dag run. An empty string removes it, and null leaves it unchanged.
 type UpdateDagRunNote struct {
 	TIID string  `json:"ti_id"`
 	Note *string `json:"note"`
@@ -876,7 +876,7 @@ type UpdateDagRunNote struct {
 
 func (UpdateDagRunNote) Reply() (reply OKResponse) { return }
 
-// UpdateHITLDetail: answer a question; Airflow refuses it to a task.
+// UpdateHITLDetail: answer a HITL request. Airflow does not allow tasks to send this message.
 type UpdateHITLDetail struct {
 	TIID          string         `json:"ti_id"`
 	ChosenOptions []string       `json:"chosen_options"`
@@ -885,7 +885,7 @@ type UpdateHITLDetail struct {
 
 func (UpdateHITLDetail) Reply() (reply ErrorResponse) { return }
 
-// ValidateInletsAndOutlets: ask which inlets and outlets are inactive.
+// ValidateInletsAndOutlets: get the task's inactive inlets and outlets.
 type ValidateInletsAndOutlets struct {
 	TIID string `json:"ti_id"`
 }
@@ -898,7 +898,7 @@ type VariableKeysResult struct {
 	TotalEntries int64    `json:"total_entries"`
 }
 
-// VariableResponse: a variable that is handed out at the start.
+// VariableResponse: a variable included in the startup details.
 type VariableResponse struct {
 	Key   string  `json:"key"`
 	Value *string `json:"value"`
@@ -910,7 +910,7 @@ type VariableResult struct {
 	Value *string `json:"value"`
 }
 
-// XComCountResponse: how many mapped task instances pushed a key.
+// XComCountResponse: the number of mapped task instances that pushed a key.
 type XComCountResponse struct {
 	Len int64 `json:"len"`
 }
@@ -926,7 +926,7 @@ type XComSequenceIndexResult struct {
 	Root any `json:"root"`
 }
 
-// XComSequenceSliceResult: some items of a mapped task's XComs.
+// XComSequenceSliceResult: a slice of a mapped task's XComs.
 type XComSequenceSliceResult struct {
 	Root []any `json:"root"`
 }

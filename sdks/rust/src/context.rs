@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::frame::Frame;
 use crate::messages::*;
 use crate::msgpack::{Reader, Token};
-use crate::outcome::{Defer, Parked, Suspend, TaskError, TaskResult};
+use crate::outcome::{Defer, Park, Parked, TaskError, TaskResult};
 use crate::plan::{Definition, TaskDefinition};
 use crate::replay::{self, Replay};
 use crate::ser::to_bytes;
@@ -405,7 +405,7 @@ impl Context {
     /// # Errors
     /// Always returns an error, which the task must return so that the process exits.
     pub fn reschedule<T>(&self, when: impl Into<When>) -> TaskResult<T> {
-        Err(TaskError::Park(Parked(Box::new(Suspend::Reschedule(RescheduleTask {
+        Err(TaskError::Park(Parked(Box::new(Park::Reschedule(RescheduleTask {
             reschedule_date: when.into().text(),
             end_date: time::now(),
             ..Default::default()

@@ -18,7 +18,7 @@ use crate::interop::chain;
 use crate::logs;
 use crate::messages::StartupDetails;
 use crate::messages::{AssetProfile, Request, RetryTask, SucceedTask, TaskState};
-use crate::outcome::{Decision, HumanTimeout, Suspend, TaskError, TaskResult, TriggerFailed};
+use crate::outcome::{Decision, HumanTimeout, Park, TaskError, TaskResult, TriggerFailed};
 use crate::plan::Source;
 use crate::replay::ASKED;
 use crate::tasks::{Task, Tasks};
@@ -397,18 +397,18 @@ fn apply_policy(error: &TaskError, context: &Context, task: &Task) -> Decision {
     }
 }
 
-fn suspend(suspend: &Suspend, context: &Context) -> Result<(), Error> {
+fn suspend(suspend: &Park, context: &Context) -> Result<(), Error> {
     let label = context.emitted().label.clone();
     let sent: std::result::Result<Value, Error> = match suspend.clone() {
-        Suspend::Defer(mut message) => {
+        Park::Defer(mut message) => {
             message.rendered_map_index = label;
             context.client().request(&message)
         }
-        Suspend::Await(mut message) => {
+        Park::Await(mut message) => {
             message.rendered_map_index = label;
             context.client().request(&message)
         }
-        Suspend::Reschedule(message) => context.client().request(&message),
+        Park::Reschedule(message) => context.client().request(&message),
     };
     sent?;
     // Exit now, so that the program's other threads cannot overlap with the process that resumes.

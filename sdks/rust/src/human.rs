@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::context::Context;
 use crate::error::Error;
 use crate::messages::{AwaitInputTask, CreateHITLDetailPayload, HITLUser};
-use crate::outcome::{HumanTimeout, Parked, Suspend, TaskError, TaskResult};
+use crate::outcome::{HumanTimeout, Park, Parked, TaskError, TaskResult};
 use crate::replay::ASKED;
 use crate::time;
 use crate::value::Value;
@@ -217,7 +217,7 @@ impl Context {
         let subject = question.detail.subject.clone();
         self.client().request(&CreateHITLDetailPayload { ti_id: self.ti_id().into(), ..question.detail })?;
         let next_kwargs = replay.next_kwargs(subject, self.resumed());
-        Err(TaskError::Park(Parked(Box::new(Suspend::Await(AwaitInputTask {
+        Err(TaskError::Park(Parked(Box::new(Park::Await(AwaitInputTask {
             next_method: ASKED.into(),
             next_kwargs: Some(next_kwargs),
             timeout: question.timeout.map(time::iso_duration),

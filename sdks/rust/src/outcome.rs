@@ -106,10 +106,10 @@ impl std::error::Error for TriggerFailed {}
 
 /// A message that suspends the task and lets its process exit.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Parked(pub(crate) Box<Suspend>);
+pub struct Parked(pub(crate) Box<Park>);
 
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Suspend {
+pub(crate) enum Park {
     Defer(DeferTask),
     Await(AwaitInputTask),
     Reschedule(RescheduleTask),
@@ -193,7 +193,7 @@ impl Defer {
     pub(crate) fn into_error(self) -> TaskError {
         match self.problem {
             Some(error) => error.into(),
-            None => TaskError::Park(Parked(Box::new(Suspend::Defer(self.message)))),
+            None => TaskError::Park(Parked(Box::new(Park::Defer(self.message)))),
         }
     }
 }

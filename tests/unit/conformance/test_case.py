@@ -16,7 +16,7 @@ from airflow_handoff.exceptions import ConformanceError
 AREAS = {
     "arguments", "assets", "bundle", "cancellation", "concurrency", "connections", "dags", "deadline",
     "errors", "framing", "handshake", "large", "logging", "messages", "resume", "retries", "states", "stores",
-    "variables", "xcom",
+    "values", "variables", "xcom",
 }  # fmt: skip
 SOUND = {"why": "because it matters", "spec": "wire.md", "proves": "success", "task": "succeed"}
 
@@ -55,7 +55,7 @@ def test_a_case_takes_its_tier_from_its_dimension():
 @pytest.mark.parametrize(
     ("change", "says"),
     [
-        ({"proves": "flying"}, "names no dimension"),
+        ({"proves": "flying"}, "unknown dimension"),
         ({"why": "short"}, "`why`"),
         ({"expect": {"message": []}}, "`expect.message`"),
         ({"misbehave": [{"on": "GetXCom", "do": "explode"}]}, "`misbehave.0.do`"),
@@ -74,7 +74,7 @@ def test_a_choice_is_an_area_a_dimension_a_tier_or_a_name():
     assert {case.proves for case in choose(cases, ["skipped"])} == {"skipped"}
     assert [case.name for case in choose(cases, ["xcom/text"])] == ["xcom/text"]
     assert {case.tier for case in choose(cases, ["MUST"])} == {"MUST"}
-    with pytest.raises(ConformanceError, match="the areas are: arguments, assets"):
+    with pytest.raises(ConformanceError, match="areas are: arguments, assets"):
         choose(cases, ["xcoms"])
 
 

@@ -34,7 +34,7 @@ def test_explain_says_why_and_what_the_task_does():
     shown = run("explain", "xcom/text").output
     assert "xcom-read-write (MUST)" in shown
     assert "writes it under the key `copy`" in shown
-    assert "why: Text of any script" in shown
+    assert "why: A string" in shown
     assert run("explain", "xcom").exit_code == 2
 
 
@@ -44,7 +44,7 @@ def test_tasks_says_what_a_target_is():
     assert "variable_roundtrip" in shown["tasks"]
     assert shown["tiers"].keys() == shown["tasks"].keys()
     told = run("tasks").output
-    assert "skip  (SHOULD)\n    Ends as skipped.\n" in told
+    assert "skip  (SHOULD)\n    Skips itself.\n" in told
     assert "arguments  (schema 2026-10-30)\n" in told
 
 
@@ -53,10 +53,10 @@ def test_tasks_says_what_a_target_is():
     [
         (["run"], "after `--`"),
         (["run", "--", "/no/such/program"], "not executable"),
-        (["run", "--only", "nothing", "--", sys.executable], "the areas are"),
+        (["run", "--only", "nothing", "--", sys.executable], "areas are"),
         (["run", "--write-evidence", "--", sys.executable], "requires --manifest"),
         (["run", "--env", "A", "--", sys.executable], "NAME=VALUE"),
-        (["run", "--only", "xcom", "--known", __file__, "--", sys.executable], "no case is called"),
+        (["run", "--only", "xcom", "--known", __file__, "--", sys.executable], "no case matches"),
     ],
 )
 def test_what_cannot_be_run_is_one_sentence_and_exit_code_2(arguments, says):
@@ -83,7 +83,7 @@ def test_a_known_failure_that_fits_no_case_stops_the_run(tmp_path):
     known.write_text("states/skiped  # no such case\n")
     done = run("run", "--known", known, "--patience", "2", "--", "true")
     assert done.exit_code == 2
-    assert "known_failing.txt:1: no case is called 'states/skiped'" in done.output
+    assert "known_failing.txt:1: no case matches 'states/skiped'" in done.output
 
 
 def test_the_release_is_that_of_the_bundle_where_nothing_else_says_one(tmp_path):

@@ -86,7 +86,7 @@ def test_a_target_begins_with_what_every_sdk_has(checkout):
     listed = (checkout / "sdks/cpp/conformance/TARGET.md").read_text()
     every, should, may, later, dags = listed.split("\n## ")[1:]
     assert "- [ ] `xcom_roundtrip`: Reads" in every
-    assert "- [ ] `skip`: Ends as skipped. (`skipped`)\n" in should
+    assert "- [ ] `skip`: Skips itself. (`skipped`)\n" in should
     assert "`retry_policy`" in may
     assert later.startswith("Tasks that require supervisor schema 2026-10-30\n\n- [ ] `arguments`: ")
     assert dags.startswith("Native Dags (`native-dag-authoring`)\n\n`conformance_dag` runs daily")
@@ -182,7 +182,7 @@ def test_a_starter_in_a_compiled_language_runs(tmp_path, language, tool, name):
 
 def test_a_starter_needs_a_language_and_an_empty_folder(tmp_path):
     """Exit code 2, and what there is."""
-    assert "there are: python, rust, go" in run("init", "cobol", tmp_path / "x").output
+    assert "python, rust, go" in run("init", "cobol", tmp_path / "x").output
     (tmp_path / "full").mkdir()
     (tmp_path / "full" / "file").touch()
     assert "is not empty" in run("init", "go", tmp_path / "full").output

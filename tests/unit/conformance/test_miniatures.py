@@ -21,8 +21,9 @@ pytestmark = [
     pytest.mark.skipif(not HAS_COORDINATORS, reason="once is enough: with the newest Airflow"),
 ]
 
-#: The reference target runs tasks; whole Dags are tried below, on answers alone.
-CASES = {case.name: case for case in load_cases() if case.area != "dags"}
+#: The reference target has no native Dags, typed values or cancellation.
+OMITTED = [case for case in load_cases() if case.area == "dags" or case.task in ("typed_values", "clean_up")]
+CASES = {case.name: case for case in load_cases() if case not in OMITTED}
 #: Arguments are part of the next schema; the reference target speaks it.
 SCHEMA = "2026-10-30"
 #: How many cases of other dimensions each miniature must pass; all of them with HANDOFF_MINIATURES=all.
@@ -52,6 +53,27 @@ def test_the_reference_target_passes_every_case(tmp_path):
     results = run_cases([case.with_patience(PATIENCE) for case in CASES.values()], target)
     wrong = {result.case.name: result.problems for result in results if result.outcome != "passed"}
     assert wrong == {}
+
+
+def test_optional_cases_apply_only_if_the_task_exists(tmp_path):
+    """They are skipped for a target without the task, and fail for one that does not decode or clean up."""
+    target = target_of(write_reference(tmp_path))
+    substitutes = {
+        "values/dataclass": "xcom_roundtrip",
+        "values/null-for-integer": "xcom_roundtrip",
+        "cancellation/cleans-up": "sleep",
+    }
+    for name, task in substitutes.items():
+        (case,) = (case for case in OMITTED if case.name == name)
+        assert run_patiently(case, target).outcome == "absent"
+        assert run_patiently(case.model_copy(update={"task": task}), target).outcome == "failed"
+
+
+def test_a_non_zero_exit_code_after_a_failure_is_caught(tmp_path):
+    """Airflow 3.3 would override the reported state."""
+    command = ["sh", "-c", '"$@"; exit 1', "sh", sys.executable, str(write_reference(tmp_path))]
+    (problem,) = run_patiently(CASES["states/failed"], make_target(command, schema=SCHEMA)).problems
+    assert "exit code" in problem
 
 
 @pytest.fixture(scope="module")

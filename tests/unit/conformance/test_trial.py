@@ -73,7 +73,7 @@ def test_after_a_broken_frame_nobody_waits_for_the_limit():
     assert result.seconds < 30
     broken, silent = result.problems
     assert "array, got a map" in broken
-    assert "never said how it ended" in silent
+    assert "no terminal message" in silent
 
 
 def test_the_channel_that_was_forgotten_is_named():

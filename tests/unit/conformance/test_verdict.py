@@ -82,7 +82,7 @@ def test_why_nothing_could_be_shown_is_said():
         results(skipped="absent"), claims={"skipped": True, "failed": True, "native-dag-authoring": True}
     )
     told = "\n".join(summary_lines(report))
-    assert "`native-dag-authoring` is claimed but no case verified it: no case is about it" in told
+    assert "`native-dag-authoring` is claimed but no case verified it: no case covers it" in told
 
 
 def test_without_a_manifest_nothing_is_said_of_claims():
@@ -130,7 +130,7 @@ def test_a_known_failure_must_name_a_case(tmp_path):
     with pytest.raises(OSError, match="byte 5 is not; save it as UTF-8"):
         read_known(path, CASES)
     path.write_text("states/skiped\n")
-    with pytest.raises(ConformanceError, match=r"known_failing.txt:1: no case is called 'states/skiped'"):
+    with pytest.raises(ConformanceError, match=r"known_failing.txt:1: no case matches 'states/skiped'"):
         read_known(path, CASES)
 
 
@@ -138,7 +138,7 @@ def test_tasks_that_are_to_be_written_are_a_list():
     """One line for each, whatever the number of cases; a known failure stays what it is."""
     lacking = [replace(one, lacks_task=one.case.task == "skip") for one in results(skipped="failed")]
     told = list(red_lines(judge(lacking)))
-    assert told == ["FAIL  3 cases: the target does not have the task `skip`. Ends as skipped."]
+    assert told == ["FAIL  3 cases: the target does not have the task `skip`. Skips itself."]
     known = list(red_lines(judge(lacking, known=[Known("states/skipped*", "later")])))
     assert len([line for line in known if line.startswith("KNOWN FAILURE  states/skipped")]) == 1
     assert known[-1].startswith("    and 2 more for this reason: states/skipped")

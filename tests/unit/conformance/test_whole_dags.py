@@ -25,6 +25,7 @@ print(json.dumps(answer({PARSE_REQUEST!r}, None)))
 """
 #: Case to what a wrong program has in place of what.
 WRONG = {
+    "dags/can-skip-downstream": ('"_can_skip_downstream": true', '"_can_skip_downstream": false'),
     "dags/declares-params": ('"limit"', '"limits"'),
     "dags/defines": ('"team/target"', '"target"'),
     "dags/expands": ('"_is_mapped": true', '"_is_mapped": false'),

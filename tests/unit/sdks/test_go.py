@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from airflow_handoff._scaffold.starter import write_go_module
 from airflow_handoff.compat.versions import HAS_COORDINATORS
-from airflow_handoff.conformance.starter import write_go_module
 
 ROOT = Path(__file__).resolve().parents[3]
 SDK = ROOT / "sdks" / "go"

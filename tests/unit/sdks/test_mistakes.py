@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from airflow_handoff._scaffold.starter import write_go_module
 from airflow_handoff.compat.versions import HAS_COORDINATORS
-from airflow_handoff.conformance.starter import write_go_module
 from airflow_handoff.sdk_path import python_sdk_path
 
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="once is enough: with the newest Airflow")

@@ -64,3 +64,8 @@ def test_test_context(sdk):
         context.variables.get("missing")
     with pytest.raises(sdk.NotJsonSafe):
         context.run(lambda: b"bytes")
+
+
+def test_version_matches_the_package_metadata(sdk):
+    """Bundles use the first, and the conformance evidence the second."""
+    assert f'version = "{sdk.__version__}"' in (python_sdk_path().parent / "pyproject.toml").read_text()
