@@ -114,3 +114,17 @@ func TestTestContext(t *testing.T) {
 	expect(t, []any{limit == nil, rows, total, region, db.Type, IsNotFound(err)},
 		[]any{true, []int{1}, Decimal("1.50"), "eu", "postgres", true})
 }
+
+func TestResultAboveMaxMapLengthIsStoredWithoutALength(t *testing.T) {
+	ctx := NewTestContext(TestInputs{})
+	store := ctx.client.exchange
+	ctx.client.exchange = func(request object) (fields, error) {
+		if request["mapped_length"] != nil {
+			return nil, &Refused{Code: "API_SERVER_ERROR", Detail: object{"reason": "unmappable_return_value_length"}}
+		}
+		return store(request)
+	}
+	expect(t, ctx.pushResult(make([]int, 2000)), nil)
+	rows, _, _ := Pull[[]int](ctx, ctx.TaskID, XComQuery{})
+	expect(t, len(rows), 2000)
+}
