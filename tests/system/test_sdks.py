@@ -151,7 +151,7 @@ def test_everything_a_task_can_do(run: Any, language: str) -> None:
     assert sorted(told, key=log.index) == told
     assert "the first try never works" in run.task_log("retry", 1)
     assert "Skipped. no new files" in run.task_log("skip")
-    assert "No function for" in run.task_log("remove")
+    assert "No function is registered" in run.task_log("remove")
     assert "too early" in run.task_log("everything", 1)
     assert "the policy says so" in run.task_log("everything", 2)
     log = run.task_log("everything", 3)

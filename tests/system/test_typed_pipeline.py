@@ -42,10 +42,10 @@ def test_python_rust_go_python(run):
         "watch_rust": "failed",
     }, run.describe()
     assert run.xcom("compare") == []
-    assert run.xcom("total") == 420 * 3
-    assert run.xcom("audit") == {"stored": 3, "emitted": 3}
+    assert run.xcom("total") == 420 * 1100
+    assert run.xcom("audit") == {"stored": 1100, "emitted": 1100}
     for task, message, field in (("sort", "sorting", "count"), ("book", "booking", "batch.count")):
         assert f"warning {message}" in run.task_log(task)
-        assert f"{field}=3" in run.task_log(task)
+        assert f"{field}=1100" in run.task_log(task)
     assert "released the lock" in run.task_log("watch_go")
     assert "released the lock" in run.task_log("watch_rust")

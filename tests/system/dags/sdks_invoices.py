@@ -9,6 +9,7 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 from airflow.sdk import Asset, dag, task
+from airflow.sdk.bases.xcom import BaseXCom
 
 from airflow_handoff.compat.versions import installed_airflow
 
@@ -16,7 +17,7 @@ Invoice = make_dataclass("Invoice", ["id", "amount", "price", "due", "issued_at"
 ISSUED = datetime(2026, 12, 24, 9, 30, 0, 123456, ZoneInfo("Europe/Berlin"))
 INVOICES = [
     Invoice(UUID(int=n), 420, Decimal("19.99") * n, date(2027, 1, 15), ISSUED, timedelta(30), 2**64 - 1 - n)
-    for n in range(1, 4)
+    for n in range(1100)  # more than [core] max_map_length
 ]
 
 
@@ -31,8 +32,9 @@ def invoices():
         return task.stub(task_id=task_id, queue=queue, **options)(function)(*inputs)
 
     @task
-    def extract():
-        return INVOICES
+    def extract(ti):
+        # Store it as the default backend does. This deployment's backend would offload it to a file.
+        BaseXCom.set("return_value", INVOICES, dag_id=ti.dag_id, task_id=ti.task_id, run_id=ti.run_id)
 
     @task
     def compare(received):
