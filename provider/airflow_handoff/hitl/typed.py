@@ -1,92 +1,73 @@
-"""What is typed into a field in a terminal: the field's schema decides what the text means."""
+"""Parse and describe form values on the command line, where input does not depend on a locale."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
-_UNREADABLE = object()
-_WORDS = {"true": True, "false": False}
+from airflow_handoff.hitl.fields import CANONICAL, InvalidInput, type_of
+from airflow_handoff.hitl.fields.base import to_text
+from airflow_handoff.hitl.fields.schema import json_types
+
+_NOT_JSON = object()
+_BOOLEANS = {"true": True, "false": False}
 
 
 def read(text: str, schema: Any, default: Any = None) -> Any:
-    """Read what was typed as the schema of its field wants it.
+    """Parse a value for a field. Invalid input is returned as is, for validation to report.
 
-    :param default: of the field; its kind counts where the schema says nothing, as on the page.
-    :raises ValueError: for JSON that is nested too deeply.
+    :param default: The field's default, which determines the type if the schema does not.
+    :raises ValueError: If the input is JSON that is nested too deeply.
     """
-    return _value(text, _schema(schema, default))
+    kind = type_of(schema, default)
+    if kind.checked:
+        with suppress(InvalidInput):
+            return None if kind.nullable and text == "null" else kind.parse(text, CANONICAL)
+    for choice in kind.schema.get("enum") or ():
+        if text == to_text(choice):
+            return choice
+    types, value = _types(kind.schema), _from_json(text)
+    if "string" in types:
+        return value if _has_type(value, types) else text
+    if value is _NOT_JSON:
+        return _BOOLEANS.get(text.lower(), text) if "boolean" in types else text
+    return value
 
 
 def shown(value: Any) -> str:
-    """Return a value as it is typed."""
-    return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+    """Format a value as it would be typed."""
+    return to_text(value)
 
 
 def taken(schema: Any, default: Any = None) -> str:
-    """Say what a field takes: its choices, or the kinds of its values."""
-    schema = _schema(schema, default)
-    if isinstance(schema.get("enum"), list):
-        return "|".join(map(shown, schema["enum"]))
-    return " or ".join(sorted(_kinds(schema) - {"null"})) or "any"
+    """Describe the input that a field accepts: its choices, format or JSON types."""
+    kind = type_of(schema, default)
+    if "enum" in kind.schema:
+        return "|".join(map(to_text, kind.schema["enum"]))
+    if kind.checked and "format" in kind.schema:
+        return str(kind.schema["format"])
+    return " or ".join(sorted(_types(kind.schema) - {"null"})) or "any"
 
 
-def _schema(schema: Any, default: Any) -> Mapping[str, Any]:
-    kind = {bool: "boolean", int: "number", float: "number", str: "string"}.get(type(default))
-    return schema if isinstance(schema, Mapping) and schema else {"type": kind} if kind else {}
+def _types(schema: Mapping[str, Any]) -> set[str]:
+    return json_types(schema) or ({"string"} if schema.keys() & {"format", "pattern", "maxLength"} else set())
 
 
-def _value(text: str, schema: Mapping[str, Any]) -> Any:
-    if isinstance(schema.get("enum"), list):
-        # What the page shows, which is text for every kind of value.
-        for offered in schema["enum"]:
-            if text in (offered, shown(offered)):
-                return offered
-    kinds = _kinds(schema)
-    read = _as_json(text)
-    if not kinds:
-        return text if read is _UNREADABLE else read
-    if "string" in kinds and (read is _UNREADABLE or not _has_kind(read, kinds - {"string", "null"})):
-        return text
-    if read is _UNREADABLE and "boolean" in kinds:
-        return _WORDS.get(text.lower(), text)
-    # The server says what is wrong with a value of another type.
-    return text if read is _UNREADABLE else read
-
-
-def _kinds(schema: Mapping[str, Any]) -> frozenset[str]:
-    """Return the types that a value may have; none where the schema does not say."""
-    named = schema.get("type")
-    kinds = [named] if isinstance(named, str) else list(named) if isinstance(named, list) else []
-    for word in ("anyOf", "oneOf"):
-        for part in schema.get(word) or ():
-            if isinstance(part, Mapping):
-                kinds += _kinds(part)
-    if not kinds and ("format" in schema or "pattern" in schema or "maxLength" in schema):
-        kinds = ["string"]
-    return frozenset(kinds)
-
-
-def _has_kind(value: Any, kinds: frozenset[str]) -> bool:
+def _has_type(value: Any, types: set[str]) -> bool:
     if isinstance(value, bool):
-        return "boolean" in kinds
-    if isinstance(value, int):
-        return bool(kinds & {"integer", "number"})
-    if isinstance(value, float):
-        return "number" in kinds or ("integer" in kinds and value.is_integer())
-    return (isinstance(value, list) and "array" in kinds) or (isinstance(value, dict) and "object" in kinds)
+        return "boolean" in types
+    if isinstance(value, int | float):
+        return "number" in types or ("integer" in types and value % 1 == 0)
+    return (isinstance(value, list) and "array" in types) or (isinstance(value, dict) and "object" in types)
 
 
-def _as_json(text: str) -> Any:
+def _from_json(text: str) -> Any:
     try:
-        return json.loads(text, parse_constant=_no_json)
+        # int() raises for NaN and Infinity, which Python's parser would otherwise accept.
+        return json.loads(text, parse_constant=int)
     except RecursionError:
         raise ValueError("is nested too deeply") from None
     except ValueError:
-        return _UNREADABLE
-
-
-def _no_json(word: str) -> Any:
-    # Python's reader takes NaN and Infinity, which JSON does not know: they are words.
-    raise ValueError(word)
+        return _NOT_JSON

@@ -24,7 +24,7 @@ from airflow_handoff.hitl.question import Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Refused
-from airflow_handoff.operators import modelform
+from airflow_handoff.operators import corrections, modelform
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
     HITLBranchOperator,
@@ -246,7 +246,8 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
     ) -> None:
         self.edit = edit
         super().__init__(python_callable=python_callable, **kwargs)
-        self.result_model = returned_model(python_callable)
+        hint = return_annotation(python_callable)
+        self.result_model = hint if modelform.is_model(hint) else None
         if self.result_model is not None:
             modelform.register_model(self.result_model)
 
@@ -268,13 +269,13 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         # If the function is run again, the form already contains the editable fields.
         known = {name: field for name, field in self.form.items() if name not in _edited(run)}
         beside = modelform.params_of(said["form"]) if "form" in said else params_of_fields(known)
-        corrections = modelform.correction_params(result, self.edit)
-        if twice := sorted(set(beside) & set(corrections)):
+        editable = corrections.correction_params(result, self.edit, return_annotation(self.python_callable))
+        if twice := sorted(set(beside) & set(editable)):
             raise InvalidQuestion(
                 f"{twice!r} are fields of both the form and the result. Rename the form fields."
             )
-        run.kept = {"edited": list(corrections)} if corrections else {}
-        return Question(**{**said, "form": {**corrections, **beside}})
+        run.kept = {"edited": list(editable)} if editable else {}
+        return Question(**{**said, "form": {**editable, **beside}})
 
     def _shown(self, value: Any) -> Question:
         """Display a non-string result as a table, unless there is a body or the form shows it."""
@@ -291,11 +292,17 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         return ti.xcom_pull(key=HELD_KEY, task_ids=self.task_id, map_indexes=index)
 
     def _answer_errors(self, run: RequestRunner, answer: Answer) -> Sequence[str]:
+        if self.APPROVE not in answer.chosen_options:  # A rejection needs no valid form.
+            return ()
         reasons = super()._answer_errors(run, answer)
         if reasons or not _edited(run):
             return reasons
         held = self._held(run.context)
-        return arguments.errors_from(modelform.corrected, held, answer.params_input, _edited(run))
+        return arguments.errors_from(self._corrected, run, held, answer)
+
+    def _corrected(self, run: RequestRunner, held: Any, answer: Answer) -> Any:
+        hint = return_annotation(self.python_callable)
+        return corrections.corrected(held, answer.params_input, _edited(run), hint)
 
     def _ask_anew(self, run: RequestRunner, state: RequestState, answer: Answer) -> NoReturn:
         """Run the function again and reopen the request, because the stored result was modified."""
@@ -318,8 +325,8 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             self._ask_anew(run, state, answer)
         if not _edited(run):
             return held
-        final = modelform.corrected(held, answer.params_input, _edited(run))
-        changes = modelform.difference(held, final)
+        final = self._corrected(run, held, answer)
+        changes = corrections.difference(held, final)
         self.log.info("The reviewer corrected %s.", ", ".join(changes) or "nothing")
         run.context["ti"].xcom_push(key=DIFF_KEY, value=changes)
         return final
@@ -383,10 +390,9 @@ def headline(function: Callable[..., Any]) -> str:
     return text.splitlines()[0] if text else function.__name__.replace("_", " ").capitalize()
 
 
-def returned_model(function: Callable[..., Any]) -> type[BaseModel] | None:
-    """Return the Pydantic model in a function's return annotation, if any."""
+def return_annotation(function: Callable[..., Any]) -> Any:
+    """Return a function's resolved return annotation, or ``None``."""
     try:
-        hint = get_type_hints(function).get("return")
+        return get_type_hints(function).get("return")
     except Exception:  # The annotation may use a name imported only under TYPE_CHECKING.
         return None
-    return hint if modelform.is_model(hint) else None

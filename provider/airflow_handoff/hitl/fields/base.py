@@ -1,0 +1,198 @@
+"""The field type interface, and the types that do not depend on a locale."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from datetime import timezone, tzinfo
+from typing import Any, ClassVar
+from uuid import UUID
+
+from airflow_handoff.hitl.text import titled
+
+#: The keys and indexes that lead to a nested value.
+Path = tuple[str | int, ...]
+EMPTY = "\N{EN DASH}"
+
+
+@dataclass(frozen=True)
+class Formats:
+    """A user's conventions for numbers and dates.
+
+    :param locale: A Babel locale identifier, or ``None`` for the notation of JSON and ISO 8601.
+    """
+
+    locale: str | None = None
+    zone: tzinfo = timezone.utc
+
+
+CANONICAL = Formats()
+
+
+class InvalidInput(ValueError):
+    """Raised when text cannot be parsed. The message tells the user what to enter."""
+
+
+def to_json(value: Any) -> str:
+    """Serialize a value with sorted keys, because databases may reorder them."""
+    return json.dumps(value, ensure_ascii=False, sort_keys=True)
+
+
+def to_text(value: Any) -> str:
+    """Return a string unchanged, and any other value as JSON."""
+    return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+
+
+@dataclass(frozen=True)
+class FieldType:
+    """Any JSON value. Subclasses override the underscore methods, which may raise ``ValueError``.
+
+    :param sample: The field's current value. It settles what the schema leaves open, such as the scale of a
+        decimal or whether a date-time has a time zone.
+    """
+
+    schema: Mapping[str, Any]
+    nullable: bool = False
+    sample: Any = None
+
+    #: The kind of control that edits the value on a page.
+    control: ClassVar[str] = "json"
+    noun: ClassVar[str] = "valid JSON"
+    example_value: ClassVar[Any] = {"key": "value"}
+    #: Whether :meth:`errors` checks the type, because JSON Schema validation may not.
+    checked: ClassVar[bool] = False
+
+    def label(self, name: str) -> str:
+        """Return the field's label. Pydantic's automatic "Cost Center" becomes "Cost center"."""
+        title = self.schema.get("title")
+        return str(title) if title and title != name.title().replace("_", " ") else titled(name)
+
+    def example(self, formats: Formats) -> str:
+        """Return an example of valid input."""
+        return " ".join(self.edit(self.example_value, formats).split())
+
+    def hint(self, formats: Formats) -> str:
+        """Return instructions to show next to the control."""
+        return "In JSON format." if self.control == "json" else ""
+
+    def edit(self, value: Any, formats: Formats) -> str:
+        """Return the text that represents *value* in a control."""
+        try:
+            return "" if value is None else self._edit(value, formats)
+        except (ValueError, OverflowError):
+            return to_text(value)
+
+    def display(self, value: Any, formats: Formats) -> str:
+        """Format *value* for reading."""
+        try:
+            return EMPTY if value in (None, "", []) else self._display(value, formats)
+        except (ValueError, OverflowError):
+            return to_text(value)
+
+    def parse(self, text: str, formats: Formats) -> Any:
+        """Convert user input to a value.
+
+        :raises InvalidInput: If the input is invalid or ambiguous.
+        """
+        try:
+            return self._parse(text, formats)
+        except InvalidInput:
+            raise
+        except (ValueError, OverflowError, RecursionError):
+            raise InvalidInput(f"Enter {self.noun}, for example {self.example(formats)}") from None
+
+    def same(self, left: Any, right: Any) -> bool:
+        """Return whether two values are equal in meaning, such as one instant in two time zones."""
+        if left == right:
+            return isinstance(left, bool) == isinstance(right, bool)
+        try:
+            return bool(self._load(left) == self._load(right))
+        except (ValueError, OverflowError):
+            return False
+
+    def normalize(self, value: Any) -> Any:
+        """Return the representation of a valid value that the task receives."""
+        return value
+
+    def errors(self, value: Any) -> Iterator[tuple[Path, str]]:
+        """Yield the location and message of each type error."""
+        if self.checked and value is not None and value != self.sample:
+            try:
+                self._load(value)
+            except (ValueError, OverflowError):
+                yield (), f"{value!r} must be {self.noun}, for example {self.example_value}"
+
+    def _load(self, value: Any) -> Any:
+        """Convert a JSON value to a comparable Python value."""
+        return value
+
+    def _edit(self, value: Any, formats: Formats) -> str:
+        return json.dumps(value, ensure_ascii=False, indent=2)
+
+    def _display(self, value: Any, formats: Formats) -> str:
+        return to_text(value)
+
+    def _parse(self, text: str, formats: Formats) -> Any:
+        value = json.loads(text)
+        json.dumps(value, allow_nan=False)
+        return value
+
+
+class Constant(FieldType):
+    """A value that cannot be changed."""
+
+    control = "fixed"
+
+
+class Text(FieldType):
+    """A string."""
+
+    control, noun = "text", "text"
+
+    def _edit(self, value: Any, formats: Formats) -> str:
+        return to_text(value)
+
+    def _parse(self, text: str, formats: Formats) -> Any:
+        return text
+
+
+class Uuid(Text):
+    """A UUID."""
+
+    control, noun, checked = "code", "a UUID", True
+    example_value = "123e4567-e89b-12d3-a456-426614174000"
+
+    def _load(self, value: Any) -> UUID:
+        return UUID(str(value))
+
+    def _parse(self, text: str, formats: Formats) -> str:
+        return str(UUID(text.strip()))
+
+
+class Choice(FieldType):
+    """One of a fixed set of values."""
+
+    control, noun = "choice", "one of the choices"
+
+    def choices(self) -> list[tuple[str, str]]:
+        """Return the control value and label of each choice, except null."""
+        values = self.schema.get("enum", (True, False))
+        return [(to_json(value), self.display(value, CANONICAL)) for value in values if value is not None]
+
+    def example(self, formats: Formats) -> str:
+        """Return the first choice."""
+        return next((label for _, label in self.choices()), "")
+
+    def _edit(self, value: Any, formats: Formats) -> str:
+        return to_json(value)
+
+    def _display(self, value: Any, formats: Formats) -> str:
+        plain = ("Yes" if value else "No") if isinstance(value, bool) else to_text(value)
+        return str((self.schema.get("values_display") or {}).get(str(value), plain))
+
+
+class Boolean(Choice):
+    """True or false. An optional boolean has three states, and is a :class:`Choice` instead."""
+
+    control = "boolean"

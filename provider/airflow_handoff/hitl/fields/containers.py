@@ -1,0 +1,72 @@
+"""Nested models and lists."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from airflow_handoff.hitl.fields.base import FieldType, Formats, Path
+
+
+@dataclass(frozen=True, kw_only=True)
+class Record(FieldType):
+    """An object with known properties, such as a nested Pydantic model."""
+
+    members: Mapping[str, FieldType]
+
+    control = "group"
+
+    def member(self, name: str) -> FieldType:
+        """Return the type of a property, which is any JSON value if the schema does not list it."""
+        return self.members.get(name) or FieldType({})
+
+    def names(self, *values: Mapping[str, Any]) -> list[str]:
+        """Return the keys that occur in *values*, in the order of the schema."""
+        present = dict.fromkeys(name for value in values for name in value)
+        return [name for name in {**self.members, **present} if name in present]
+
+    def same(self, left: Any, right: Any) -> bool:
+        """Compare property by property."""
+        if not (isinstance(left, Mapping) and isinstance(right, Mapping) and left.keys() == right.keys()):
+            return super().same(left, right)
+        return all(self.member(name).same(left[name], right[name]) for name in left)
+
+    def errors(self, value: Any) -> Iterator[tuple[Path, str]]:
+        """Yield the errors of each property."""
+        for name, item in value.items() if isinstance(value, Mapping) else ():
+            yield from (((name, *path), message) for path, message in self.member(name).errors(item))
+
+    def _display(self, value: Any, formats: Formats) -> str:
+        if not isinstance(value, Mapping):
+            raise ValueError("not an object")
+        members = ((name, self.member(name)) for name in self.names(value))
+        return ", ".join(
+            f"{kind.label(name)}: {kind.display(value[name], formats)}" for name, kind in members
+        )
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListOf(FieldType):
+    """A list whose items have one type."""
+
+    item: FieldType
+
+    control = "table"
+
+    def same(self, left: Any, right: Any) -> bool:
+        """Compare item by item."""
+        if not (isinstance(left, list | tuple) and isinstance(right, list | tuple)):
+            return super().same(left, right)
+        return len(left) == len(right) and all(map(self.item.same, left, right))
+
+    def errors(self, value: Any) -> Iterator[tuple[Path, str]]:
+        """Yield the errors of each item."""
+        for index, item in enumerate(value if isinstance(value, list | tuple) else ()):
+            yield from (((index, *path), message) for path, message in self.item.errors(item))
+
+    def _display(self, value: Any, formats: Formats) -> str:
+        if not isinstance(value, list | tuple):
+            raise ValueError("not a list")
+        items = [self.item.display(item, formats) for item in value]
+        return ("; " if any("," in item for item in items) else ", ").join(items)

@@ -1,0 +1,113 @@
+"""Describe form values and corrections for pages and notifications."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from difflib import SequenceMatcher
+from itertools import zip_longest
+from typing import Any, NamedTuple
+
+from airflow_handoff.hitl.fields.base import FieldType, Formats, to_json
+from airflow_handoff.hitl.fields.containers import ListOf, Record
+from airflow_handoff.hitl.fields.schema import field_type
+from airflow_handoff.hitl.question import FormField, Vote
+from airflow_handoff.hitl.text import escaped
+
+Form = Mapping[str, FormField]
+
+
+class Change(NamedTuple):
+    """A corrected value, formatted for display."""
+
+    label: str
+    before: str
+    after: str
+
+    def __str__(self) -> str:
+        return f"{self.label}: {self.before} \N{RIGHTWARDS ARROW} {self.after}"
+
+
+def _record(form: Form) -> Record:
+    return Record({}, members={name: field_type(field) for name, field in form.items()})
+
+
+def defaults(form: Form) -> dict[str, Any]:
+    """Return the values that a form is prefilled with."""
+    return {name: field.value for name, field in form.items() if field.has_default}
+
+
+def original_values(form: Form, votes: Sequence[Vote]) -> dict[str, Any]:
+    """Return the form's values as they were before the corrections in *votes*."""
+    return defaults(form) | {name: old for vote in reversed(votes) for name, (old, _) in vote.changed.items()}
+
+
+def changes(
+    form: Form, before: Mapping[str, Any], after: Mapping[str, Any], formats: Formats
+) -> list[Change]:
+    """List the differences in the fields that both sets of values have, down to single table cells."""
+    old, new = ({name: side[name] for name in before if name in after} for side in (before, after))
+    return list(_changes(_record(form), old, new, (), formats))
+
+
+def _changes(
+    kind: FieldType, old: Any, new: Any, path: tuple[str, ...], formats: Formats
+) -> Iterator[Change]:
+    if kind.same(old, new):
+        return
+    if isinstance(kind, Record) and isinstance(old, Mapping) and isinstance(new, Mapping):
+        for name in kind.names(old, new):
+            member = kind.member(name)
+            yield from _changes(member, old.get(name), new.get(name), (*path, member.label(name)), formats)
+    elif (row := _row_type(kind, old)) and _row_type(kind, new):
+        # Align the rows, so that removing one does not show all later rows as changed.
+        matcher = SequenceMatcher(None, [*map(to_json, old)], [*map(to_json, new)])
+        for _, start, end, new_start, new_end in matcher.get_opcodes():
+            for number, (was, now) in enumerate(
+                zip_longest(old[start:end], new[new_start:new_end]), start + 1
+            ):
+                yield from _changes(row, was, now, (*path, f"row {number}" if was else "new row"), formats)
+    else:
+        yield Change(", ".join(path), kind.display(old, formats), kind.display(new, formats))
+
+
+def _row_type(kind: FieldType, value: Any) -> Record | None:
+    """Return the type of a row if *value* is a non-empty table."""
+    is_table = isinstance(value, list) and value and all(isinstance(row, Mapping) for row in value)
+    return kind.item if is_table and isinstance(kind, ListOf) and isinstance(kind.item, Record) else None
+
+
+def as_markdown(form: Form, values: Mapping[str, Any], formats: Formats) -> str:
+    """Format form values as Markdown tables."""
+    return "\n\n".join(_blocks(_record(form), values, formats))
+
+
+def _blocks(record: Record, values: Mapping[str, Any], formats: Formats) -> Iterator[str]:
+    pairs, sections = [], []
+    for name in record.names(values):
+        kind, value = record.member(name), values[name]
+        label = f"**{_cell(kind.label(name))}**"
+        if row := _row_type(kind, value):
+            sections += [label, _table(row, value, formats)]
+        elif isinstance(kind, Record) and isinstance(value, Mapping):
+            sections += [label, *_blocks(kind, value, formats)]
+        else:
+            pairs.append([label, _cell(kind.display(value, formats))])
+    if pairs:
+        yield _lines([["", ""], ["---", "---"], *pairs])
+    yield from sections
+
+
+def _table(record: Record, rows: Sequence[Mapping[str, Any]], formats: Formats) -> str:
+    columns = [(name, record.member(name)) for name in record.names(*rows)]
+    head = [_cell(kind.label(name)) for name, kind in columns]
+    alignment = ["---:" if kind.control == "number" else "---" for _, kind in columns]
+    body = ([_cell(kind.display(row.get(name), formats)) for name, kind in columns] for row in rows)
+    return _lines([head, alignment, *body])
+
+
+def _lines(rows: Iterable[Sequence[str]]) -> str:
+    return "\n".join(f"| {' | '.join(row)} |" for row in rows)
+
+
+def _cell(text: str) -> str:
+    return escaped(" ".join(text.splitlines())).replace("&", r"\&")

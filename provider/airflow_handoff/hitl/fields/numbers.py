@@ -1,0 +1,185 @@
+"""Integers, floats and decimals, in the notation of the user's locale."""
+
+from __future__ import annotations
+
+import functools
+import math
+import re
+import unicodedata
+from decimal import Decimal
+from typing import Any, ClassVar, NamedTuple
+
+from airflow_handoff.hitl.fields.base import FieldType, Formats, InvalidInput
+
+# Lengths are limited, because exact arithmetic on 1e999999999 would not finish.
+_CANONICAL = re.compile(r"[-+]?([0-9]{1,400}(\.[0-9]{0,400})?|\.[0-9]{1,400})([eE][-+]?[0-9]{1,3})?")
+#: Reads as thousands in some locales and as a fraction in others.
+_AMBIGUOUS = re.compile(r"([-+]?[1-9]\d{0,2})([.,])(\d{3})")
+#: A decimal point that cannot be a thousands separator.
+_PLAIN_POINT = re.compile(r"[-+]?(\d+\.\d{1,2}|0?\.\d+)")
+_BOUNDS = {
+    "minimum": "at least",
+    "exclusiveMinimum": "more than",
+    "maximum": "at most",
+    "exclusiveMaximum": "less than",
+}
+
+
+def to_decimal(value: Any) -> Decimal:
+    """Convert a JSON number or numeric string as it is written, so that 0.1 is exactly one tenth.
+
+    :raises ValueError: If the value is not a finite number.
+    """
+    if not _CANONICAL.fullmatch(str(value)):
+        raise ValueError(f"not a number: {value!r}")
+    return Decimal(str(value))
+
+
+def decimal_places(value: Any) -> int:
+    """Count the digits after the decimal point, including trailing zeros. 0 if *value* is not a number."""
+    return len(f"{to_decimal(value):f}".partition(".")[2]) if _CANONICAL.fullmatch(str(value)) else 0
+
+
+class _Notation(NamedTuple):
+    point: str
+    separator: str
+    last_group: int
+    other_groups: int
+
+
+@functools.cache
+def _notation(locale: str | None) -> _Notation:
+    if locale is None:
+        return _Notation(".", "", 3, 3)
+    from babel import Locale, numbers
+
+    sizes = Locale.parse(locale).decimal_formats[None].grouping
+    return _Notation(numbers.get_decimal_symbol(locale), numbers.get_group_symbol(locale), *sizes)
+
+
+def format_number(number: Decimal, formats: Formats, *, places: int = 0, grouped: bool = True) -> str:
+    """Format a number with at least *places* decimal places, without rounding."""
+    # Babel's format_decimal rounds to 28 digits, and drops Swiss apostrophes as if they were quotes.
+    notation = _notation(formats.locale)
+    whole, _, fraction = f"{number.copy_abs():f}".partition(".")
+    if grouped:
+        boundary = rf"(?<=\d)(?=(\d{{{notation.other_groups}}})*\d{{{notation.last_group}}}$)"
+        whole = re.sub(boundary, notation.separator, whole)
+    fraction = fraction.ljust(places, "0")
+    return f"{'-' if number < 0 else ''}{whole}{notation.point if fraction else ''}{fraction}"
+
+
+def _parse_number(text: str, formats: Formats) -> Decimal:
+    """Parse localized input. Thousands separators are accepted only in the correct positions."""
+    if formats.locale is None or _PLAIN_POINT.fullmatch(text):
+        return to_decimal(text)
+    notation = _notation(formats.locale)
+    whole, point, fraction = text.partition(notation.point)
+    whole = re.sub(rf"[\s'\u2019{re.escape(notation.separator)}]", "_", whole)
+    groupings = ((notation.other_groups, notation.last_group), (3, 3))
+    if any(re.fullmatch(rf"[-+]?[1-9]\d{{0,{n - 1}}}(_\d{{{n}}})*_\d{{{m}}}", whole) for n, m in groupings):
+        whole = whole.replace("_", "")
+    return to_decimal(f"{whole}.{fraction}" if point else whole)
+
+
+class Number(FieldType):
+    """A JSON number. Whole input yields an ``int``, unless the current value is a ``float``."""
+
+    control, noun, checked = "number", "a number", True
+    example_value: ClassVar[Any] = "1234.56"
+
+    @property
+    def max_places(self) -> int | None:
+        """The number of decimal places that the schema allows, or ``None`` if it sets no limit."""
+        if "multipleOf" in self.schema:
+            return decimal_places(self.schema["multipleOf"])
+        places = self.schema.get("decimalPlaces")
+        return places if isinstance(places, int) else None
+
+    def hint(self, formats: Formats) -> str:
+        """Describe the allowed range."""
+        bounds = [
+            f"{words} {self.display(self.schema[keyword], formats)}"
+            for keyword, words in _BOUNDS.items()
+            if keyword in self.schema
+        ]
+        return f"{' and '.join(bounds).capitalize()}." if bounds else ""
+
+    def normalize(self, value: Any) -> Any:
+        """Convert a numeric string, which a field without a schema lets through, to a number."""
+        return self._dump(to_decimal(value)) if isinstance(value, str) else value
+
+    def _load(self, value: Any) -> Decimal:
+        number = to_decimal(value)
+        if not math.isfinite(number):
+            raise ValueError("out of range")
+        return number
+
+    def _dump(self, number: Decimal) -> Any:
+        is_whole = number.as_tuple().exponent == 0 and number.adjusted() < 19
+        return int(number) if is_whole and not isinstance(self.sample, float) else float(number)
+
+    def _edit(self, value: Any, formats: Formats) -> str:
+        # Whole numbers are not grouped, so that editing one does not produce an ambiguous "1.300".
+        places = self.max_places or 0
+        grouped = bool(places or decimal_places(value))
+        return format_number(self._load(value), formats, places=places, grouped=grouped)
+
+    def _display(self, value: Any, formats: Formats) -> str:
+        number = self._load(value)
+        if number.adjusted() < 4:  # A four-digit integer is often a year or an ID.
+            return self._edit(value, formats)
+        return format_number(number, formats, places=self.max_places or 0)
+
+    def _parse(self, text: str, formats: Formats) -> Any:
+        text = "".join(str(unicodedata.decimal(char, char)) for char in text.strip())
+        text = text.replace("\N{MINUS SIGN}", "-")
+        self._check_unambiguous(text, formats)
+        return self._dump(self._load(_parse_number(text, formats)))
+
+    def _check_unambiguous(self, text: str, formats: Formats) -> None:
+        """Ask about input like "1.200" if the user may not be following the browser's locale."""
+        if formats.locale is None or not (match := _AMBIGUOUS.fullmatch(text)):
+            return
+        whole, mark, digits = match.groups()
+        point = _notation(formats.locale).point
+        if mark == point:
+            doubtful = digits.endswith("0") and max(self.max_places or 0, decimal_places(self.sample)) < 3
+        else:
+            doubtful = mark == "." and (self.max_places is None or self.max_places >= 3)
+        if doubtful:
+            fraction = f"{whole}{point}{digits.removesuffix('0')}"
+            alternative = "" if self.max_places == 0 else f" or {fraction}"
+            raise InvalidInput(f"{text} is ambiguous. Enter {whole}{digits}{alternative}")
+
+
+class Integer(Number):
+    """A whole number."""
+
+    noun, example_value = "a whole number", 1234
+
+    @property
+    def max_places(self) -> int:
+        """Always 0."""
+        return 0
+
+    def normalize(self, value: Any) -> Any:
+        """Convert 3.0, which JSON Schema accepts as an integer, to 3."""
+        return int(value) if isinstance(value, float) else value
+
+    def _dump(self, number: Decimal) -> int:
+        if number != int(number):
+            raise ValueError("not a whole number")
+        return int(number)
+
+
+class DecimalNumber(Number):
+    """An exact decimal, such as an amount of money. It is stored as a string and never rounded."""
+
+    def normalize(self, value: Any) -> Any:
+        """Return a string with at least as many decimal places as the current value."""
+        return self._dump(to_decimal(value)) if _CANONICAL.fullmatch(str(value)) else value
+
+    def _dump(self, number: Decimal) -> str:
+        places = (self.max_places or 0) if self.sample is None else decimal_places(self.sample)
+        return format_number(number, Formats(), places=places)

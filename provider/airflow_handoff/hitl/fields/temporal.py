@@ -1,0 +1,167 @@
+"""Dates, times, date-times and durations, stored as ISO 8601 strings."""
+
+from __future__ import annotations
+
+import re
+from datetime import date, datetime, time, timedelta, timezone
+from typing import Any
+
+from pydantic_core import SchemaValidator, to_jsonable_python
+
+from airflow_handoff.hitl.fields.base import FieldType, Formats, InvalidInput
+
+_UNITS = {"d": "days", "h": "hours", "m": "minutes", "s": "seconds"}
+_AMOUNT = re.compile(r"(\d{1,12}(?:\.\d{1,6})?) ?(d(?:ays?)?|h(?:ours?)?|m(?:in(?:utes?)?)?|s(?:econds?)?) ?")
+
+
+def _from_iso(kind: Any, value: Any) -> Any:
+    """Parse with Pydantic, because ``fromisoformat`` is incomplete on Python 3.10."""
+    # Pydantic would read a bare number as a Unix timestamp.
+    if not isinstance(value, str) or re.fullmatch(r"[-+]?[\d.]*", value.strip()):
+        raise ValueError(f"not an ISO 8601 string: {value!r}")
+    return SchemaValidator({"type": kind}).validate_python(value.strip())
+
+
+def _clock(value: datetime | time) -> str:
+    """Format a wall-clock time the way browsers submit it, which omits zero seconds."""
+    return value.replace(tzinfo=None).isoformat(timespec="seconds" if value.second else "minutes")
+
+
+def _format_date(day: date, formats: Formats) -> str:
+    if formats.locale is None:
+        return day.isoformat()
+    from babel.dates import format_date
+
+    return format_date(day, locale=formats.locale)
+
+
+def _format_time(clock: time, formats: Formats) -> str:
+    if formats.locale is None:
+        return _clock(clock)
+    from babel.dates import format_time
+
+    return format_time(clock, "medium" if clock.second else "short", locale=formats.locale)
+
+
+def format_datetime(at: datetime, formats: Formats) -> str:
+    """Format a timestamp in the user's time zone. A naive timestamp is not converted."""
+    local = at.astimezone(formats.zone) if at.tzinfo else at
+    return f"{_format_date(local.date(), formats)}, {_format_time(local.time(), formats)} {local:%Z}".strip()
+
+
+class Date(FieldType):
+    """A calendar date."""
+
+    control, noun, example_value, checked = "date", "a date", "2027-01-31", True
+
+    def _load(self, value: Any) -> Any:
+        return _from_iso("date", value)
+
+    def _edit(self, value: Any, formats: Formats) -> str:
+        return str(self._load(value))
+
+    def _display(self, value: Any, formats: Formats) -> str:
+        return _format_date(self._load(value), formats)
+
+    def _parse(self, text: str, formats: Formats) -> str:
+        return str(self._load(text))
+
+
+class Time(FieldType):
+    """A time of day. An edited value keeps the UTC offset of the current value, if it has one."""
+
+    control, noun, example_value, checked = "time", "a time", "14:30:00", True
+
+    def hint(self, formats: Formats) -> str:
+        """Name the UTC offset."""
+        return f"Time zone: UTC{offset.strip('Z')}" if (offset := _offset(self.sample)) else ""
+
+    def _load(self, value: Any) -> Any:
+        return _from_iso("time", value)
+
+    def _edit(self, value: Any, formats: Formats) -> str:
+        return _clock(self._load(value))
+
+    def _display(self, value: Any, formats: Formats) -> str:
+        clock = self._load(value)
+        return f"{_format_time(clock.replace(tzinfo=None), formats)} {clock:%Z}".strip()
+
+    def _parse(self, text: str, formats: Formats) -> str:
+        clock = self._load(text)
+        return f"{clock}{'' if clock.tzinfo else _offset(self.sample)}"
+
+
+def _offset(value: Any) -> str:
+    match = re.search(r"([Zz]|[-+]\d\d:?\d\d)$", str(value))
+    return match[0] if match else ""
+
+
+class DateTime(FieldType):
+    """An instant, edited in the user's time zone. If the current value is naive, it stays naive."""
+
+    control, noun, example_value, checked = "datetime-local", "a date and time", "2027-01-31T14:30:00", True
+
+    @property
+    def _is_naive(self) -> bool:
+        return bool(self.sample) and not _offset(self.sample)
+
+    def hint(self, formats: Formats) -> str:
+        """Name the time zone."""
+        return "" if self._is_naive else f"Time zone: {formats.zone}"
+
+    def _load(self, value: Any) -> datetime:
+        at: datetime = _from_iso("datetime", value)
+        return at if at.tzinfo else at.replace(tzinfo=timezone.utc)
+
+    def _edit(self, value: Any, formats: Formats) -> str:
+        at = _from_iso("datetime", value)
+        return _clock(at.astimezone(formats.zone) if at.tzinfo else at)
+
+    def _display(self, value: Any, formats: Formats) -> str:
+        return format_datetime(_from_iso("datetime", value), formats)
+
+    def _parse(self, text: str, formats: Formats) -> str:
+        at: datetime = _from_iso("datetime", text)
+        if at.tzinfo or self._is_naive:
+            return at.isoformat()
+        first, second = (at.replace(tzinfo=formats.zone, fold=fold).isoformat() for fold in (0, 1))
+        if first != second:
+            raise InvalidInput(f"The clocks change at this time in {formats.zone}. Enter {first} or {second}")
+        return first
+
+
+class Duration(FieldType):
+    """A length of time, entered as ``1d 2h 30m`` or in ISO 8601."""
+
+    control, noun, example_value, checked = "duration", "a duration", "P1DT2H30M", True
+
+    def hint(self, formats: Formats) -> str:
+        """Show the notation."""
+        return f"For example {self.example(formats)}."
+
+    def _load(self, value: Any) -> Any:
+        return _from_iso("timedelta", value)
+
+    def _edit(self, value: Any, formats: Formats) -> str:
+        signed = self._load(value)
+        if "M" in value.partition("T")[0]:  # Months have no fixed length.
+            return str(value)
+        length = abs(signed)
+        seconds = f"{length.seconds % 60}.{length.microseconds:06}".rstrip("0").rstrip(".")
+        amounts = (length.days, length.seconds // 3600, length.seconds // 60 % 60, seconds)
+        text = " ".join(f"{n}{unit}" for n, unit in zip(amounts, _UNITS, strict=True) if str(n) != "0")
+        return f"{'' if signed == length else '-'}{text or '0s'}"
+
+    _display = _edit
+
+    def _parse(self, text: str, formats: Formats) -> str:
+        text = " ".join(text.split())
+        unsigned = text.removeprefix("-").lower()
+        if unsigned.startswith("p"):
+            self._load(text)
+            return text
+        if not unsigned or _AMOUNT.sub("", unsigned):
+            raise ValueError(f"not a duration: {text!r}")
+        parts = (timedelta(**{_UNITS[unit[0]]: float(n)}) for n, unit in _AMOUNT.findall(unsigned))
+        length = sum(parts, timedelta())
+        return str(to_jsonable_python(-length if text.startswith("-") else length))
