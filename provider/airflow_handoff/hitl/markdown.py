@@ -38,6 +38,8 @@ def as_html(text: str | None) -> str:
         return ""
     shown = _BLANK_HEAD.sub("", _parser().render(text[:MAX_CHARS]))
     shown = _VALUE.sub(r"<details><summary>Show</summary>\g<0></details>", shown)
+    # The pages' Content-Security-Policy forbids inline styles.
+    shown = re.sub(r'(<t[hd]) style="text-align:(\w+)"', r'\1 align="\2"', shown)
     # Do not leak the page's URL to linked sites.
     return shown.replace("<a href=", '<a rel="noopener noreferrer nofollow" target="_blank" href=')
 
@@ -49,6 +51,22 @@ def as_text(text: str | None) -> str:
     from markdown_it.tree import SyntaxTreeNode
 
     return _blocks(SyntaxTreeNode(_parser().parse(text[:MAX_CHARS])))
+
+
+def preview(text: str | None) -> str:
+    """Summarize Markdown in one line. Tables and code blocks are named instead of flattened."""
+    tokens, parts, rows = _parser().parse(text or ""), [], None
+    for token in tokens:
+        if token.type == "tr_open":
+            rows = 0 if rows is None else rows + 1
+        elif token.type == "table_close":
+            parts.append(f"Table ({rows} row{'' if rows == 1 else 's'})")
+            rows = None
+        elif token.type in ("fence", "code_block"):
+            parts.append("Text block")
+        elif token.type == "inline" and rows is None:
+            parts.append("".join(" " if "break" in one.type else one.content for one in token.children or ()))
+    return " · ".join(parts)
 
 
 def _blocks(parent: SyntaxTreeNode, between: str = "\n\n") -> str:

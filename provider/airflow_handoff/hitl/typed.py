@@ -22,7 +22,7 @@ def read(text: str, schema: Any, default: Any = None) -> Any:
     :raises ValueError: If the input is JSON that is nested too deeply.
     """
     kind = type_of(schema, default)
-    if kind.checked:
+    if kind.control in ("number", "time", "duration"):
         with suppress(InvalidInput):
             return None if kind.nullable and text == "null" else kind.parse(text, CANONICAL)
     for choice in kind.schema.get("enum") or ():

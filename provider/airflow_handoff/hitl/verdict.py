@@ -28,7 +28,7 @@ from airflow_handoff.hitl.question import (
     json_problems,
 )
 from airflow_handoff.hitl.state import PAYLOAD, STATUS, Event, EventName, Refusal, RequestState
-from airflow_handoff.hitl.values import shortened, value_reasons
+from airflow_handoff.hitl.values import input_reasons, normalized, shortened
 
 Because = Literal["answer", "voted"] | people.Because
 MAX_INPUT_BYTES = 64 * 1024
@@ -210,9 +210,11 @@ def _count(state: RequestState, rules: Rules, vote: Vote) -> Decision:
         says_the_same = known.chosen_options == vote.chosen_options and (
             not vote.approved or _agree(vote, known)
         )
-        if says_the_same and known.counts_for.is_same_as(owner):
+        if says_the_same:
             return Refused((f"{counting.describe_vote(state, person)}",), "voted")
-    others = [other for other in state.votes if not _replaces(vote, other)]
+    others = [
+        other for other in state.votes if other is not state.vote_of(owner) and not _replaces(vote, other)
+    ]
     kept = others
     if vote.approved:
         shown = {name: to_jsonable_python(field.value) for name, field in state.question.form.items()}
@@ -290,10 +292,11 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
     question, fields = state.question, dict(answer.params_input)
     comment = fields.pop(COMMENT, None)
     comment = answer.comment if comment is None else comment
+    rejects = state.kind == "approval" and answer.chosen_options == (REJECT,)
     found = chain(
         _option_reasons(question, answer.chosen_options),
         () if comment is None else _comment_reasons(comment),
-        _form_reasons(question.form, fields),
+        _form_reasons(question.form, fields, check_values=not rejects),
     )
     if state.callback is not None and fields.get(STATUS, "success") == "success":
         found = chain(found, state.callback.payload_reasons(fields.get(PAYLOAD)))
@@ -302,7 +305,11 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
         reasons.append("further errors were omitted.")
     if reasons:
         return Refused(tuple(reasons))
-    complete = {name: fields.get(name, field.value) for name, field in question.form.items()}
+    complete = {name: field.value for name, field in question.form.items()}
+    for name, value in fields.items():
+        # A rejection needs no form data, so its invalid values are dropped.
+        if not (rejects and any(input_reasons(question.form[name], value))):
+            complete[name] = normalized(question.form[name], value)
     return Accepted(answer.model_copy(update={"params_input": complete, "comment": comment or None}))
 
 
@@ -320,12 +327,6 @@ def allowed(question: Question) -> dict[str, Any]:
         for name, field in question.form.items()
     }
     return {"options": list(question.options), "multiple": question.multiple, "fields": fields}
-
-
-def field_reasons(form: Mapping[str, FormField], fields: Mapping[str, Any]) -> dict[str, list[str]]:
-    """Return the first ten error messages of each invalid field, by field name."""
-    found = {name: list(islice(_value_reasons(field, fields), MAX_REASONS)) for name, field in form.items()}
-    return {name: reasons for name, reasons in found.items() if reasons}
 
 
 def _option_reasons(question: Question, chosen: tuple[str, ...]) -> Iterator[str]:
@@ -348,7 +349,9 @@ def _comment_reasons(comment: Any) -> Iterator[str]:
         yield from (f'"comment" {problem}.' for problem in json_problems(comment))
 
 
-def _form_reasons(form: Mapping[str, FormField], fields: Mapping[str, Any]) -> Iterator[str]:
+def _form_reasons(
+    form: Mapping[str, FormField], fields: Mapping[str, Any], *, check_values: bool
+) -> Iterator[str]:
     if unusable := json_problems(fields):
         yield from (f"the form input {problem}." for problem in unusable)
         return
@@ -359,20 +362,20 @@ def _form_reasons(form: Mapping[str, FormField], fields: Mapping[str, Any]) -> I
     if unknown := [name for name in fields if name not in form]:
         names = f"the fields are {_listed(form)}" if form else "this request has no form"
         yield f"unknown field {_few(unknown)}: {names}."
-    for field in form.values():
+    for field in form.values() if check_values else ():
         yield from _value_reasons(field, fields)
 
 
 def _value_reasons(field: FormField, fields: Mapping[str, Any]) -> Iterator[str]:
     if field.name in fields:
-        yield from value_reasons(field, fields[field.name])
+        yield from input_reasons(field, fields[field.name])
     elif not _has_valid_default(field):
         yield f"field {field.name!r} is required."
 
 
 def _has_valid_default(field: FormField) -> bool:
     """Return whether the field has a valid default. An invalid default only prefills the form."""
-    return field.has_default and next(value_reasons(field, field.value), None) is None
+    return field.has_default and next(input_reasons(field, field.value), None) is None
 
 
 def _few(names: Sequence[str], most: int = 10) -> str:

@@ -10,6 +10,7 @@ from typing import Any
 
 from pydantic import BaseModel, ConfigDict, Field
 
+from airflow_handoff.hitl.fields import CANONICAL, Formats, display
 from airflow_handoff.hitl.people import at_level, level_at, listed
 from airflow_handoff.hitl.policy import Rules, needed_approvals, unfilled
 from airflow_handoff.hitl.question import Respondent, Vote
@@ -112,19 +113,23 @@ def is_exhausted(rules: Rules, votes: Sequence[Vote], level: int) -> bool:
     return len(left) <= len(voted) and all(person.is_one_of(voted) for person in left)
 
 
-def corrections(state: RequestState) -> tuple[str, ...]:
-    """Describe the corrections made in this round: ``ada has changed n: 3 instead of 5.``"""
-    found: dict[str, tuple[Any, Any, str]] = {}
+def current_votes(state: RequestState) -> tuple[Vote, ...]:
+    """Return the votes of this round, including those that a correction superseded."""
     # Earlier votes do not record their round, so they can be used only in the first one.
-    for vote in (*(state.earlier if state.round == 1 else ()), *state.votes):
-        for name, (was, now) in vote.changed.items():
-            found[name] = (found[name][0] if name in found else was, now, _by(vote))
-    said = [
-        f"{who} has {'filled in' if was is None else 'changed'} {name}: {_instead(now, was)}."
-        for name, (was, now, who) in found.items()
-        if now != was
+    return (*(state.earlier if state.round == 1 else ()), *state.votes)
+
+
+def corrections(state: RequestState, formats: Formats = CANONICAL) -> tuple[str, ...]:
+    """Describe this round's corrections, with the last user who changed each field."""
+    votes, form = current_votes(state), state.question.form
+    original = display.original_values(form, votes)
+    latest = {name: (vote, new) for vote in votes for name, (_, new) in vote.changed.items()}
+    lines = [
+        f"{_by(vote)} changed {change}"
+        for name, (vote, new) in latest.items()
+        for change in display.changes(form, original, {name: new}, formats)
     ]
-    return _first(said, "{} more fields were changed.")
+    return tuple(lines)
 
 
 def _by(vote: Vote) -> str:

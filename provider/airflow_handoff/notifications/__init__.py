@@ -1,5 +1,5 @@
-"""Notifiers that carry a request to people, each with a link that answers it.
+"""Notifiers that send a request to its assignees, with a link to answer it.
 
 ``smtp.RequestMail``, ``slack.RequestSlackMessage``, ``apprise.RequestAppriseMessage`` and
-``webhook.RequestWebhook`` rest on Airflow's own providers and connections; each is an extra of this package.
+``webhook.RequestWebhook`` use Airflow's providers and connections. Each has a package extra.
 """

@@ -1,4 +1,4 @@
-"""A request over Apprise: Teams, Telegram, ntfy and many more, by Airflow's provider (extra ``apprise``)."""
+"""Send requests to Teams, Telegram, ntfy and other services through Apprise (``apprise`` extra)."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ if TYPE_CHECKING:
     from apprise import Apprise
 
 
-#: Apprise takes other texts for several tags, and these two for all services.
+#: Matches a single tag. Apprise splits on these separators, and "all" and "always" match every service.
 _ONE_TAG = re.compile(r"(?!(all|always)$)[^\s,;|/]+")
 
 
 class RequestAppriseMessage(RequestNotifier):
-    """Sends a request to what the connection names.
+    """Send a request to the services of an Apprise connection.
 
-    :param apprise_conn_id: Airflow's connection of type ``apprise``.
-    :param rest: see :class:`airflow_handoff.notifications.base.RequestNotifier`: ``addresses`` and ``shared``
-        are tags of the connection's services.
+    :param apprise_conn_id: The ID of an ``apprise`` connection.
+    :param rest: See :class:`airflow_handoff.notifications.base.RequestNotifier`. ``addresses`` and ``shared``
+        contain tags of the connection's services.
     """
 
     template_fields = (*RequestNotifier.template_fields, "apprise_conn_id")
@@ -35,7 +35,7 @@ class RequestAppriseMessage(RequestNotifier):
         self.apprise_conn_id = apprise_conn_id
 
     def reached(self, addresses: Collection[str]) -> Mapping[str, Collection[str]]:
-        """Return the services with each tag; several tags, or those for all services, are a crowd's."""
+        """Return the services for each tag. Tag lists and catch-all tags count as shared addresses."""
         services = self._services()
         numbers = {id(service): str(number) for number, service in enumerate(services)}
         found = {tag: services.find(tag, match_always=False) for tag in addresses if _ONE_TAG.fullmatch(tag)}
@@ -47,15 +47,15 @@ class RequestAppriseMessage(RequestNotifier):
         services = self._services()
         from apprise import NotifyFormat, NotifyType, OverflowMode
 
-        # Services that get every message get no link that answers as somebody.
+        # Services tagged "always" must not receive a signed link.
         whom: dict[str, Any] = {"tag": letter.address, "match_always": not letter.signed}
-        # Discord, Telegram and others refuse what is too long. Who has set `overflow` wants it all, in parts.
+        # Discord, Telegram and others reject long messages, unless `overflow` is set to split them.
         strict = [one for one in services.find(**whom) if one.overflow_mode == OverflowMode.UPSTREAM]
         title = cut(subject, min((one.title_maxlen for one in strict if one.title_maxlen > 0), default=250))
         most = min((one.body_maxlen for one in strict), default=sys.maxsize)
-        # The hook's own notify() tells nobody what became of the message.
+        # The hook's notify() does not report whether delivery succeeded.
         sent = services.notify(
-            # Services without titles put it before the text, on a line of its own.
+            # Services without a title field prepend the title to the body.
             body=self._fitted(letter, context, most - len(title) - 2),
             title=title,
             notify_type=NotifyType.INFO,
@@ -71,7 +71,7 @@ class RequestAppriseMessage(RequestNotifier):
             from apprise import Apprise
         except ImportError:
             raise EnvironmentUnfit(
-                "Apprise needs Airflow's provider: run `pip install apache-airflow-providers-apprise`."
+                "The Apprise provider is required. Run `pip install apache-airflow-providers-apprise`."
             ) from None
         hook, services = AppriseHook(apprise_conn_id=self.apprise_conn_id), Apprise()
         hook.set_config_from_conn(hook.get_connection(self.apprise_conn_id), services)
@@ -80,7 +80,7 @@ class RequestAppriseMessage(RequestNotifier):
     def _reason(self, services: Apprise, tag: str, match_always: bool) -> str:
         if any(True for _ in services.find(tag, match_always=match_always)):
             return (
-                f"A service of the connection {self.apprise_conn_id!r} with the tag {tag!r} took no message."
+                f"Delivery failed for a service of connection {self.apprise_conn_id!r} with the tag {tag!r}."
             )
         tags = sorted({str(name) for service in services for name in service.tags}) or ["none"]
         return (

@@ -1,4 +1,4 @@
-"""What our notifiers share: who is told, in the author's words, and nobody left out because of another."""
+"""The base class of Handoff's notifiers: recipients, templates and per-recipient error handling."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from airflow_handoff.notifications.letters import Letter, letters, readers, requ
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
-#: In a notifier's context: what became of telling whom, by id or address; ``None`` for those who were told.
+#: The context key for delivery results by user ID or address: an error message, or ``None`` on success.
 HEARD = "handoff_heard"
-#: Errors that say all there is to know.
+#: Errors whose message is safe to display and needs no traceback.
 EXPLAINED = (HandoffError, AirflowNotFoundException)
 _ROUND = str.maketrans("[]", "()")
-SUBJECT = "{{ handoff.subject }}"
+SUBJECT = "{{ handoff.subject }}{% if handoff.logical_date %} ({{ handoff.logical_date }}){% endif %}"
 TEXT = """\
 {% for line in handoff.news %}
 {{ line }}
@@ -35,7 +35,15 @@ TEXT = """\
 {{ handoff.subject }}
 {% if handoff.body_text %}
 
+{% if handoff.form and not handoff.is_open %}
+Original request
+
+{% endif %}
 {{ handoff.body_text }}
+{% endif %}
+{% if handoff.form %}
+
+{{ handoff.form_text }}
 {% endif %}
 
 {% if handoff.signed %}
@@ -43,27 +51,30 @@ Answer as {{ handoff.person.name }}, without a login: {{ handoff.link }}
 {% for option, link in handoff.option_links.items() %}
   {{ option }}: {{ link }}
 {% endfor %}
-This link is yours alone: whoever has it can answer in your name.
+Do not forward this message. Anyone with the link can answer as you.
 {% else %}
-{{ "Answer" if handoff.is_open else "Read more" }}: {{ handoff.link }}
+{{ "Answer" if handoff.is_open else "View request" }}: {{ handoff.link }}
 {% endif %}
 {% if handoff.on_behalf_of %}
-You answer for {{ handoff.on_behalf_of.name }}.
+You are answering on behalf of {{ handoff.on_behalf_of.name }}.
 {% endif %}
 {% if handoff.deadline and handoff.is_open %}
-Until {{ handoff.deadline.strftime("%Y-%m-%d %H:%M %Z") }}.
+Due {{ handoff.deadline.strftime("%Y-%m-%d %H:%M %Z") }}.
 {% endif %}
 
 Requested by {{ handoff.started_by }}
 {{- handoff.started_at.strftime(" on %Y-%m-%d at %H:%M %Z") if handoff.started_at }}
 
+{% if handoff.logical_date %}
+Logical date: {{ handoff.logical_date }}
+{% endif %}
 {% if handoff.run_page %}
 Run: {{ handoff.run_page }}
 Task and log: {{ handoff.task_page }}
 {% endif %}
 {% if handoff.conf %}
 
-Configuration of the run
+Run configuration
 
 {{ handoff.conf_text }}
 {% endif %}
@@ -71,32 +82,32 @@ Configuration of the run
 
 
 class NotSent(HandoffError):
-    """Some people could not be told; the others were."""
+    """Raised when some recipients could not be notified. The others were."""
 
 
 def reason(error: BaseException) -> str:
-    """Say why somebody could not be told, to all who read the request.
+    """Describe a delivery error for the request page.
 
-    Others than these may repeat a link in theirs; masked, it is for the task's log only.
+    Unexpected errors are reduced to their type, because their message may contain a signed link.
     """
     return (isinstance(error, EXPLAINED) and str(error).rstrip(".")) or type(error).__name__
 
 
 class RequestNotifier(BaseNotifier):
-    """Tells people of a request.
+    """Base class for notifiers that send a request to users.
 
-    Texts are templates with everything that the operator's own subject and body have, and ``handoff``: the
-    letter of one person (:class:`~airflow_handoff.notifications.letters.Letter`).
+    Templates have the task's context, plus the recipient's
+    :class:`~airflow_handoff.notifications.letters.Letter` as ``handoff``.
 
-    :param addresses: where each person is reached, by id or name. A signed link goes to no address
-        that reaches others, too.
-    :param shared: places that many read; they get the page's address, never a signed link.
-    :param people: who is told, as ``assigned_users``; where left out, everybody when it is their turn, and of
-        the outcome who started the run, too.
-    :param subject: template of the headline; what has happened is put before it: ``[Approved by ada]``.
-    :param text: template of the message.
-    :param signed: whether links are signed where the operator has ``signed_links=True``.
-    :param base_url: where people reach Airflow; ``[api] base_url`` where left out.
+    :param addresses: Maps user IDs or names to addresses. A signed link is never sent to an address that also
+        reaches other users.
+    :param shared: Channels or mailing lists. They receive the request page's URL, never a signed link.
+    :param people: The recipients, in the format of ``assigned_users``. By default, assignees are notified
+        when they become eligible, and the requester is also notified of the outcome.
+    :param subject: The subject template. The event is prepended, for example ``[Approved by ada]``.
+    :param text: The message template.
+    :param signed: Whether to sign links if the operator has ``signed_links=True``.
+    :param base_url: Airflow's public URL. Defaults to ``[api] base_url``.
     """
 
     template_fields: Sequence[str] = ("addresses", "shared", "people", "base_url")
@@ -122,18 +133,18 @@ class RequestNotifier(BaseNotifier):
         self.base_url = base_url
 
     def notify(self, context: Context) -> None:
-        """Tell everybody who has an address.
+        """Notify every recipient who has an address.
 
-        :raises NotSent: after all were tried, if some could not be told.
+        :raises NotSent: If any delivery failed, after all were attempted.
         """
         found = self._letters(context)
         heard: dict[str, str | None] = context.get(HEARD, {})  # type: ignore[assignment]
-        # By address, what the first message of a conversation is known by to the service.
+        # The service's ID of the first message sent to each address.
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
         if not found:
-            self.log.warning("Nobody is told of the request: no person who may answer has an address here.")
+            self.log.warning("No notification was sent because no assignee has an address.")
             if readers(context) or not request_of(context).told:
-                heard.setdefault("", "no person who may answer has an address")
+                heard.setdefault("", "no assignee has an address")
         failed, signed = list[str](), [letter for letter in found if letter.signed]
         places = {*self.addresses.values(), *(letter.address for letter in signed)}
         reached = self.reached(places) if signed else {}
@@ -141,23 +152,23 @@ class RequestNotifier(BaseNotifier):
             try:
                 if letter.signed:
                     self._check_alone(letter, signed, reached)
-                # Mail programs compare subjects without what is in brackets, if no brackets are in it.
+                # Email clients ignore a bracketed prefix for threading, unless it has nested brackets.
                 mark = f"[{letter.mark.translate(_ROUND)}] " if letter.mark else ""
                 subject = mark + self._rendered(self.subject, letter, context).strip()
                 thread = threads.get(letter.address, "")
                 if begun := self.send(replace(letter, thread=thread), subject, context):
                     threads[letter.address] = begun
             except Exception as error:
-                name = letter.person.name if letter.person else "a shared place"
+                name = letter.person.name if letter.person else "a shared address"
                 why = reason(error)
                 trace = None if isinstance(error, EXPLAINED) else error
-                self.log.warning("%s could not be told: %s", name, why, exc_info=trace)
+                self.log.warning("%s could not be notified: %s", name, why, exc_info=trace)
                 failed.append(f"{name} ({why})")
                 heard.setdefault(letter.person.id if letter.person else letter.address, failed[-1])
             else:
                 heard |= dict.fromkeys((letter.address, *([letter.person.id] if letter.person else ())))
         if failed:
-            raise NotSent(f"{len(failed)} of {len(found)} could not be told: {', '.join(failed)}.")
+            raise NotSent(f"{len(failed)} of {len(found)} could not be notified: {', '.join(failed)}.")
 
     def _letters(self, context: Context) -> list[Letter]:
         return letters(
@@ -171,20 +182,20 @@ class RequestNotifier(BaseNotifier):
         )
 
     def address_of(self, person: Respondent) -> str | None:
-        """Return where somebody is reached who has no entry in ``addresses``."""
+        """Return the address of a user who is not listed in ``addresses``."""
         return None
 
     def reached(self, addresses: Collection[str]) -> Mapping[str, Collection[str]]:
-        """Return what a message to each address reaches, such as an inbox; nothing for a crowd's address."""
+        """Return the destinations of each address, such as an inbox. Shared addresses have none."""
         return {address: (address,) for address in addresses}
 
     def _check_alone(
         self, letter: Letter, signed: Sequence[Letter], reached: Mapping[str, Collection[str]]
     ) -> None:
-        """Make sure that a signed link goes to its person alone.
+        """Check that a signed link reaches only its own user.
 
-        :param signed: all letters of this request that have such a link.
-        :raises NotSent: if others read there, too: they could answer as that person.
+        :param signed: All of this request's notifications that contain a signed link.
+        :raises NotSent: If the address reaches other users, who could then answer as this one.
         """
         person, here = letter.person or Respondent(id="", name=""), set(reached[letter.address])
         known = [
@@ -193,21 +204,21 @@ class RequestNotifier(BaseNotifier):
         known += [one for one in self.addresses.items() if one[0] not in (person.id, person.name)]
         others = next((name for name, address in known if here & set(reached[address])), None)
         if not here or letter.address in self.shared:
-            reason = "is not one person's address"
+            reason = "is not a personal address"
         elif others is not None:
             reason = f"also reaches {others}"
         else:
             return
         raise NotSent(
-            f"{letter.address!r} {reason}: a link that answers without a login goes to its person alone; "
-            "`shared` is for the others"
+            f"{letter.address!r} {reason}. Signed links are sent only to personal addresses. Use "
+            "`shared` for the others"
         )
 
     @abstractmethod
     def send(self, letter: Letter, subject: str, context: Context) -> str | None:
-        """Send one letter.
+        """Send one notification.
 
-        :returns: what later letters to this address find in ``letter.thread``, to answer this one.
+        :returns: A thread ID, which later notifications to this address receive as ``letter.thread``.
         """
 
     def _rendered(self, template: str, letter: Letter, context: Context, *, html: bool = False) -> str:
@@ -216,12 +227,14 @@ class RequestNotifier(BaseNotifier):
         return str(env.from_string(template).render({**context, "handoff": letter}))
 
     def _fitted(self, letter: Letter, context: Context, most: int) -> str:
-        """Return the message in at most so many characters, for a service that refuses longer ones.
+        """Render the message in at most *most* characters.
 
-        What gives way is what the page has, too: the run's configuration, the end of the body, then the links
-        of the run and of single options, last the link that answers without a login.
+        Content is dropped in this order: the run configuration, the form values with the links to single
+        options, the end of the body, the links to the run, and finally the signed link.
         """
         letter = replace(letter, conf="")
+        if letter.form and len(self._rendered(self.text, letter, context)) > most:
+            letter = replace(letter, form="", option_links={})
         alone = replace(letter, option_links={}, run_page="")
         for shorter in (letter, alone, replace(alone, link=letter.page, signed=False)):
             text = self._rendered(self.text, shorter, context)
@@ -237,7 +250,7 @@ class RequestNotifier(BaseNotifier):
 
 
 def cut(text: str, most: int) -> str:
-    """Return *text* in at most so many characters, cut between two words where that loses little."""
+    """Truncate *text* to *most* characters, at a word boundary if there is one nearby."""
     if len(text) <= most:
         return text
     kept = text[: most - 1]

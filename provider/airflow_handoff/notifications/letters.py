@@ -1,4 +1,4 @@
-"""What each person is told of a request and of what becomes of it, with links that are theirs alone."""
+"""Build the notification for each recipient of a request event, with personal links."""
 
 from __future__ import annotations
 
@@ -15,54 +15,56 @@ from airflow_handoff._airflow import accounts
 from airflow_handoff.compat import comms, secrets, settings
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import links, markdown, revocations, text
-from airflow_handoff.hitl.people import MayAnswer, MayNot, at_level, eligibility, listed, open_to, turns
+from airflow_handoff.hitl.people import MayAnswer, MayNot, eligibility, open_to, turns
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys
-from airflow_handoff.hitl.votes import corrections, progress
+from airflow_handoff.notifications import content
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
 log = logging.getLogger(__name__)
 
-#: Events after which nobody can answer any more.
+#: Events that close a request.
 ENDED = ("answered", "timed_out", "cancelled")
-#: Mail programs hide the end of a long mail, and with it the ways to answer.
-MOST_BODY = 20_000
-#: A longer configuration of a run is read on its page.
-MOST_CONF = 4_000
+#: Email clients clip long messages, which would hide the buttons.
+MAX_BODY = 20_000
+#: A longer run configuration is omitted.
+MAX_CONF = 4_000
 
 
 class NothingAsked(HandoffError):
-    """A notifier was called by a task that asks nobody, or of another package."""
+    """Raised when a notifier is called by a task that has no Handoff request."""
 
 
 @dataclass(frozen=True)
 class Letter:
-    """What one person is told.
+    """The notification for one recipient.
 
-    :param person: ``None`` for a channel that many people read.
-    :param address: where it goes, as the notifier's service has it.
-    :param subject: of the request.
-    :param body: of the request, as Markdown.
-    :param options: what can be chosen.
-    :param page: the answer page, for people who log in.
-    :param link: what to follow: the signed link of the person, else the page.
-    :param option_links: for each option a link that offers it only; empty where links are not signed.
-    :param signed: whether *link* answers without a login.
-    :param deadline: until when, with time zone.
-    :param facts: the whole request as a mapping, for programs.
+    :param person: The recipient, or ``None`` for a shared channel.
+    :param address: The destination, in the format of the notifier's service.
+    :param subject: The request's title.
+    :param body: The request's body in Markdown. Also available as *body_text* and ``body_html``.
+    :param options: The options to choose from.
+    :param page: The URL of the request page, which requires a login.
+    :param link: The recipient's signed link, or else *page*.
+    :param option_links: A signed link for each option. Empty if links are not signed.
+    :param signed: Whether *link* works without a login.
+    :param deadline: The response deadline or the Dag run's timeout, whichever is earlier.
+    :param facts: The request as a JSON object.
     :param event: ``asked``, ``reminded``, ``escalated``, ``answered``, ``timed_out`` or ``cancelled``.
-    :param mark: the same in a few words, ``Approved by ada``; empty where a question is asked first.
-    :param news: what there is to say beside the question, sentence by sentence.
-    :param is_open: whether the reader can answer now.
-    :param on_behalf_of: who is away and has asked the reader to answer.
-    :param body_text: the body without marks of Markdown; ``body_html`` is for readers of HTML.
-    :param started_by: who has started the run, or what; *started_at* when.
-    :param run_page: Airflow's page of the run; *task_page* that of the task, which begins with its log.
-    :param conf: the configuration of the run as Markdown, without its secrets; not for channels.
-    :param thread: what this one answers: by what the service knows the first message to this address.
+    :param mark: A short label for the event, such as ``Approved by ada``. Empty for a new request.
+    :param news: Sentences that describe the event.
+    :param is_open: Whether the recipient can answer now.
+    :param on_behalf_of: The delegator, if the recipient is a delegate.
+    :param started_by: The user or event that triggered the Dag run, at *started_at*.
+    :param run_page: The Dag run's URL in the Airflow UI. *task_page* is the task instance's.
+    :param conf: The run configuration in Markdown, with secrets masked. Empty for shared channels.
+    :param thread: The service's ID of the first message to this address.
+    :param form: The form's current or submitted values in Markdown, with secrets masked. Empty for shared
+        channels. Also available as ``form_text`` and ``form_html``.
+    :param logical_date: The formatted logical date of a scheduled or backfill run.
     """
 
     person: Respondent | None
@@ -88,13 +90,23 @@ class Letter:
     task_page: str = ""
     conf: str = ""
     thread: str = ""
+    form: str = ""
+    logical_date: str = ""
+
+    @property
+    def form_html(self) -> str:
+        """The form values as safe HTML, truncated if they are long."""
+        return _html(self.form)
+
+    @property
+    def form_text(self) -> str:
+        """The form values as plain text."""
+        return markdown.as_text(self.form)
 
     @property
     def body_html(self) -> str:
-        """The body as HTML that is safe to show; the end of a long one is on the page."""
-        if len(self.body) <= MOST_BODY:
-            return markdown.as_html(self.body)
-        return markdown.as_html(self.body[:MOST_BODY]) + "<p><em>The rest is on the page.</em></p>"
+        """The body as safe HTML, truncated if it is long."""
+        return _html(self.body)
 
     @property
     def conf_html(self) -> str:
@@ -103,35 +115,40 @@ class Letter:
 
     @property
     def conf_text(self) -> str:
-        """The same as plain text."""
+        """The configuration of the run as plain text."""
         return markdown.as_text(self.conf)
 
 
-def request_of(context: Context) -> RequestState:
-    """Return what the task of *context* asks.
+def _html(source: str) -> str:
+    more = "<p><em>Open the request to read the rest.</em></p>" if len(source) > MAX_BODY else ""
+    return markdown.as_html(source[:MAX_BODY]) + more
 
-    :raises NothingAsked: if it asks nothing.
+
+def request_of(context: Context) -> RequestState:
+    """Return the current request of the task in *context*.
+
+    :raises NothingAsked: If the task has none.
     """
     state = getattr(context["task"], "current_request", None)
     if not isinstance(state, RequestState):
         raise NothingAsked(
-            f"Task {getattr(context['task'], 'task_id', '?')!r} asks nobody: this notifier is for the "
-            "`notifiers` of the operators of airflow_handoff.operators.hitl."
+            f"Task {getattr(context['task'], 'task_id', '?')!r} has no request. Use this notifier in "
+            "the `notifiers` argument of an operator from airflow_handoff.operators.hitl."
         )
     return state
 
 
 def happened(context: Context) -> Mapping[str, Any]:
-    """Return what a notifier is called for: its ``event``, and what is known of it."""
+    """Return the ``event`` that a notifier was called for, with its details."""
     found = context.get("handoff")
     return found if isinstance(found, Mapping) else {"event": "asked"}
 
 
 def readers(context: Context, now: datetime | None = None) -> dict[Respondent, str]:
-    """List who is to hear of what has happened, with the address of mail that the auth manager tells, if any.
+    """Return the recipients of the event, each with the auth manager's email address if known.
 
-    Whoever may answer now is told once, and reminded; the outcome goes to all who were told, and to who
-    started the run.
+    Eligible users are notified once, and then only reminded. The outcome goes to everyone who was notified,
+    and to the requester.
     """
     state, event = request_of(context), happened(context)["event"]
     able = turns(state, now or datetime.now(timezone.utc))
@@ -162,41 +179,41 @@ def letters(
     base_url: str | None = None,
     now: datetime | None = None,
 ) -> list[Letter]:
-    """Return one letter for each person who has an address, and one for each shared place.
+    """Return a notification for each recipient who has an address, and for each shared channel.
 
-    Somebody who has left, and could not answer, gets none where the api-server knows: under FAB.
+    Deactivated users are skipped if the auth manager can identify them (FAB). Only users who can answer now
+    get a signed link. Shared channels never do, because any member could use it.
 
-    A link is signed for one person and goes to that person's own address only: in a place that many read, it
-    would let all of them answer as that one. None is signed for who cannot answer now.
-
-    :param addresses: where each person is reached, by id or name.
-    :param shared: places that many read; they get the page's address.
-    :param people: who is told, of everything; :func:`readers` where left out.
-    :param address_of: for a person without an entry, returns an address or ``None``.
-    :param signed: whether to sign where the operator allows it.
-    :param base_url: where people reach Airflow; ``[api] base_url`` where left out.
-    :raises NothingAsked: if the task asks nothing.
-    :raises airflow_handoff.hitl.token.NoKey: if a link is to be signed and there is no key.
+    :param addresses: Maps user IDs or names to addresses.
+    :param shared: Shared channels, which receive the request page's URL.
+    :param people: The recipients of every event. Defaults to :func:`readers`.
+    :param address_of: Returns the address of a user who is not in *addresses*, or ``None``.
+    :param signed: Whether to sign links if the operator allows it.
+    :param base_url: Airflow's public URL. Defaults to ``[api] base_url``.
+    :raises NothingAsked: If the task has no request.
+    :raises airflow_handoff.hitl.token.NoKey: If a link must be signed and no key is configured.
     """
     state, at, places = request_of(context), now or datetime.now(timezone.utc), addresses or {}
     whom = readers(context, at) if people is None else dict.fromkeys(map(Respondent.of, people), "")
-    where = _Where(context, state, base_url, at)
+    builder = _Builder(context, state, base_url, at)
     keys = LinkKeys.parse(secrets.link_keys()) if signed and state.signed_links else None
     for key in keys.keys if keys else ():
         secrets.mask(key)
-    found = [where.letter(None, place, None) for place in shared]
-    # Whom an author names to read along need not have an account.
+    found = [builder.letter(None, place, None) for place in shared]
+    # Explicit recipients of unsigned notifications do not need an account.
     gone = _left(context, tuple(whom)) if keys or people is None else ()
     for person, mail in whom.items():
         if person.id in gone:
-            log.warning("%s is not told: nobody has an active account of this id or name.", person.name)
+            log.warning(
+                "Not notifying %s because there is no active account with this ID or name.", person.name
+            )
             continue
         address = places.get(person.id) or places.get(person.name)
         for one in (person, Respondent.of(mail)) if address_of else ():
             address = address or address_of(one)
-        # The auth manager may call who started the run otherwise than the Dag author did.
-        if address and (where.is_open or address not in [letter.address for letter in found]):
-            found.append(where.letter(person, address, keys))
+        # Avoid a duplicate if the requester is also an assignee under another name.
+        if address and (builder.is_open or address not in [letter.address for letter in found]):
+            found.append(builder.letter(person, address, keys))
     return found
 
 
@@ -204,12 +221,12 @@ def _left(context: Context, people: Sequence[Respondent]) -> Sequence[str]:
     try:
         return comms.pull_plainly(context["ti"], revocations.key_of(people)) or () if people else ()
     except Exception as error:
-        log.debug("Who has left cannot be asked: %s", error)
+        log.debug("Could not check for deactivated users: %s", error)
         return ()
 
 
-class _Where:
-    """One request, what has happened to it, and the addresses that lead to it."""
+class _Builder:
+    """Builds the notifications for one event."""
 
     def __init__(self, context: Context, state: RequestState, base_url: str | None, now: datetime) -> None:
         from airflow.configuration import conf
@@ -226,8 +243,12 @@ class _Where:
         self._started_by = text.starter(name, getattr(kind, "value", kind))
         given = secrets.redacted(to_jsonable_python(getattr(self._run, "conf", None) or {}, fallback=str))
         shown = text.of_value(given) if given else ""
-        self._conf = shown if len(shown) <= MOST_CONF else ""
+        self._conf = shown if len(shown) <= MAX_CONF else ""
         self.is_open = self._event["event"] not in ENDED
+        self._deadline = content.deadline(state, context)
+        self._logical_date = content.logical_date(self._run)
+        self._form = content.form_values(state, self._event)
+        self._note = context.get("handoff_note")
 
     def letter(self, person: Respondent | None, address: str, keys: LinkKeys | None) -> Letter:
         state, question, event = self._state, self._state.question, self._event["event"]
@@ -250,7 +271,11 @@ class _Where:
             link, signed = self._signed(keys, person, None), True
             if not question.multiple:
                 by_option = {option: self._signed(keys, person, option) for option in question.options}
-        mark, news = self._news(giver or person)
+        mark, news = content.describe(state, self._event, giver or person, self._now)
+        if person is not None and not self.is_open:
+            news = (*news, *content.final_changes(state, self._event))
+        if giver is not None and self._note:
+            news = (*news, f"Note: {self._note}")
         if isinstance(may, MayNot):
             news = (*news, may.reason)
         facts = {
@@ -263,7 +288,7 @@ class _Where:
             "options": list(question.options),
             "multiple": question.multiple,
             "person": person.model_dump() if person else None,
-            "deadline": state.deadline.isoformat() if state.deadline else None,
+            "deadline": self._deadline.isoformat() if self._deadline else None,
             "page": page,
             "link": link,
             "option_links": by_option,
@@ -284,7 +309,7 @@ class _Where:
             link=link,
             option_links=by_option,
             signed=signed,
-            deadline=state.deadline,
+            deadline=self._deadline,
             facts=facts,
             event=event,
             mark=mark,
@@ -297,46 +322,9 @@ class _Where:
             run_page=links.below(self._base, links.run_path(self._ti.dag_id, self._ti.run_id), ""),
             task_page=task_page,
             conf=self._conf if person else "",
+            form=self._form if person else "",
+            logical_date=self._logical_date,
         )
-
-    def _news(self, person: Respondent | None) -> tuple[str, tuple[str, ...]]:
-        """Say in a few words, and in sentences, what has happened.
-
-        :param person: who is told, or for whom they answer.
-        """
-        state, event = self._state, self._event
-        said, by, comment = event.get("said", ""), event.get("by"), event.get("comment")
-        quoted = (f"{by or 'Somebody'} says: {comment}",) if comment else ()
-        far = progress(state, self._now)
-        so_far = (far.sentence,) if far and state.votes else ()
-        match event["event"]:
-            case "answered" if state.kind in ("hitl", "branch"):
-                return f"Answered by {by}" if by else "Answered", (f"Answer: {said}.", *quoted)
-            case "answered" | "cancelled" if said:
-                mark = f"{said[:1].upper()}{said[1:]}"
-                return mark, (f"{mark}.", *quoted)
-            case "timed_out":
-                by_default = f": {said}" if event.get("chosen") else ""
-                return "Time is up", (f"Nobody has decided in time{by_default}.",)
-            case "cancelled":
-                return "Withdrawn", (
-                    "The task was cleared or failed: what was asked before does not count any more. "
-                    "What it asks now comes in a message of its own.",
-                )
-            case "reminded":
-                return "Reminder", ("This still waits for an answer.", *so_far)
-        able = at_level(state.policy, state.level) if state.policy and state.level else ()
-        if state.policy and able and not (person and person.is_one_of(at_level(state.policy, 0))):
-            if person and person.is_one_of(able):
-                return "Your turn", ("There is no decision so far, and now it is your turn.", *so_far)
-            names = listed([one.name for one in able])
-            return "Escalated", (f"There is no decision so far: {names} may answer now.", *so_far)
-        refused = state.refused[-1] if state.refused else None
-        if refused and person and refused.respondent and refused.respondent.is_same_as(person):
-            return "Still open", (f"Your answer was not taken: {' '.join(refused.reasons)}",)
-        if (changed := corrections(state)) or state.round > 1:
-            return "Changed", (*changed, *_wish(state), *so_far)
-        return "", so_far
 
     def _signed(self, keys: LinkKeys, person: Respondent, option: str | None) -> str:
         ends = self._now + timedelta(seconds=settings.number("link_lifetime"))
@@ -353,14 +341,6 @@ class _Where:
                 made_at=self._now,
             )
         )
-        # No log may tell it: whoever reads it could answer.
+        # Anyone who reads the token in a log could answer with it.
         secrets.mask(token)
         return links.signed_link_url(self._base, token)
-
-
-def _wish(state: RequestState) -> tuple[str, ...]:
-    """Return what was said with the Reject that asked for changes."""
-    last = state.earlier[-1] if state.round > 1 and state.earlier else None
-    if last is None or not last.comment:
-        return ()
-    return (f"{last.respondent.name if last.respondent else 'Somebody'} asked for changes: {last.comment}",)

@@ -1,4 +1,4 @@
-"""A request by mail, in text and HTML, through Airflow's own SMTP provider (extra ``smtp``)."""
+"""Send requests by email, as text and HTML, through the SMTP provider (``smtp`` extra)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from airflow_handoff.notifications.letters import Letter
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
-#: Looks like the answer page; where a mail program loads no styles, headlines, tables and links remain.
+#: Styled like the request page, and still readable in clients that ignore styles.
 HTML = """\
 <!doctype html>
 <html lang="en">
@@ -35,19 +35,20 @@ body { margin: 0; padding: 20px 16px; background: #f5f6f8; color: #1a2230; overf
   font: 16px/1.5 system-ui, -apple-system, "Segoe UI", Roboto, sans-serif; }
 .page { max-width: 640px; margin: 0 auto; }
 h1 { font-size: 25px; line-height: 1.25; margin: 0 0 6px; white-space: pre-wrap; }
-a { color: #1d5fc2; }
+a { color: #3c5c89; }
 .soft { color: #556173; font-size: 14px; overflow-wrap: anywhere; } .soft a { color: inherit; }
 .card { background: #fff; border: 1px solid #dde1e7; border-radius: 12px; padding: 20px; margin: 0 0 20px; }
-.news { border-left: 4px solid #1d5fc2; padding: 12px 16px; } .news p { margin: 0; white-space: pre-wrap; }
+.news { border-left: 4px solid #3c5c89; padding: 12px 16px; } .news p { margin: 0; white-space: pre-wrap; }
 .body > :first-child { margin-top: 0; } .body > :last-child { margin-bottom: 0; }
-.body table { border-collapse: collapse; display: block; overflow-x: auto; }
-.body th, .body td { border-bottom: 1px solid #dde1e7; padding: 6px 20px 6px 0; text-align: left; }
+.body table { border-collapse: collapse; width: 100%; overflow-wrap: anywhere; font-size: 14px; }
+.body th, .body td { border-bottom: 1px solid #dde1e7; padding: 6px 10px 6px 0; text-align: start; }
+.body [align=right] { text-align: right; }
 .body tr:last-child td { border-bottom: 0; }
 .body pre { background: #f5f6f8; border-radius: 8px; padding: 12px 16px; white-space: pre-wrap; }
 .option { display: inline-block; margin: 0 8px 12px 0; }
-.option a { display: block; padding: 10px 20px; border: 1px solid #1d5fc2; border-radius: 7px;
-  background: #fff; color: #1d5fc2; font-weight: 600; text-align: center; text-decoration: none; }
-.option:first-child a { background: #1d5fc2; color: #fff; }
+.option a { display: block; padding: 10px 20px; border: 1px solid #3c5c89; border-radius: 7px;
+  background: #fff; color: #3c5c89; font-weight: 600; text-align: center; text-decoration: none; }
+.option:first-child a { background: #3c5c89; color: #fff; }
 @media (max-width: 480px) { .option { display: block; margin-right: 0; } }
 @media (prefers-color-scheme: dark) {
   body { background: #11151b; color: #e6eaf1; } a { color: #8db8ff; } .soft { color: #a5b1c2; }
@@ -63,22 +64,33 @@ a { color: #1d5fc2; }
 {% if handoff.news %}
 <div class="card news">{% for line in handoff.news %}<p>{{ line }}</p>{% endfor %}</div>
 {% endif %}
-<h1>{{ handoff.subject }}</h1>
+<h1 dir="auto">{{ handoff.subject }}</h1>
 <p class="soft">Requested by <strong>{{ handoff.started_by }}</strong>
 {{- handoff.started_at.strftime(" on %Y-%m-%d at %H:%M %Z") if handoff.started_at }}<br>
+{% if handoff.logical_date %}
+Logical date: <strong>{{ handoff.logical_date }}</strong><br>
+{% endif %}
 {{ handoff.facts.dag_id }} &rsaquo; {{ handoff.facts.task_id }} &middot;
 <a href="{{ handoff.run_page }}">run</a> &middot; <a href="{{ handoff.task_page }}">task and log</a></p>
+{% set decided = handoff.form and not handoff.is_open %}
+{% if decided %}
+<div class="card body">{{ handoff.form_html|safe }}</div>
+{% endif %}
 {% if handoff.body %}
-<div class="card body">{{ handoff.body_html|safe }}</div>
+<div class="card body" dir="auto">
+{%- if decided %}<h3>Original request</h3>{% endif %}{{ handoff.body_html|safe }}</div>
+{% endif %}
+{% if handoff.form and not decided %}
+<div class="card body">{{ handoff.form_html|safe }}</div>
 {% endif %}
 {% if handoff.conf %}
-<details class="body"><summary>Configuration of the run</summary>{{ handoff.conf_html|safe }}</details>
+<details class="body"><summary>Run configuration</summary>{{ handoff.conf_html|safe }}</details>
 {% endif %}
 {% if handoff.on_behalf_of %}
-<p>You answer for <strong>{{ handoff.on_behalf_of.name }}</strong>.</p>
+<p>You are answering on behalf of <strong>{{ handoff.on_behalf_of.name }}</strong>.</p>
 {% endif %}
 {% if handoff.deadline and handoff.is_open %}
-<p>Answer until <strong>{{ handoff.deadline.strftime("%Y-%m-%d %H:%M %Z") }}</strong>.</p>
+<p>Due <strong>{{ handoff.deadline.strftime("%Y-%m-%d %H:%M %Z") }}</strong>.</p>
 {% endif %}
 {% if handoff.option_links %}
 <div>
@@ -86,14 +98,14 @@ a { color: #1d5fc2; }
 <div class="option"><a href="{{ link }}">{{ option }}</a></div>
 {% endfor %}
 </div>
-<p><a href="{{ handoff.link }}">Read it, comment, or answer otherwise</a></p>
+<p><a href="{{ handoff.link }}">Open the request with all options</a></p>
 {% elif handoff.is_open %}
-<div><div class="option"><a href="{{ handoff.link }}">Read and answer</a></div></div>
+<div><div class="option"><a href="{{ handoff.link }}">Review request</a></div></div>
 {% else %}
-<p><a href="{{ handoff.link }}">Read more</a></p>
+<p><a href="{{ handoff.link }}">View request</a></p>
 {% endif %}
 {% if handoff.signed %}
-<p class="soft">These links are yours alone: whoever has one can answer as {{ handoff.person.name }}.
+<p class="soft">Do not forward this email. Anyone with these links can answer as {{ handoff.person.name }}.
 Nothing happens until you confirm on the page that they open.</p>
 {% endif %}
 </div>
@@ -103,10 +115,10 @@ Nothing happens until you confirm on the page that they open.</p>
 
 
 class _Subject(UniqueUnstructuredHeader):
-    """A subject that arrives as it is.
+    """A Subject header that preserves its text exactly.
 
-    Python's own folding loses spaces where a line ends between two words that are not ASCII: another one for
-    each mark before the subject, and mail programs would take the mails for different conversations.
+    Python's folding drops spaces at line breaks between non-ASCII words. The result would vary with the
+    subject's prefix, which breaks threading.
     """
 
     def fold(self, *, policy: Policy) -> str:
@@ -121,13 +133,13 @@ _POLICY = SMTP.clone(header_factory=_HEADERS)
 
 
 class RequestMail(RequestNotifier):
-    """Mails a request to each person who may answer.
+    """Email a request to each assignee.
 
-    :param from_email: the sender; that of the connection where left out.
-    :param smtp_conn_id: Airflow's connection of type ``smtp``.
-    :param html: template of the HTML part; what is inserted is escaped.
-    :param rest: see :class:`airflow_handoff.notifications.base.RequestNotifier`. A person whose id or name is
-        an address of mail needs no entry in ``addresses``.
+    :param from_email: The sender. Defaults to the connection's.
+    :param smtp_conn_id: The ID of an ``smtp`` connection.
+    :param html: The template for the HTML part. Inserted values are escaped.
+    :param rest: See :class:`airflow_handoff.notifications.base.RequestNotifier`. A user whose ID or name is
+        an email address needs no entry in ``addresses``.
     """
 
     template_fields = (*RequestNotifier.template_fields, "from_email", "smtp_conn_id")
@@ -146,29 +158,29 @@ class RequestMail(RequestNotifier):
         self.html = html
 
     def address_of(self, person: Respondent) -> str | None:
-        """Take an id or a name that is an address."""
+        """Return the user's ID or name if it is an email address."""
         return next((text for text in (person.id, person.name) if "@" in text and " " not in text), None)
 
     def reached(self, addresses: Collection[str]) -> Mapping[str, Collection[str]]:
-        """Return the inbox of each address; a text with several is nobody's own."""
+        """Return the inbox of each address. A list of addresses counts as shared."""
         found = {text: [inbox.casefold() for _, inbox in getaddresses([text])] for text in addresses}
         return {text: inboxes if len(inboxes) == 1 and inboxes[0] else () for text, inboxes in found.items()}
 
     def send(self, letter: Letter, subject: str, context: Context) -> str:
-        """Send one mail with both parts."""
+        """Send one multipart email."""
         message = EmailMessage(policy=_POLICY)
         message["Subject"] = " ".join(subject.split())
         message["To"] = letter.address
         message["Date"] = localtime()
         domain, ti = urlsplit(letter.page).hostname or "airflow", context["ti"]
         message["Message-ID"] = make_msgid(domain=domain)
-        # The first mail to somebody begins a conversation that the others answer; a later attempt joins it.
+        # A common reference keeps all emails about a task instance in one thread, across attempts.
         place = (ti.dag_id, ti.run_id, ti.task_id, ti.map_index, letter.facts.get("iteration"))
         root = f"<{hashlib.sha256(repr(place).encode()).hexdigest()[:32]}@{domain}>"
         message["References"] = f"{root} {letter.thread}".strip()
         if letter.thread:
             message["In-Reply-To"] = letter.thread
-        # No out-of-office notes, RFC 3834.
+        # Suppress out-of-office replies (RFC 3834).
         message["Auto-Submitted"] = "auto-generated"
         message.set_content(self._rendered(self.text, letter, context))
         message.add_alternative(self._rendered(self.html, letter, context, html=True), subtype="html")

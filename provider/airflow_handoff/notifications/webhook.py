@@ -1,4 +1,4 @@
-"""A request as a signed JSON message to any address (extra ``webhook``)."""
+"""Send requests as signed JSON webhooks (``webhook`` extra)."""
 
 from __future__ import annotations
 
@@ -19,30 +19,31 @@ from airflow_handoff.notifications.letters import Letter, letters
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
-#: Seconds for one message; so many times, with a growing pause, where the receiver does not take it.
+#: The timeout in seconds and the number of attempts for one message. Retries use exponential backoff.
 TIMEOUT, TRIES = 10.0, 3
-#: Seconds to wait between two tries at most, whatever the receiver asks for: others are to be told, too.
+#: The maximum retry delay in seconds, even with Retry-After, so that other recipients are not blocked.
 MAX_PAUSE = 15.0
-#: What the extra of an HTTP connection has for Airflow's hook; all else there is a header.
+#: Connection extras that configure Airflow's HTTP hook. All other extras are sent as headers.
 _NO_HEADERS = {
     *("stream", "cert", "proxies", "proxy", "timeout", "verify", "verify_ssl"),
     *("allow_redirects", "max_redirects", "trust_env", "check_response"),
 }
-#: Stays as it is in a path: a query may follow there, encoded once for Airflow.
+#: Characters left unquoted in the path, which may include an already encoded query.
 _IN_ADDRESSES = "/?&=%+:@,;~"
 
 
 class RequestWebhook(RequestNotifier):
-    """Posts a request for each person, and once for the address itself where nobody is named.
+    """Post one webhook per recipient, or a single one if there are no recipients.
 
-    The body is JSON: the members of ``Letter.facts``, with ``id``, ``title`` and ``message``. The headers
-    ``Handoff-Timestamp`` and ``Handoff-Signature`` prove it, see :mod:`airflow_handoff.hitl.signature`. The
-    ``id``, also the header ``Idempotency-Key``, is the same in every try of one message.
+    The JSON body has the fields of ``Letter.facts``, plus ``id``, ``title`` and ``message``. It is signed
+    with the ``Handoff-Timestamp`` and ``Handoff-Signature`` headers; see
+    :mod:`airflow_handoff.hitl.signature`. The ``id``, also sent as ``Idempotency-Key``, stays the same across
+    retries.
 
-    :param webhook_conn_id: Airflow's connection: its host is the whole address (``https://...``), its
-        password the secret that signs, its extra more headers.
-    :param rest: see :class:`airflow_handoff.notifications.base.RequestNotifier`. With ``people`` or assigned
-        users each gets a message with their own link: the receiver is trusted to hand it on.
+    :param webhook_conn_id: The connection ID. Its host is the full URL (``https://...``), its password is the
+        signing secret, and its extras are additional headers.
+    :param rest: See :class:`airflow_handoff.notifications.base.RequestNotifier`. Each message contains its
+        recipient's personal link, so the receiver must be trusted to deliver it.
     """
 
     template_fields = (*RequestNotifier.template_fields, "webhook_conn_id")
@@ -52,11 +53,11 @@ class RequestWebhook(RequestNotifier):
         self.webhook_conn_id = webhook_conn_id
 
     def address_of(self, person: Any) -> str | None:
-        """Everybody is reached over the one address."""
+        """Return the user's ID, because all users are reached through the same URL."""
         return str(person.id)
 
     def _letters(self, context: Context) -> list[Letter]:
-        """Return one for the address itself where nobody is named."""
+        """Fall back to one shared notification if there are no recipients."""
         found = super()._letters(context)
         return found or letters(context, shared=[self.webhook_conn_id], base_url=self.base_url)
 
@@ -70,9 +71,9 @@ class RequestWebhook(RequestNotifier):
         url, secret = _address(conn), conn.password
         if not secret:
             raise ValueError(
-                f"The connection {self.webhook_conn_id} needs a password: the secret that signs."
+                f"Connection {self.webhook_conn_id} needs a password, which is used as the signing secret."
             )
-        # The same in every try, so that a receiver that took the first one but answered late acts once.
+        # Constant across retries, so that the receiver can detect duplicates.
         number = str(uuid4())
         text = self._rendered(self.text, letter, context)
         body = json.dumps({"id": number, **letter.facts, "title": subject, "message": text}).encode()
@@ -94,20 +95,20 @@ class RequestWebhook(RequestNotifier):
                 else:
                     if answer.status_code < 500 and answer.status_code != 429:
                         answer.raise_for_status()
-                        if not answer.is_success:  # A redirect would take the links elsewhere.
-                            raise ValueError(f"The webhook answered {answer.status_code}.")
+                        if not answer.is_success:  # Following a redirect could leak the links.
+                            raise ValueError(f"The webhook returned {answer.status_code}.")
                         return
                     pause = min(retry_after(answer.headers.get("retry-after")) or pause, MAX_PAUSE)
                 if attempt < TRIES - 1:
                     time.sleep(pause)
-        raise ValueError(f"The webhook answered {answer.status_code}, {TRIES} times.")
+        raise ValueError(f"The webhook returned {answer.status_code} after {TRIES} attempts.")
 
 
 def _address(conn: Any) -> str:
-    """Return the whole address of a connection, whose fields mean what they mean to Airflow's HTTP hook.
+    """Build a connection's URL, interpreting its fields like Airflow's HTTP hook.
 
-    Of a connection that is written as a URI, what follows the host is its schema. That hook takes ``http``
-    and ``https`` there and leaves the path to its caller; here all else is the path.
+    In a connection URI, the part after the host becomes the schema field. ``http`` and ``https`` are used as
+    the URL scheme, and any other value as the path.
     """
     scheme, path = conn.schema or "https", ""
     if scheme not in ("http", "https"):
@@ -115,9 +116,7 @@ def _address(conn: Any) -> str:
     host = conn.host or ""
     parts = urlsplit(host if "://" in host else f"{scheme}://{host}")
     if parts.scheme not in ("http", "https") or not parts.netloc:
-        raise ValueError(
-            f"The host of the connection {conn.conn_id} has to be an address like https://example.org."
-        )
+        raise ValueError(f"The host of connection {conn.conn_id} must be a URL such as https://example.org.")
     if conn.port and parts.port is None:
         parts = parts._replace(netloc=f"{parts.netloc}:{conn.port}")
     return parts._replace(path=parts.path.rstrip("/") + path if path else parts.path).geturl()

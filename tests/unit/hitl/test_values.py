@@ -47,7 +47,7 @@ def test_a_costly_pattern_stops_and_is_its_authors_error(
     over.set()
     other.join()
     assert took < 30
-    assert "whoever wrote the Dag" in reasons[-1]
+    assert "Dag author" in reasons[-1]
     assert turned > 3
 
 
@@ -76,11 +76,11 @@ def test_patterns_mean_what_they_mean_in_json_schema(schema: dict[str, Any], val
 @pytest.mark.parametrize(
     ("schema", "value", "said"),
     [
-        ({"type": "integer"}, 399.5, "399.5 has to be a whole number"),
-        ({"type": ["number", "null"]}, "x", "'x' has to be a number or left empty"),
+        ({"type": "integer"}, 399.5, "399.5 must be a whole number"),
+        ({"type": ["number", "null"]}, "x", "'x' must be a number or empty"),
         ({"enum": ["a", 7]}, "b", "'b' is not one of a, 7"),
-        ({"minLength": 3}, "ab", "'ab' is too short: 3 characters are the least"),
-        ({"format": "date"}, "soon", "'soon' is no date"),
+        ({"minLength": 3}, "ab", "'ab' must have at least 3 characters"),
+        ({"format": "date"}, "soon", "'soon' is not a valid date"),
     ],
 )
 def test_case_refusals_for_people(schema: dict[str, Any], value: Any, said: str) -> None:

@@ -36,7 +36,7 @@ def _keys(monkeypatch: pytest.MonkeyPatch) -> None:
     from airflow_handoff.server.limits import Rate
     from airflow_handoff.server.pages import link
 
-    monkeypatch.setattr(link, "_STRANGERS", Rate())
+    monkeypatch.setattr(link, "_INVALID_TOKENS", Rate())
     monkeypatch.setattr(secrets, "link_keys", lambda: KEY)
     monkeypatch.setattr(secrets, "api_secret", lambda: "the-secret-of-the-api-server")
 

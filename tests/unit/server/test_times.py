@@ -6,7 +6,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from airflow_handoff.server.pages.html import away
+from airflow_handoff.server.pages.localization import relative
 
 NOW = datetime(2026, 1, 1, tzinfo=timezone.utc)
 
@@ -25,4 +25,4 @@ NOW = datetime(2026, 1, 1, tzinfo=timezone.utc)
 )
 def test_a_moment_is_away_in_whole_units(seconds: int, words: str) -> None:
     """At least two of a unit, never more time than there is."""
-    assert away(NOW + timedelta(seconds=seconds), NOW) == words
+    assert relative(NOW + timedelta(seconds=seconds), NOW) == words

@@ -1,1 +1,1 @@
-"""The pages that people answer on: plain HTML that works without scripts, for a phone as for a desk."""
+"""The request page and the inbox: responsive, server-rendered HTML that works without JavaScript."""

@@ -1,4 +1,4 @@
-"""Forms of our pages: reading what a browser sends, and checking that it comes from our page."""
+"""Parse submitted forms, and protect them against cross-site request forgery (CSRF)."""
 
 from __future__ import annotations
 
@@ -7,30 +7,34 @@ from typing import Any
 from urllib.parse import parse_qsl
 
 import itsdangerous
-from msgspec import UNSET
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
-from airflow_handoff.hitl.question import COMMENT, Question
+from airflow_handoff.hitl.question import COMMENT, REJECT
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.pages.widgets import read
+from airflow_handoff.server.pages.controls import Form
+from airflow_handoff.server.pages.localization import submitted_formats
 from airflow_handoff.server.services import signing
 from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.validation import Submission
+from airflow_handoff.server.services.validation import Submission, asked_again, refuse_if_closed
 
-#: Seconds after which the form of an open page is refused.
+#: The lifetime of a CSRF token, in seconds.
 MAX_AGE = 24 * 3600
 #: A form as the browser sent it.
 Sent = QueryParams
 _SALT = "airflow_handoff.server.pages"
-_MAX_FIELDS = 5_000
+_MAX_FIELDS = 20_000
+
+
+class InvalidForm(ApiError):
+    """Raised when form controls contain invalid input."""
 
 
 async def sent_by(request: Request) -> Sent:
     """Read the form that a browser sent."""
-    # For browsers without this header the mark of the form has to do.
+    # Browsers without this header are protected by the CSRF token alone.
     if request.headers.get("sec-fetch-site", "same-origin") not in ("same-origin", "none"):
-        raise ApiError(403, "This form was sent by another site: nothing was done.")
+        raise ApiError(403, "This form was submitted from another site and was ignored.")
     kind = request.headers.get("content-type", "").partition(";")[0].strip().lower()
     if kind != "application/x-www-form-urlencoded":
         raise ApiError(415, "Send the form as application/x-www-form-urlencoded.")
@@ -38,46 +42,56 @@ async def sent_by(request: Request) -> Sent:
         text = (await request.body()).decode()
         return Sent(parse_qsl(text, keep_blank_values=True, max_num_fields=_MAX_FIELDS, errors="strict"))
     except ValueError:
-        raise ApiError(400, "The form cannot be read: no UTF-8, or too many fields.") from None
+        raise ApiError(400, "The form is not valid UTF-8 or has too many fields.") from None
 
 
-def control(index: int) -> str:
-    """Return the name of a field's control; the field's own name may be anything."""
-    return f"field-{index}"
+def is_current(sent: Sent, asked: OpenRequest) -> bool:
+    """Return whether the form was rendered for the request's current question."""
+    same_attempt = asked.record.row is not None and sent.get("ti_id") == asked.record.ti_id
+    return same_attempt and sent.get("digest") == asked.once_counted().digest
 
 
-def inputs(sent: Sent, question: Question) -> dict[str, Any]:
-    """Return the form's values, without those of empty fields."""
-    zone = sent.get("zone")
-    found: dict[str, Any] = {}
-    for index, (name, field) in enumerate(question.form.items()):
-        value = read(field, sent.getlist(control(index)), zone)
-        if value is not UNSET:
-            found[name] = value
+def submission(user: Any, sent: Sent, asked: OpenRequest, channel: str) -> Submission:
+    """Convert a form to an answer to the question that the user saw.
+
+    :raises InvalidForm: If a field is invalid, unless the user rejects an approval.
+    """
+    current, chosen = asked.once_counted(), tuple(sent.getlist("option"))
+    refuse_if_closed(current)
+    form = Form(current.question.form, submitted_formats(sent), sent)
+    values = form.values()
+    rejects = chosen == (REJECT,) and current.state is not None and current.state.kind == "approval"
+    if form.errors() and not rejects:
+        raise InvalidForm(400, "The form has errors.") if is_current(sent, asked) else asked_again(current)
     if comment := sent.get("comment", "").replace("\r\n", "\n").strip():
-        found[COMMENT] = comment
-    return found
-
-
-def given(user: Any, sent: Sent, asked: OpenRequest, channel: str) -> Submission:
-    """WriteLimiter a form into an answer to the question that its reader saw."""
+        values[COMMENT] = comment
     expected = {"ti_id": sent.get("ti_id", ""), "digest": sent.get("digest", "")}
-    filled = inputs(sent, asked.question) if asked.record.row is not None else {}
-    return Submission(user, tuple(sent.getlist("option")), filled, channel, expected)
+    return Submission(user, chosen, values, channel, expected)
+
+
+def notice(user: Any, title: str, text: str = "") -> str:
+    """Return the query parameter that shows a confirmation on the next page."""
+    return f"sent={sealed([title, text], f'notice:{user.get_id()}')}"
+
+
+def read_notice(parameter: str, user: Any) -> dict[str, Any] | None:
+    """Return the confirmation created by :func:`notice`, if it is valid for this user."""
+    found = unsealed(parameter, f"notice:{user.get_id()}")
+    return {"kind": "good", "title": found[0], "text": found[1]} if found else None
 
 
 def mark(who: str) -> str:
-    """Return a signed text that proves that a form comes from our page for this reader."""
+    """Return a CSRF token for a user or link."""
     return str(_serializer().dumps(_digest(who)))
 
 
 def sealed(value: Any, who: str) -> str:
-    """Sign what the next page is to tell this reader, for its address."""
+    """Sign a value for one user, to pass it to the next page in the URL."""
     return str(_serializer().dumps([_digest(who), value]))
 
 
 def unsealed(text: str, who: str) -> Any:
-    """Return what :func:`sealed` has signed for this reader within the last day, else ``None``."""
+    """Verify the output of :func:`sealed`. Return ``None`` if it is invalid or has expired."""
     try:
         reader, value = _serializer().loads(text, max_age=MAX_AGE)
     except (itsdangerous.BadData, ValueError):
@@ -86,15 +100,15 @@ def unsealed(text: str, who: str) -> Any:
 
 
 def check_mark(sent: Sent, who: str) -> None:
-    """Refuse a form that does not come from our page for this reader, or from one older than a day."""
+    """Verify a form's CSRF token."""
     try:
         found = _serializer().loads(sent.get("mark", ""), max_age=MAX_AGE)
     except itsdangerous.SignatureExpired:
-        raise ApiError(403, "This page has been open for too long: load it again.") from None
+        raise ApiError(403, "This page has expired. Reload it and try again.") from None
     except itsdangerous.BadData:
         found = None
     if found != _digest(who):
-        raise ApiError(403, "This form is of no page that was made for you: nothing was done.")
+        raise ApiError(403, "This form is not valid for your session. Reload the page and try again.")
 
 
 def _digest(who: str) -> str:
@@ -104,5 +118,5 @@ def _digest(who: str) -> str:
 def _serializer() -> itsdangerous.URLSafeTimedSerializer:
     found = signing.serializer(_SALT)
     if found is None:
-        raise ApiError(503, "This page needs [api] secret_key: set it, the same for all api-servers.")
+        raise ApiError(503, "This page requires [api] secret_key. Set the same value on all API servers.")
     return found

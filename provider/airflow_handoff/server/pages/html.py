@@ -1,10 +1,8 @@
-"""What all pages share: templates, Markdown, addresses and security headers."""
+"""Templates, URLs and security headers shared by all pages."""
 
 from __future__ import annotations
 
 import functools
-import json
-from datetime import datetime, timezone
 from typing import Any
 
 import jinja2
@@ -16,8 +14,10 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff import __version__
 from airflow_handoff._store.records import RequestRecord
+from airflow_handoff.hitl.fields.temporal import format_datetime
 from airflow_handoff.hitl.links import request_query
 from airflow_handoff.hitl.markdown import as_html
+from airflow_handoff.server.pages.localization import due, formats_of, relative
 
 #: Nothing from other hosts, no inline scripts, and no frames outside of Airflow.
 POLICY = (
@@ -30,29 +30,12 @@ POLICY = (
 def _templates() -> jinja2.Environment:
     loader = jinja2.PackageLoader("airflow_handoff.server.pages")
     found = jinja2.Environment(loader=loader, autoescape=True, trim_blocks=True, lstrip_blocks=True)
-    found.filters.update(away=away, as_text=as_text)
+    found.filters.update(relative=relative, due=due, datetime=format_datetime)
     return found
 
 
-def away(at: datetime, now: datetime | None = None) -> str:
-    """Return ``in 3 hours`` or ``3 hours ago``, which is right in every time zone.
-
-    Whole units, at least two of them, rounded down.
-    """
-    seconds = (at - (now or datetime.now(timezone.utc))).total_seconds()
-    for size, unit in ((86_400, "days"), (3_600, "hours"), (60, "minutes")):
-        if (number := int(abs(seconds) // size)) >= 2:
-            return f"in {number} {unit}" if seconds > 0 else f"{number} {unit} ago"
-    return "in a moment" if seconds > 0 else "just now"
-
-
-def as_text(value: Any) -> str:
-    """Show a value of the form as text."""
-    return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
-
-
 def home(request: Request) -> str:
-    """Return the path of our pages, behind that of ``[api] base_url``."""
+    """Return the path prefix of Handoff's pages, including that of ``[api] base_url``."""
     return str(request.scope.get("root_path", ""))
 
 
@@ -61,7 +44,7 @@ def page_of(request: Request, record: RequestRecord) -> str:
     return f"{home(request)}/answer?{request_query(*record.coordinates[:4], record.iteration)}"
 
 
-def drawn(template: str, **values: Any) -> str:
+def render_template(template: str, **values: Any) -> str:
     """Render a template."""
     return _templates().get_template(template).render(values)
 
@@ -70,17 +53,18 @@ def render(request: Request, template: str, status: int = 200, **values: Any) ->
     """Render a page."""
     root = home(request)
     shown = {"home": root, "airflow": root.removesuffix("/handoff"), "version": __version__, **values}
-    return HTMLResponse(drawn(template, **shown), status)
+    shown |= {"formats": formats_of(request), "reloadable": request.method == "GET"}
+    return HTMLResponse(render_template(template, **shown), status)
 
 
-class Sealed:
+class SecurityHeaders:
     """Adds the security headers to every response."""
 
     def __init__(self, app: ASGIApp) -> None:
         self.app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Take one connection."""
+        """Handle an ASGI connection."""
         ancestors = "'none'" if scope["path"].endswith("/link") else "'self'"
         still = "/static/" in scope["path"]
         added = {
@@ -103,4 +87,4 @@ class Sealed:
 
 def markdown(text: str | None) -> Markup:
     """Render Markdown as HTML that is safe to show."""
-    return Markup(as_html(text))  # noqa: S704 - the parser escapes all that is no Markdown
+    return Markup(as_html(text))  # noqa: S704 - the parser escapes raw HTML

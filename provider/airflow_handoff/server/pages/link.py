@@ -1,6 +1,6 @@
-"""Answering by a signed link: a GET shows a page and does nothing; the page's form answers once.
+"""Answer through a signed link. A GET only displays the request; submitting the form answers it.
 
-A link does what its person may do now: nothing for somebody who has left.
+A link has its user's current permissions, so it stops working if the account is deactivated.
 """
 
 from __future__ import annotations
@@ -22,7 +22,9 @@ from airflow_handoff.hitl.token import LinkClaim, LinkRefused
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import Rate
 from airflow_handoff.server.pages import forms, view
-from airflow_handoff.server.pages.html import home, render
+from airflow_handoff.server.pages.html import home, page_of, render
+from airflow_handoff.server.pages.localization import formats_of
+from airflow_handoff.server.pages.status import why_closed
 from airflow_handoff.server.scope import HELD_QUERY
 from airflow_handoff.server.services import audit, signing
 from airflow_handoff.server.services.answer import MAX_VOTE_ATTEMPTS, AnswerService
@@ -30,22 +32,35 @@ from airflow_handoff.server.services.request import OpenRequest, Place, RequestS
 from airflow_handoff.server.services.respondents import SignedUser, barred
 
 router = APIRouter()
-_OFF = "This Airflow takes no answers by link: log in and answer from the list of requests."
-_GONE = (
-    "The question of this link is not open any more: it was answered and went on, or asked again. "
-    "A new message brings a new link."
-)
+_OFF = "Signed links are not enabled. Please log in to answer this request."
+_GONE = "The request in this link has been answered or replaced by a newer one."
 
 
-#: Cached: the key may come from a command, which unknown must not be able to start.
+#: Cached because the key may come from a command, which anonymous requests must not trigger repeatedly.
 _keys = functools.cache(signing.link_keys)
-#: Invalid links by caller, and answers by link.
-_STRANGERS, _ANSWERS = Rate(), Rate()
+#: Rate limits for invalid tokens per client address, and for answers per link.
+_INVALID_TOKENS, _ANSWERS = Rate(), Rate()
 
 
 def _slow_down(rate: Rate, caller: str) -> None:
     if wait := rate.wait(caller):
-        raise ApiError(429, "Too many tries: wait a little.", retry_after=math.ceil(wait))
+        raise ApiError(429, "Too many attempts. Try again shortly.", retry_after=math.ceil(wait))
+
+
+class Outdated(ApiError):
+    """Raised for an authentic link whose request is no longer pending."""
+
+    def __init__(self, detail: str, record: records.RequestRecord) -> None:
+        super().__init__(410, detail)
+        self.record = record
+
+
+def current_page(request: Request, record: records.RequestRecord) -> str | None:
+    """Return the URL of the task's pending request, if there is one. That page requires a login."""
+    latest = records.read_request(*record.coordinates[:4])
+    if latest is None or OpenRequest.leniently(latest).status not in (RequestStatus.OPEN, RequestStatus.BUSY):
+        return None
+    return page_of(request, latest)
 
 
 @dataclass(frozen=True)
@@ -58,12 +73,12 @@ class Opened:
 
     @property
     def digest(self) -> str:
-        """A hash that stands for the token where the token must not appear."""
+        """A hash that identifies the token without revealing it."""
         return hashlib.sha256(self.token.encode()).hexdigest()
 
 
 def _open(request: Request, token: str, *, reads: bool = False) -> Opened:
-    """Verify a link; one whose time is over still *reads* what has become of its request."""
+    """Verify a link. With *reads*, an expired link can still show the outcome of its request."""
     if not (keys := _keys()):
         raise ApiError(404, _OFF)
     try:
@@ -74,17 +89,15 @@ def _open(request: Request, token: str, *, reads: bool = False) -> Opened:
             late = Opened(token, claim, SignedUser.of(claim))
             if _asked(late).status in (RequestStatus.ANSWERED, RequestStatus.OVER):
                 return late
-        # Only invalid links count: behind a proxy many people share an address.
-        _slow_down(_STRANGERS, request.client.host if request.client else "")
+        # Only invalid tokens count, because users behind a proxy share an address. A reload has no token.
+        if token:
+            _slow_down(_INVALID_TOKENS, request.client.host if request.client else "")
         raise ApiError(410 if refused.expired else 403, str(refused)) from None
     return Opened(token, claim, SignedUser.of(claim))
 
 
 def _asked(link: Opened) -> OpenRequest:
-    """Return the request of a link.
-
-    If the attempt is over, or the person may not answer any more, the question is not shown either.
-    """
+    """Return a link's request. Raise if it was replaced or the user has lost access."""
     record = records.read_attempt(link.claim.ti_id)
     if record is None:
         raise ApiError(410, _GONE)
@@ -93,23 +106,23 @@ def _asked(link: Opened) -> OpenRequest:
     asked = OpenRequest.of(record)
     if asked.state is not None:
         if not asked.state.signed_links:
-            raise ApiError(403, "This request takes no answers by link: log in to answer it.")
+            raise ApiError(403, "Signed links are disabled for this request. Log in to answer it.")
         is_meant = asked.digest == link.claim.digest
     else:
-        # Before a task has parked there is nothing to answer.
+        # Without a state, the task has either finished or not suspended yet.
         is_over = asked.status in (RequestStatus.ANSWERED, RequestStatus.OVER)
         is_meant = is_over and _was_answered(record, link.claim)
     if not is_meant and asked.status is RequestStatus.OVER and record.row and not record.row.responded_at:
-        raise ApiError(410, view.end_of(asked))
+        raise Outdated(why_closed(asked), record)
     if not is_meant:
-        raise ApiError(410, _GONE)
+        raise Outdated(_GONE, record)
     return asked
 
 
 def _was_answered(record: records.RequestRecord, claim: LinkClaim) -> bool:
-    """Check that the answer in the row is for the link's question: an attempt may ask several people.
+    """Return whether the row's answer belongs to the link's question, because a task may ask several.
 
-    Once the task has gone on, only the audit log tells.
+    After the task has resumed, only the audit log has this information.
     """
     if record.row is None:
         return False
@@ -121,16 +134,19 @@ def _was_answered(record: records.RequestRecord, claim: LinkClaim) -> bool:
 
 @router.api_route("/link", methods=["GET", "HEAD"])
 def show_link(request: Request) -> Response:
-    """Show the request of a link. Nothing else happens, however often mail scanners look."""
+    """Show a link's request. This has no side effects, so email scanners can open it safely."""
     token = QueryParams(request.scope.get(HELD_QUERY, b"")).get("token", "")
     link = _open(request, token, reads=True)
-    return _page(request, _asked(link), link)
+    asked = _asked(link)
+    is_over = asked.status is RequestStatus.OVER
+    return _page(request, asked, link, current=current_page(request, asked.record) if is_over else None)
 
 
 def _page(request: Request, asked: OpenRequest, link: Opened, status: int = 200, **rest: Any) -> Response:
     page = view.build(
         asked,
         link.person,
+        formats_of(request),
         only=link.claim.option,
         action=f"{home(request)}/link",
         mark=forms.mark(f"link:{link.digest}"),
@@ -142,30 +158,33 @@ def _page(request: Request, asked: OpenRequest, link: Opened, status: int = 200,
 
 @router.post("/link")
 async def answer_link(request: Request) -> Response:
-    """Take the answer of the link's person from the page's form, once."""
+    """Process the form of a link's page: submit the answer, or add a row to a table."""
     if request.scope.get(HELD_QUERY):
-        # Our page sends the token in the form: addresses end up in logs.
+        # The page sends the token in the body, because URLs are logged.
         raise ApiError(400, "Open the link, then answer on its page.")
     sent = await forms.sent_by(request)
     link = await run_in_threadpool(_open, request, sent.get("token", ""))
     forms.check_mark(sent, f"link:{link.digest}")
     _slow_down(_ANSWERS, link.digest)
     asked = await run_in_threadpool(_asked, link)
+    if "add" in sent:
+        return await run_in_threadpool(_page, request, asked, link, sent=sent)
     only = link.claim.option
     try:
         if only is not None and sent.getlist("option") != [only]:
             raise ApiError(403, f"This link is for {only!r} only.")
-        # The link, not the form, says which question it answers.
+        # The signed claims identify the question, not the form's hidden fields.
         expected = {"ti_id": link.claim.ti_id, "digest": link.claim.digest}
-        given = replace(forms.given(link.person, sent, asked, "link"), expected=expected)
-        await AnswerService.configured().answer(asked.place, given)
+        given = await run_in_threadpool(forms.submission, link.person, sent, asked, "link")
+        await AnswerService.configured().answer(asked.place, replace(given, expected=expected))
     except ApiError as refused:
-        again, shown = await run_in_threadpool(_asked, link), {"sent": sent, "refused": refused}
+        again, shown = await run_in_threadpool(_asked, link), {"sent": sent, "error": refused}
         return await run_in_threadpool(_page, request, again, link, refused.status, **shown)
-    return await run_in_threadpool(_taken, request, link, asked)
+    return await run_in_threadpool(_confirm, request, link, asked, given.chosen_options)
 
 
-def _taken(request: Request, link: Opened, asked: OpenRequest) -> Response:
+def _confirm(request: Request, link: Opened, asked: OpenRequest, options: tuple[str, ...]) -> Response:
     record = records.read_attempt(asked.record.ti_id)
     now = OpenRequest.leniently(record) if record is not None else asked
-    return _page(request, now, link, notice={"kind": "good", "title": "Your answer was taken."})
+    notice = {"kind": "good", "title": "Answer saved.", "text": view.confirmation(asked, options)}
+    return _page(request, now, link, notice=notice)

@@ -1,85 +1,119 @@
-// What the pages do better with scripts; everything works without.
+// Progressive enhancements. Every page also works without JavaScript.
 (() => {
   "use strict";
-  // A link's token is a credential: it leaves the address bar, and so the history, at once. What has come of
-  // an answer is told once.
-  for (const name of [document.body.dataset.strip || "sent", "results"]) {
-    const address = new URL(location.href);
-    if (address.searchParams.has(name)) {
-      address.searchParams.delete(name);
-      history.replaceState(null, "", address);
+  const root = document.documentElement;
+  const all = (selector) => [...document.querySelectorAll(selector)];
+  const embedded = window.parent !== window;
+  // Browsers can block cookies and storage, in which case accessing them throws.
+  const attempt = (action) => {
+    try { return action(); } catch { return null; }
+  };
+
+  // The server formats all times. Return whether it has just learned of a different time zone.
+  function storeZone() {
+    const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+    const cookie = `handoff-zone=${zone}`;
+    const stored = () => document.cookie.split("; ").includes(cookie);
+    if (!zone || stored()) return false;
+    document.cookie = `${cookie}; Path=${root.dataset.home}; Max-Age=31536000; SameSite=Lax`;
+    return stored() && zone !== root.dataset.zone;
+  }
+
+  // A link's token is a credential, so it moves from the URL to the tab's state, where a reload finds it.
+  function cleanUrl() {
+    const url = new URL(location.href);
+    let token = url.searchParams.get("token");
+    if (token) {
+      attempt(() => sessionStorage.setItem("handoff-token", token));
+    } else if ("link" in root.dataset) {
+      token = history.state?.token ?? attempt(() => sessionStorage.getItem("handoff-token"));
+      if (token && "reloadable" in root.dataset) {
+        url.searchParams.set("token", token);
+        location.replace(url);
+        return;
+      }
     }
-  }
-  const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
-  const style = { dateStyle: "medium", timeStyle: "short" };
-  // In a list the zone stands below, and the year only where it is another one.
-  const brief = { month: "short", day: "numeric", hour: "numeric", minute: "2-digit" };
-  for (const time of document.querySelectorAll("time[datetime]")) {
-    const at = new Date(time.dateTime);
-    if (Number.isNaN(at.valueOf())) continue;
-    time.title = time.textContent;
-    const whole = at.toLocaleString(undefined, style) + (zone ? ` (${zone})` : "");
-    const thisYear = at.getFullYear() === new Date().getFullYear();
-    if ("short" in time.dataset) time.title = `${whole}, ${time.title}`;
-    time.textContent = "short" in time.dataset
-      ? at.toLocaleString(undefined, thisYear ? brief : { ...brief, year: "numeric" }) : whole;
-  }
-  if (zone) {
-    for (const input of document.querySelectorAll("input[name=zone]")) input.value = zone;
-    for (const span of document.querySelectorAll(".zone")) span.textContent = zone;
-    for (const input of document.querySelectorAll("input[data-utc]")) {
-      const at = new Date(`${input.dataset.utc}Z`);
-      if (Number.isNaN(at.valueOf())) continue;
-      const two = (n) => String(n).padStart(2, "0");
-      input.value = `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())}`
-        + `T${two(at.getHours())}:${two(at.getMinutes())}`;
+    for (const name of ["token", "sent", "results"]) {
+      if (url.searchParams.has(name)) url.searchParams.delete(name);
     }
+    history.replaceState({ token }, "", url);
   }
-  for (const held of document.querySelectorAll("[data-held]")) {
-    const end = Date.now() + Number(held.dataset.held) * 1000;
+
+  function followAirflowTheme() {
+    if (!embedded) {
+      root.dataset.theme = localStorage.getItem("theme") ?? "";
+      return;
+    }
+    const outer = parent.document.documentElement;
+    const update = () => { root.dataset.theme = outer.classList.contains("dark") ? "dark" : "light"; };
+    new MutationObserver(update).observe(outer, { attributeFilter: ["class"] });
+    update();
+  }
+
+  // Links that leave Handoff belong to the surrounding Airflow UI, not to its plugin frame.
+  function openOutsideFrame(event) {
+    const link = event.target.closest("a[href]");
+    if (!link || (!link.target && link.href.startsWith(`${location.origin}${root.dataset.home}/`))) return;
+    event.preventDefault();
+    const { href, target, rel } = link;
+    Object.assign(parent.document.createElement("a"), { href, target, rel }).click();
+  }
+
+  function countDown(element) {
+    const end = Date.now() + Number(element.dataset.delay) * 1000;
     const timer = setInterval(() => {
       const left = Math.ceil((end - Date.now()) / 1000);
-      if (left > 0) { held.textContent = left === 1 ? "1 second" : `${left} seconds`; return; }
+      element.textContent = left === 1 ? "1 second" : `${left} seconds`;
+      if (left > 0) return;
       clearInterval(timer);
-      held.closest("[role=status]").remove();
+      // Removing the message would move the buttons while the user is aiming at one.
+      element.parentElement.classList.add("elapsed");
     }, 1000);
   }
-  for (const form of document.querySelectorAll("form[data-once]")) {
+
+  function submitOnce(form) {
+    const status = Object.assign(document.createElement("p"), { className: "help", role: "status" });
     form.addEventListener("submit", (event) => {
-      if (form.dataset.sent) { event.preventDefault(); return; }
-      form.dataset.sent = "yes";
-      form.setAttribute("aria-busy", "true");
-      const note = document.createElement("p");
-      note.setAttribute("role", "status");
-      note.className = "held";
-      note.textContent = "Sending your answer\u2026 This takes a few seconds if the task has only just begun to wait.";
-      form.append(note);
+      // Browsers submit a partly entered date as empty, which would clear an optional field.
+      const partial = [...form.elements].find((control) => control.validity.badInput);
+      if (status.isConnected || (partial && event.submitter?.value !== "Reject")) {
+        event.preventDefault();
+        partial?.reportValidity();
+        return;
+      }
+      event.submitter?.parentElement.append(status);
+      status.textContent = "Sending\u2026";
+    });
+    addEventListener("pageshow", () => status.remove());
+  }
+
+  function enableSelectAll(toggle) {
+    const boxes = all("input[name=request]:enabled");
+    toggle.hidden = false;
+    toggle.form.addEventListener("change", (event) => {
+      if (event.target === toggle) for (const box of boxes) box.checked = toggle.checked;
+      const count = boxes.filter((box) => box.checked).length;
+      toggle.indeterminate = count > 0 && count < boxes.length;
+      toggle.form.querySelector("[data-count]").textContent = `Apply to ${count} selected`;
     });
   }
-  // A page that comes back from the browser's cache may be sent again; the service decides.
-  addEventListener("pageshow", () => {
-    for (const form of document.querySelectorAll("form[data-sent]")) delete form.dataset.sent;
+
+  if (attempt(storeZone) && "reloadable" in root.dataset) {
+    location.reload();
+    return;
+  }
+  cleanUrl();
+  attempt(followAirflowTheme);
+  root.classList.toggle("embedded", embedded);
+  if (embedded) addEventListener("click", openOutsideFrame);
+  addEventListener("keydown", (event) => {
+    if (event.key === "Enter" && event.target.matches("[data-single-line]")) event.preventDefault();
   });
-  const boxes = document.querySelectorAll("input[name=request]");
-  for (const all of document.querySelectorAll("input[data-all]")) {
-    all.closest("th").hidden = false;
-    for (const plain of document.querySelectorAll("th[data-plain]")) plain.remove();
-    all.addEventListener("change", () => {
-      for (const box of boxes) box.checked = all.checked && !box.disabled;
-    });
-  }
-  for (const button of document.querySelectorAll("button[data-ticked]")) {
-    const plain = button.textContent;
-    const tell = () => {
-      const number = [...boxes].filter((box) => box.checked).length;
-      button.textContent = number ? `Send to ${number} ticked` : plain;
-    };
-    button.form.addEventListener("change", tell);
-    tell();
-  }
-  for (const control of document.querySelectorAll("[data-go]")) {
-    control.addEventListener("change", () => control.form.requestSubmit());
-  }
-  const notice = document.getElementById("notice");
-  if (notice) notice.focus();
+  addEventListener("DOMContentLoaded", () => {
+    all("[data-delay]").forEach(countDown);
+    all("form[data-once]").forEach(submitOnce);
+    all("[data-all]").forEach(enableSelectAll);
+    for (const select of all("[data-submit]")) select.addEventListener("change", () => select.form.requestSubmit());
+    document.querySelector("tr[autofocus] :is(input, select, textarea), #notice")?.focus();
+  });
 })();

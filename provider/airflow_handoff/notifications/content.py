@@ -1,0 +1,110 @@
+"""The wording of notifications: the event, the form values and the corrections."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime, time
+from typing import TYPE_CHECKING, Any
+
+from airflow_handoff.compat import secrets
+from airflow_handoff.hitl.fields import Formats, display
+from airflow_handoff.hitl.people import at_level, listed
+from airflow_handoff.hitl.question import APPROVED, Respondent
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.votes import corrections, current_votes, progress
+
+if TYPE_CHECKING:
+    from airflow.sdk import Context
+
+#: A recipient's locale is unknown, so values follow the language of the message.
+_FORMATS = Formats("en")
+#: A short label for the subject, and sentences for the message.
+Description = tuple[str, tuple[str, ...]]
+
+
+def deadline(state: RequestState, context: Context) -> datetime | None:
+    """Return the response deadline or the Dag run's timeout, whichever is earlier."""
+    timeout = getattr(context.get("dag"), "dagrun_timeout", None)
+    started = getattr(context.get("dag_run"), "start_date", None)
+    return min(
+        filter(None, (state.deadline, started + timeout if started and timeout else None)), default=None
+    )
+
+
+def logical_date(run: Any) -> str:
+    """Format the logical date that distinguishes a scheduled or backfill run from the others."""
+    at = getattr(run, "logical_date", None)
+    if at is None or getattr(run, "run_type", None) not in ("scheduled", "backfill"):
+        return ""
+    return f"{at:%Y-%m-%d}" if at.time() == time() else f"{at:%Y-%m-%d %H:%M %Z}"
+
+
+def form_values(state: RequestState, event: Mapping[str, Any]) -> str:
+    """Format the submitted values as Markdown, or the current ones if there is no answer yet."""
+    form = state.question.form
+    values = event.get("values") or display.defaults(form)
+    if state.callback is not None or not values:
+        return ""
+    heading = "### Approved values\n\n" if event.get("outcome") in APPROVED else ""
+    return heading + display.as_markdown(form, secrets.redacted(dict(values)), _FORMATS)
+
+
+def final_changes(state: RequestState, event: Mapping[str, Any]) -> list[str]:
+    """List how the approved values differ from the requested ones."""
+    if event.get("outcome") not in APPROVED:
+        return []
+    form = state.question.form
+    before = secrets.redacted(display.original_values(form, current_votes(state)))
+    after = secrets.redacted(dict(event.get("values") or {}))
+    return [f"Changed {change}" for change in display.changes(form, before, after, _FORMATS)]
+
+
+def describe(
+    state: RequestState, event: Mapping[str, Any], user: Respondent | None, now: datetime
+) -> Description:
+    """Describe an event to *user*, who is the recipient or the recipient's delegator."""
+    if closing := _closing(state, event):
+        return closing
+    votes = progress(state, now)
+    so_far = (votes.sentence,) if votes and state.votes else ()
+    if event["event"] == "reminded":
+        return "Reminder", ("This request is still waiting for an answer.", *so_far)
+    eligible = at_level(state.policy, state.level) if state.policy and state.level else ()
+    if state.policy and eligible and not (user and user.is_one_of(at_level(state.policy, 0))):
+        if user and user.is_one_of(eligible):
+            return "Your turn", ("This request was escalated to you.", *so_far)
+        return "Escalated", (
+            f"This request was escalated to {listed([one.name for one in eligible])}.",
+            *so_far,
+        )
+    invalid = state.refused[-1] if state.refused else None
+    if invalid and user and invalid.respondent and invalid.respondent.is_same_as(user):
+        return "Still open", (f"Your answer was not accepted: {' '.join(invalid.reasons)}",)
+    if (changed := corrections(state, _FORMATS)) or state.round > 1:
+        return "Changed", (*changed, *_change_request(state), *so_far)
+    return "", so_far
+
+
+def _closing(state: RequestState, event: Mapping[str, Any]) -> Description | None:
+    summary, by, comment = event.get("said", ""), event.get("by"), event.get("comment")
+    quoted = (f"{by or 'The respondent'} commented: {comment}",) if comment else ()
+    match event["event"]:
+        case "answered" if state.kind in ("hitl", "branch"):
+            return f"Answered by {by}" if by else "Answered", (f"Answer: {summary}.", *quoted)
+        case "answered" | "cancelled" if summary:
+            label = f"{summary[:1].upper()}{summary[1:]}"
+            return label, (f"{label}.", *quoted)
+        case "timed_out":
+            return "Timed out", (f"This request timed out{f': {summary}' if event.get('chosen') else ''}.",)
+        case "cancelled":
+            text = "This request is obsolete because its task was cleared or failed."
+            return "Withdrawn", (f"{text} Any new request is sent separately.",)
+    return None
+
+
+def _change_request(state: RequestState) -> tuple[str, ...]:
+    """Quote the comment of the rejection that started this round."""
+    last = state.earlier[-1] if state.round > 1 and state.earlier else None
+    if last is None or not last.comment:
+        return ()
+    return (f"{last.respondent.name if last.respondent else 'A reviewer'} asked for changes: {last.comment}",)

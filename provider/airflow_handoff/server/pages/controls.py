@@ -1,0 +1,348 @@
+"""The HTML controls of a form: their initial state, and the values that a submission stands for.
+
+A control that is submitted as it was rendered yields its original value. Whatever a browser cannot represent,
+such as microseconds or the UTC offset, therefore changes only if the user edits that value.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from msgspec import UNSET
+from starlette.datastructures import QueryParams
+
+from airflow_handoff.hitl.fields import FieldType, Formats, InvalidInput, Path, field_type
+from airflow_handoff.hitl.fields.base import Choice
+from airflow_handoff.hitl.fields.containers import ListOf, Record
+from airflow_handoff.hitl.question import FormField
+from airflow_handoff.hitl.values import input_errors
+
+#: Longer lists are edited as JSON.
+MAX_ROWS = 200
+#: Strings that may be longer than this get a text area.
+_LONG_TEXT = 200
+_DATE, _TIME = r"\d{4}-\d\d-\d\d", r"\d\d:\d\d(:\d\d)?"
+_PICKERS = {"date": _DATE, "time": _TIME, "datetime-local": f"{_DATE}T{_TIME}"}
+
+
+@dataclass
+class Control:
+    """A single input.
+
+    :param id: The HTML name and ID. It consists of positions, because field names may contain anything.
+    :param original: The current value, or ``UNSET``.
+    :param required: Whether the value must be present in its parent.
+    :param texts: The content of the control, as a browser submits it.
+    """
+
+    id: str
+    label: str
+    kind: FieldType
+    original: Any
+    required: bool
+    formats: Formats
+    description: str | None = None
+    texts: list[str] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        self.texts = self._initial()
+
+    @property
+    def widget(self) -> str:
+        """The name of the template branch that renders the control."""
+        schema = self.kind.schema
+        is_long = schema.get("format") == "multiline" or schema.get("maxLength", 0) > _LONG_TEXT
+        if self.kind.control == "text" and (is_long or "\n" in self._initial()[0]):
+            return "long"
+        return self.kind.control
+
+    @property
+    def hint(self) -> str:
+        """Instructions for the input."""
+        return self.kind.hint(self.formats)
+
+    @property
+    def has_picker(self) -> bool:
+        """Whether to use the browser's date or time picker, which discards text that it cannot represent."""
+        pattern = _PICKERS.get(self.widget)
+        return bool(pattern and (self.blank or (not self.errors and re.fullmatch(pattern, self.texts[-1]))))
+
+    @property
+    def current(self) -> Any:
+        """The original value, or ``None`` if there is none."""
+        return None if self.original is UNSET else self.original
+
+    @property
+    def must_fill(self) -> bool:
+        """Whether the control starts empty and must not stay empty."""
+        can_be_empty = self.kind.nullable or self.widget in ("boolean", "fixed", "choices", "table", "lines")
+        return self.required and self.current is None and not can_be_empty
+
+    @property
+    def touched(self) -> bool:
+        """Whether the content differs from what was rendered."""
+        return self.texts != self._initial()
+
+    @property
+    def blank(self) -> bool:
+        """Whether nothing is entered."""
+        return self.widget == "fixed" or not "".join(self.texts).strip()
+
+    def bind(self, sent: QueryParams) -> None:
+        """Load the submitted content."""
+        # Browsers omit checkboxes that are not checked.
+        if self.widget != "fixed" and (self.id in sent or self.widget in ("boolean", "choices")):
+            self.texts = [_newlines(text) for text in sent.getlist(self.id)]
+
+    def value(self) -> Any:
+        """Return the entered value. If it is omitted or invalid, return ``UNSET`` and record any error."""
+        if not self.touched and (self.current is not None or not self.required):
+            return self.original
+        try:
+            return self._empty() if self.blank else self._parse()
+        except InvalidInput as error:
+            self.errors.append(str(error))
+            return UNSET
+
+    def walk(self) -> Iterator[Control]:
+        """Yield this control and all controls in it."""
+        yield self
+
+    def find(self, path: Path) -> Control:
+        """Return the innermost control for a location in the value."""
+        return self
+
+    def _initial(self) -> list[str]:
+        if self.kind.control == "boolean":
+            return ["true"] if self.current else []
+        return [_newlines(self.kind.edit(self.current, self.formats))]
+
+    def _parse(self) -> Any:
+        return self.kind.parse(self.texts[-1], self.formats)
+
+    def _empty(self) -> Any:
+        if self.widget in ("fixed", "boolean"):
+            return self.kind.schema.get("const", False)
+        if self.kind.nullable or (self.original is None and self.widget == "json"):
+            return None
+        if isinstance(self.kind, ListOf):
+            return []
+        if self.kind.control == "text" and self.current is not None:
+            return ""
+        if self.required:
+            raise InvalidInput("This field is required")
+        return UNSET
+
+
+class ScalarList(Control):
+    """A list as checkboxes if its items are choices, or else as one line per item."""
+
+    kind: ListOf
+
+    @property
+    def widget(self) -> str:
+        """``choices`` or ``lines``."""
+        return "choices" if isinstance(self.kind.item, Choice) else "lines"
+
+    @property
+    def hint(self) -> str:
+        """Instructions for the input."""
+        return "One per line." if self.widget == "lines" else ""
+
+    @property
+    def touched(self) -> bool:
+        """Whether the content differs. Browsers submit checkboxes in the order of the page."""
+        return set(self.texts) != set(self._initial())
+
+    def _initial(self) -> list[str]:
+        items = [self.kind.item.edit(item, self.formats) for item in self.current or ()]
+        return items if self.widget == "choices" else ["\n".join(items)]
+
+    def _parse(self) -> list[Any]:
+        item = self.kind.item
+        known = {item.edit(value, self.formats): value for value in self.current or ()}
+        lines = (line for text in self.texts for line in text.split("\n") if line.strip())
+        return [known[line] if line in known else item.parse(line.strip(), self.formats) for line in lines]
+
+
+class Group(Control):
+    """The controls of a nested model."""
+
+    kind: Record
+
+    def __post_init__(self) -> None:
+        self.children: dict[str, Control] = {}
+        for index, (name, kind) in enumerate(self.kind.members.items()):
+            value = (
+                kind.schema.get("default", UNSET) if self.current is None else self.current.get(name, UNSET)
+            )
+            required = name in self.kind.schema.get("required", ())
+            label = f"{self.label}, {kind.label(name)}"
+            self.children[name] = _control(f"{self.id}-{index}", label, kind, value, required, self.formats)
+
+    @property
+    def touched(self) -> bool:
+        """Whether any member was edited."""
+        return any(child.touched for child in self.children.values())
+
+    @property
+    def blank(self) -> bool:
+        """Whether an optional model was left out or cleared."""
+        is_left_out = self.current is None and not self.touched
+        return self.kind.nullable and (is_left_out or all(child.blank for child in self.children.values()))
+
+    def bind(self, sent: QueryParams) -> None:
+        """Load the submitted content of each member."""
+        for child in self.children.values():
+            child.bind(sent)
+
+    def walk(self) -> Iterator[Control]:
+        """Yield this control and all controls in it."""
+        yield self
+        for child in self.children.values():
+            yield from child.walk()
+
+    def find(self, path: Path) -> Control:
+        """Return the innermost control for a location in the value."""
+        return self.children[str(path[0])].find(path[1:]) if path and path[0] in self.children else self
+
+    def _parse(self) -> dict[str, Any]:
+        values = {**(self.current or {}), **{name: child.value() for name, child in self.children.items()}}
+        return {name: value for name, value in values.items() if value is not UNSET}
+
+
+class Table(Control):
+    """A list with one row of controls per item. Rows can be added and removed without JavaScript."""
+
+    kind: ListOf
+
+    def __post_init__(self) -> None:
+        self.rows: list[Control] = []
+        self.removed: set[str] = set()
+        #: The ID of the row that the user just added.
+        self.added = ""
+        for item in self.current or ():
+            self._append(item)
+
+    @property
+    def kept(self) -> list[Control]:
+        """The rows that make up the value, which excludes removed rows and unused new ones."""
+        used = (row for row in self.rows if row.original is not UNSET or row.touched)
+        return [row for row in used if row.id not in self.removed]
+
+    @property
+    def touched(self) -> bool:
+        """Whether a row was edited, added or removed."""
+        return bool(self.removed) or any(row.touched for row in self.rows)
+
+    @property
+    def blank(self) -> bool:
+        """Whether there are no rows."""
+        return not self.kept
+
+    def bind(self, sent: QueryParams) -> None:
+        """Load the submitted rows, and append one if the user pressed "Add row"."""
+        for _ in sent.getlist(f"{self.id}-new")[: MAX_ROWS - len(self.rows)]:
+            self._append(UNSET)
+        for row in self.rows:
+            row.bind(sent)
+        self.removed = set(sent.getlist(f"{self.id}-remove"))
+        if sent.get("add") == self.id and self.can_grow:
+            self._append(UNSET)
+            self.added = self.rows[-1].id
+
+    @property
+    def can_grow(self) -> bool:
+        """Whether another row can be added."""
+        return len(self.rows) < MAX_ROWS
+
+    def walk(self) -> Iterator[Control]:
+        """Yield this control and all controls in it."""
+        yield self
+        for row in self.rows:
+            yield from row.walk()
+
+    def find(self, path: Path) -> Control:
+        """Return the innermost control for a location in the value."""
+        return self.kept[int(path[0])].find(path[1:]) if path else self
+
+    def _append(self, item: Any) -> None:
+        index = len(self.rows)
+        label = f"{self.label}, row {index + 1}"
+        self.rows.append(_control(f"{self.id}-{index}", label, self.kind.item, item, True, self.formats))
+
+    def _parse(self) -> list[Any]:
+        return [row.value() for row in self.kept]
+
+
+def _newlines(text: str) -> str:
+    return text.replace("\r\n", "\n").replace("\r", "\n")
+
+
+def _control(name: str, label: str, kind: FieldType, value: Any, required: bool, formats: Formats) -> Control:
+    current = None if value is UNSET else value
+    kind = kind if current is None else replace(kind, sample=current)
+    cls: type[Control] = Control
+    if isinstance(kind, Record) and isinstance(current, Mapping | None):
+        cls = Group
+    elif isinstance(kind, ListOf) and isinstance(current, list | tuple | None):
+        cls = _list_class(kind.item, current or ())
+    if cls is Control and isinstance(kind, Record | ListOf):
+        kind = FieldType(kind.schema, kind.nullable)
+    return cls(name, label, kind, value, required, formats, kind.schema.get("description"))
+
+
+def _list_class(item: FieldType, values: Sequence[Any]) -> type[Control]:
+    if "enum" in item.schema:
+        is_scalar_list = all(value is not None and value in item.schema["enum"] for value in values)
+    else:
+        fits = all(value is not None and str(value).splitlines() == [str(value).strip()] for value in values)
+        is_scalar_list = fits and item.control in ("text", "number", "code")
+    if is_scalar_list:
+        return ScalarList
+    return Table if len(values) <= MAX_ROWS else Control
+
+
+class Form:
+    """The controls for the fields of a request, optionally filled in with a submission."""
+
+    def __init__(
+        self, fields: Mapping[str, FormField], formats: Formats, sent: QueryParams | None = None
+    ) -> None:
+        self.fields, self.formats = fields, formats
+        self.controls: dict[str, Control] = {}
+        for index, (name, spec) in enumerate(fields.items()):
+            kind, value = field_type(spec), spec.value if spec.has_default else UNSET
+            control = _control(f"field-{index}", kind.label(name), kind, value, True, formats)
+            if isinstance(control, Group | Table) and control.id in (sent or ()):
+                # A page from an earlier version edits this field as JSON.
+                control = Control(
+                    control.id, control.label, FieldType({}, kind.nullable), value, True, formats
+                )
+            control.description = spec.description or control.description
+            if sent is not None:
+                control.bind(sent)
+            self.controls[name] = control
+
+    def values(self) -> dict[str, Any]:
+        """Return the valid values, and attach an error to each invalid control. Call this only once."""
+        valid = {}
+        for name, control in self.controls.items():
+            value = control.value()
+            if any(part.errors for part in control.walk()):
+                continue
+            errors = list(input_errors(self.fields[name], value, self.formats))
+            for path, message in errors:
+                control.find(path).errors.append(message[:1].upper() + message[1:])
+            if not errors:
+                valid[name] = value
+        return valid
+
+    def errors(self) -> list[tuple[str, str]]:
+        """Return each error found by :meth:`values`, with a link to its control."""
+        parts = (part for control in self.controls.values() for part in control.walk())
+        return [(f"{part.label}: {error}", f"#{part.id}") for part in parts for error in part.errors]

@@ -1,0 +1,67 @@
+"""Determine a user's locale and time zone, and format relative times."""
+
+from __future__ import annotations
+
+import re
+import zoneinfo
+from contextlib import suppress
+from datetime import datetime, timezone, tzinfo
+
+from babel import Locale, UnknownLocaleError
+from babel.dates import format_date
+from starlette.datastructures import QueryParams
+from starlette.requests import Request
+
+from airflow_handoff.hitl.fields import Formats
+
+#: Set by the pages' script. Without JavaScript, times are in UTC.
+ZONE_COOKIE = "handoff-zone"
+
+
+def formats_of(request: Request) -> Formats:
+    """Return the browser's preferred formats."""
+    tags = (
+        part.partition(";")[0].strip() for part in request.headers.get("accept-language", "").split(",")[:5]
+    )
+    return Formats(next(filter(None, map(_locale, tags)), "en"), _zone(request.cookies.get(ZONE_COOKIE)))
+
+
+def submitted_formats(sent: QueryParams) -> Formats:
+    """Return the formats in which a submitted form was rendered, even if the preferences changed since."""
+    return Formats(_locale(sent.get("locale", "")), _zone(sent.get("zone")))
+
+
+def _locale(tag: str) -> str | None:
+    if re.fullmatch(r"[A-Za-z]{2,3}([-_][A-Za-z0-9]{2,8}){0,3}", tag):
+        name = tag.replace("-", "_")
+        for candidate in (name, name.partition("_")[0]):
+            with suppress(ValueError, UnknownLocaleError):
+                return str(Locale.parse(candidate))
+    return None
+
+
+def _zone(name: str | None) -> tzinfo:
+    with suppress(ValueError, OSError, zoneinfo.ZoneInfoNotFoundError):
+        return zoneinfo.ZoneInfo(name) if name else timezone.utc
+    return timezone.utc
+
+
+def relative(at: datetime, now: datetime | None = None) -> str:
+    """Return ``in 3 hours`` or ``3 hours ago``, rounded down to at least two whole units."""
+    seconds = (at - (now or datetime.now(timezone.utc))).total_seconds()
+    for size, unit in ((86_400, "days"), (3_600, "hours"), (60, "minutes")):
+        if (number := int(abs(seconds) // size)) >= 2:
+            return f"in {number} {unit}" if seconds > 0 else f"{number} {unit} ago"
+    return "in a moment" if seconds > 0 else "just now"
+
+
+def due(at: datetime, formats: Formats, now: datetime | None = None) -> str:
+    """Describe a deadline briefly: ``in 5 hours``, ``tomorrow``, ``Friday`` or a date."""
+    now = now or datetime.now(timezone.utc)
+    day = at.astimezone(formats.zone).date()
+    days = (day - now.astimezone(formats.zone).date()).days
+    if (at - now).days < 1 or days < 1:
+        return relative(at, now)
+    if days < 7:
+        return "tomorrow" if days == 1 else format_date(day, "EEEE", locale="en")
+    return format_date(day, locale=formats.locale or "en")

@@ -1,0 +1,114 @@
+"""One-line descriptions of a request's status. These functions may block on the database."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime, timezone
+from typing import NamedTuple
+
+from airflow_handoff.hitl.people import turns
+from airflow_handoff.hitl.question import APPROVE, REJECT
+from airflow_handoff.hitl.text import starter
+from airflow_handoff.hitl.votes import progress
+from airflow_handoff.server.services import approval_keys, withdrawal
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.runs import Outcome, outcomes_of
+from airflow_handoff.server.services.validation import over
+
+_MAX_NAMES = 3
+_VERBS: dict[tuple[str, ...], str] = {(APPROVE,): "approved", (REJECT,): "rejected"}
+
+
+class Status(NamedTuple):
+    """A status line.
+
+    :param kind: ``pending``, ``approved``, ``rejected``, ``answered`` or ``closed``.
+    """
+
+    kind: str
+    text: str
+
+
+def requester(request: OpenRequest) -> str:
+    """Name the user or event that triggered the request's Dag run."""
+    return starter(request.record.started_by, request.record.run_type)
+
+
+def verb(options: Sequence[str]) -> str:
+    """Describe an answer as ``approved``, ``rejected`` or ``chose a, b``."""
+    return _VERBS.get(tuple(options)) or f"chose {', '.join(options)}"
+
+
+def status_of(request: OpenRequest) -> Status:
+    """Summarize who the request is waiting for, who answered it, or why it is closed."""
+    row, status = request.record.row, request.status
+    if row is None:
+        return Status("closed", f"Task {request.record.task_id} has not created a request yet.")
+    if status is RequestStatus.NOT_ASKED:
+        return Status(
+            "closed", "This request is not open. Its task was cleared or retried and will ask again."
+        )
+    if row.responded_at is not None:
+        return answer_status(row.chosen_options, (row.responded_by or {}).get("name"))
+    if status is RequestStatus.OVER:
+        return Status("closed", why_closed(request))
+    if status is RequestStatus.BUSY and (withdrawn := withdrawal.withrender_template(request)):
+        return Status("closed", withdrawn)
+    return Status("pending", _waiting_for(request))
+
+
+def answer_status(options: Sequence[str], user: str | None) -> Status:
+    """Summarize an answer. It has no user if the defaults were applied."""
+    kind = _VERBS.get(tuple(options), "answered")
+    chosen = f": {', '.join(options)}" if kind == "answered" else ""
+    return Status(kind, f"{kind.capitalize()} {f'by {user}' if user else 'on timeout'}{chosen}")
+
+
+def _waiting_for(request: OpenRequest) -> str:
+    state, now = request.state, datetime.now(timezone.utc)
+    if state is None:
+        names = [user.name for user in request.question.assigned_users]
+    elif state.callback is not None:
+        return "Waiting for a callback"
+    else:
+        names = [user.name for user, giver in turns(state, now).items() if not state.vote_of(giver or user)]
+    votes = progress(state, now) if state else None
+    needed = votes.required_approvals - votes.approvals if votes else 1
+    joiner = "and" if needed >= len(names) else "or"
+    if len(names) > _MAX_NAMES:
+        names[_MAX_NAMES - 1 :] = [f"{len(names) - _MAX_NAMES + 1} others"]
+    who = f"{', '.join(names[:-1])} {joiner} {names[-1]}" if names[1:] else "".join(names) or "an answer"
+    count = (
+        f", {votes.approvals} of {votes.required_approvals}" if votes and votes.required_approvals > 1 else ""
+    )
+    return f"Waiting for {who}{count}"
+
+
+def why_closed(request: OpenRequest) -> str:
+    """Explain why a request ended without an answer."""
+    if withdrawn := withdrawal.withrender_template(request):
+        return withdrawn
+    outcome = outcomes_of([request]).get(request.record.ti_id)
+    if outcome is None:
+        return over(request)
+    if outcome["outcome"] == "timed_out":
+        return "This request timed out without an answer."
+    reason = "timed out" if outcome.get("timedout") else "is no longer open"
+    return f"This request {reason}. Outcome: {task_result(request, outcome)}."
+
+
+def task_result(request: OpenRequest, outcome: Outcome | None) -> str:
+    """Describe what the task did after the answer, or return an empty string if that is unknown."""
+    record = request.record
+    failed = record.state in ("failed", "up_for_retry")
+    if request.status is RequestStatus.NOT_ASKED and not failed:
+        # If there are kwargs, another provider's task is resuming with its answer.
+        return "the task was later cleared or retried" if record.next_kwargs is None else ""
+    attempt = f"attempt {record.try_number}" if record.try_number > 1 else "the task"
+    if outcome is not None:
+        result = str(outcome["outcome"]).replace("_", " ")
+        result += f" in {attempt}" if record.try_number > 1 else ""
+        return f"{result}, then the task failed" if failed and not outcome.get("code") else result
+    if failed and record.task_id in approval_keys.of_dag(record.dag_id, record.dag_version_id):
+        return f"{attempt} failed before processing the answer"
+    return ""
