@@ -121,6 +121,15 @@ class Browser:
         """Show the next pages as in a time zone, by its IANA name."""
         self._devtools("Emulation.setTimezoneOverride", {"timezoneId": zone})
 
+    def use_language(self, tag: str) -> None:
+        """Send a language tag such as ``de-DE`` in Accept-Language."""
+        agent = self.run("return navigator.userAgent")
+        self._devtools("Emulation.setUserAgentOverride", {"userAgent": agent, "acceptLanguage": tag})
+
+    def reload(self) -> None:
+        """Reload the page."""
+        self._call("POST", f"{self._session}/refresh")
+
     def picture(self) -> str:
         """Return a picture of the page as base64."""
         return str(self._devtools("Page.captureScreenshot", {"format": "png"})["data"])
@@ -155,7 +164,7 @@ class Browser:
 
     def text(self) -> str:
         """Return what a person can read on the page."""
-        return str(self.run("return document.body.innerText"))
+        return str(self.run("return document.body?.innerText ?? ''"))
 
     def until(self, what: str, probe: Callable[[], T | None], timeout: float = 60.0) -> T:
         """Wait until a probe finds something, and return that.

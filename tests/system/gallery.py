@@ -12,7 +12,8 @@ import sys
 import tempfile
 import threading
 import time
-from datetime import timedelta
+from datetime import date, timedelta
+from decimal import Decimal
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
@@ -21,9 +22,12 @@ import uvicorn
 from dev import rows
 from dev.processes import free_port
 
+from airflow_handoff._request.arguments import form_fields
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import FormField, Question, Respondent, Vote
+from airflow_handoff.hitl.text import of_value
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys
+from airflow_handoff.operators.corrections import correction_params
 from tests.system.keys import LINK_KEY
 from tests.system.pages import EVIL
 from tests.unit.server import conftest
@@ -92,6 +96,7 @@ def scenes() -> tuple[str, str]:
         started = {"triggering_user_name": who, "start_date": rows.utcnow() - HOURS, "conf": conf}
         rows.change_run(dag_id, RUN, **started)
     votes()
+    invoice()
     scripts()
     ask("invoice", "Pay invoice 4711 of Example Ltd.?", body="120.50 EUR, due on Friday.", age=600)
     # It has only just begun to wait, for as long as the test needs.
@@ -109,6 +114,36 @@ def scenes() -> tuple[str, str]:
     for dag_id in ("quarterly_report", "yearly_report"):
         ask("publish", dag_id=dag_id, age=7300, **report)
     return ask("publish_abroad", age=7200, **report)
+
+
+def invoice() -> None:
+    """An invoice that one approver has corrected, and a request in Arabic with a long value."""
+    lines = [
+        {"description": "Standing desk", "quantity": 2, "unit_price": Decimal("1250.50")},
+        {"description": "Desk lamp", "quantity": 4, "unit_price": Decimal("39.90")},
+    ]
+    iban = "DE89370400440532013000"
+    result = {"total": Decimal("2660.60"), "cost_center": "North", "IBAN": iban, "pay_on": date(2027, 1, 15)}
+    vote = Vote(
+        respondent=ALICE,
+        chosen_options=("Approve",),
+        responded_at=rows.utcnow(),
+        comment="Shipping is free under our contract.",
+        changed={"total": ("2710.60", "2660.60")},
+    )
+    ask(
+        *("supplier", "Pay invoice 2027-018 from Holm & Sons"),
+        form=form_fields(correction_params({**result, "line_items": lines}, True)),
+        votes=(vote,),
+        policy=Rules(required_approvals=2, first=(ADA, ALICE)),
+        assigned_users=(ADA, ALICE),
+        deadline=rows.utcnow() + timedelta(days=3),
+    )
+    ask(
+        "arabic",
+        "هل توافق على دفع 1200 EUR للمورد؟",
+        body=of_value({"beneficiary_account": iban, "amount": 1200}),
+    )
 
 
 def votes() -> None:

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 from dev.stack import ROOT
 
-from tests.system.browser import DOWN, ENTER, SPACE, Browser
+from tests.system.browser import DOWN, ENTER, SPACE, TAB, Browser
 from tests.system.languages import available, run
 from tests.system.pages import EVIL, faults, keep, walk
 
@@ -102,44 +102,60 @@ def test_every_page_is_fit_to_be_seen(gallery: dict[str, Any], browser: Browser,
 
     answer, url = gallery["answer"], gallery["url"]
     look("form", f"{answer}publish", "Publish the quarterly report?")
-    look("held", f"{answer}just_parked", "is held for about")
-    look("long", f"{answer}role", "Choose one or several")
-    look("votes", f"{answer}vault", "1 of 2: Alice approved")
-    look("not-for-me", f"{answer}others", "only Alice may")
+    look("invoice", f"{answer}supplier", "Unit price")
+    look("right-to-left", f"{answer}arabic", "EUR")
+    assert browser.run("return getComputedStyle(document.querySelector('h1')).direction") == "rtl"
+    look("held", f"{answer}just_parked", "may take up to")
+    look("long", f"{answer}role", "Select one or more")
+    look("votes", f"{answer}vault", "Waiting for Ada Lovelace or Bob, 1 of 2, due in 5 hours")
+    look("not-for-me", f"{answer}others", "assigned to Alice")
     look("failed", f"{answer}failed", "no longer open")
-    look("link", gallery["link"], "Link of Ada Lovelace")
+    look("link", gallery["link"], "Link for Ada Lovelace")
     press(browser, "Publish", **{"field-0": "Third quarter", "field-2": "0", "comment": "Looks good"})
     look("refused", shown="Copies: 0 is less than the minimum of 1")
-    look("no-link", f"{url}/handoff/link?token=x", "not complete")
+    look("no-link", f"{url}/handoff/link?token=x", "incomplete")
     assert browser.url == f"{url}/handoff/link", "not even a token that is none stays in the address bar"
     look("inbox", f"{url}/handoff/inbox?view=all&dag=monthly&order=deadline", "Open the vault?")
-    look("asked", f"{url}/handoff/inbox?view=asked", "waits for Ada Lovelace")
+    browser.resize(360, 640)
+    assert browser.run("return document.querySelector('.list').rows[4].getBoundingClientRect().bottom") <= 640
+    look("asked", f"{url}/handoff/inbox?view=asked", "Waiting for Ada Lovelace")
     browser.open(gallery["yearly"])
     browser.run("for (const one of document.querySelectorAll('details')) one.open = true")
-    look("all-open", shown="If you withdraw what it asks")
-    look("inbox-empty", f"{url}/handoff/inbox?text=nothing", "Nothing fits these filters")
+    look("all-open", shown="fails its task")
+    look("inbox-empty", f"{url}/handoff/inbox?text=nothing", "No requests match")
     browser.open(f"{url}/handoff/inbox?view=all&dag=monthly&per_page=50")
     number = browser.run("""
       const boxes = [...document.querySelectorAll('input[name=request]:enabled')].filter(
         e => !e.closest('tr').innerText.includes('just_parked'));
       for (const box of boxes) box.click();
       return boxes.length""")
-    press(browser, f"Send to {number} ticked", option="Approve")
+    look("selected", shown="Review individually")
+    press(browser, f"Apply to {number} selected", option="Approve")
     look("batch", shown="answered with Approve.")
-    look("answered", f"{answer}vault", "Answered")
+    look("answered", f"{answer}vault", "Approved by")
     look("history", f"{url}/handoff/history", "Open the vault?")
     assert not found, json.dumps(found, indent=1)
+
+
+def test_link_page_survives_a_reload(gallery: dict[str, Any], browser: Browser) -> None:
+    """The token is not in the URL, but the tab remembers it."""
+    browser.open(gallery["link"])
+    browser.until("the clean URL", lambda: "token" not in browser.url)
+    browser.reload()
+    browser.until("the request", lambda: "Publish the quarterly report?" in browser.text())
+    assert "token" not in browser.url
 
 
 def test_times_are_those_of_the_reader(gallery: dict[str, Any], browser: Browser) -> None:
     """A deadline, and a field with a time: shown, and read back, as a clock in Tokyo says it."""
     browser.open(gallery["yearly"])
-    assert browser.run("return document.querySelector('.facts time').innerText").endswith("(Asia/Tokyo)")
+    assert browser.run("return document.querySelector('.facts time').innerText").endswith("JST")
     assert browser.run("return document.querySelector('[name=field-4]').value") == "2026-07-02T19:00"
     office = '"Office 3"'
     press(browser, "Hold back", **{"field-2": "7", "field-7": office})
-    browser.until("the thanks", lambda: "Your answer was taken" in browser.text())
-    assert "2026-07-02T19:00:00+09:00" in browser.text()
+    browser.until("the thanks", lambda: "Answer saved" in browser.text())
+    assert "Jul 2, 2026, 7:00 PM JST" in " ".join(browser.text().split())
+    assert "Embargo until:" not in browser.text(), "an untouched time is not a correction"
 
 
 def test_keys_alone_answer_without_any_script(gallery: dict[str, Any], browser: Browser) -> None:
@@ -157,7 +173,15 @@ def test_keys_alone_answer_without_any_script(gallery: dict[str, Any], browser: 
         browser.press(*"By keys")
         walk(browser, "button[name=option][value=Publish]")
         browser.press(ENTER)
-        browser.until("the thanks", lambda: "Your answer was taken" in browser.text())
+        browser.until("the thanks", lambda: "Answer saved" in browser.text())
+        browser.open(f"{gallery['answer']}supplier")
+        walk(browser, "button[name=add]")
+        browser.press(ENTER)
+        browser.until("the new row", lambda: browser.run("return document.activeElement.matches('tr')"))
+        browser.press(TAB, *"Cable", TAB, "2", TAB, *"4.5")
+        walk(browser, "button[value=Approve]")
+        browser.press(ENTER)
+        browser.until("the correction", lambda: "Cable, Quantity: 2, Unit price: 4.50" in browser.text())
         browser.open(f"{gallery['url']}/handoff/inbox?view=all&dag=monthly")
         walk(browser, "input[name=request]")
         browser.press(SPACE)
@@ -183,7 +207,7 @@ def test_scripts_are_inert_on_every_page_without_the_policy(gallery: dict[str, A
         # Subject, body, who may answer, the vote with its name and comment, the field, an option.
         inert(gallery["evil"], 8)
         press(alone, "Approve", comment=EVIL)
-        alone.until("the thanks", lambda: "Your answer was taken" in alone.text())
+        alone.until("the thanks", lambda: "Answer saved" in alone.text())
         # What was answered, with its comment and the field's value.
         inert(gallery["evil"], 5)
         inert(f"{gallery['url']}/handoff/history", 1)

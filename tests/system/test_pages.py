@@ -98,7 +98,7 @@ def test_a_stale_tab_of_airflows_page_answers_nothing(run: Any, browser: Browser
     run.stack.until("the refusal", refused)
     assert not run.hitl()[0]["chosen_options"], "the request stays open"
     browser.open(page)
-    browser.until("the reason", lambda: "This request has been asked again since" in browser.text())
+    browser.until("the reason", lambda: "was asked again" in browser.text())
     browser.switch(new)
     press(browser, "a")
     browser.until("the answer", lambda: run.hitl()[0]["chosen_options"] == ["a"])
@@ -124,9 +124,9 @@ def test_our_pages_lead_from_one_to_the_other(runs: list[Any], browser: Browser)
     assert browser.url == page_of(listed, "approve")
     browser.open(f"{stack.url}/handoff/inbox?run_id={quote(listed.run_id)}")
     browser.run("document.querySelector('table.list a').click()")
-    browser.until("the answer page", lambda: "Who may answer" in browser.text())
+    browser.until("the answer page", lambda: "Assignees" in browser.text())
     browser.run("document.querySelector('button[name=option][value=Approve]').click()")
-    browser.until("the thanks", lambda: "Your answer was taken" in browser.text())
+    browser.until("the thanks", lambda: "Answer saved" in browser.text())
     browser.open(f"{stack.url}/handoff/history?run_id={quote(listed.run_id)}")
     assert "Pay invoice 1?" in browser.text()
     assert browser.run("return [...document.styleSheets].length") > 0, "the style was found"
@@ -137,7 +137,7 @@ def test_our_pages_lead_from_one_to_the_other(runs: list[Any], browser: Browser)
     token = link.partition("token=")[2]
     browser.until("the strip", lambda: token not in browser.url)
     browser.run("document.querySelector('button[name=option][value=Reject]').click()")
-    browser.until("the thanks", lambda: "Your answer was taken" in browser.text())
+    browser.until("the thanks", lambda: "Answer saved" in browser.text())
     assert [run.wait_run() for run in runs] == ["success"] * 2
     assert linked.hitl()[0]["chosen_options"] == ["Reject"]
     assert token not in (stack.home / "api-server.log").read_text(errors="replace")
@@ -189,7 +189,7 @@ def test_a_mail_a_webhook_and_chats_bring_links_that_work(stack: Stack) -> None:
     (posted,) = (json.loads(chat["body"]) for chat in chats)
     assert posted["channel"] == "U1"
     buttons = [button["text"]["text"] for button in posted["blocks"][-1]["elements"]]
-    assert buttons == ["Approve", "Reject", "Read and answer"]
+    assert buttons == ["Approve", "Reject", "Review request"]
     (pushed,) = (json.loads(push["body"]) for push in pushes)
     assert pushed["title"] == "Ship order 12?"
     content = json.loads(call["body"])
@@ -207,7 +207,7 @@ def test_a_mail_a_webhook_and_chats_bring_links_that_work(stack: Stack) -> None:
         trust_env=False,
         timeout=90,
     )
-    assert "Your answer was taken" in sent.text, sent.text
+    assert "Answer saved" in sent.text, sent.text
     assert stack.wait_run("pages_notified", run_id) == "success"
     (row,) = stack.hitl("pages_notified", run_id)
     assert row["responded_by_user"]["name"] == "Mona"

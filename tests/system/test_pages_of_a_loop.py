@@ -48,7 +48,7 @@ def test_a_draft_is_revised_until_it_is_accepted(run: Any, browser: Browser) -> 
           document.querySelector('textarea').value = 'shorter';
           document.querySelector(`button[name=option][value=${arguments[0]}]`).click()"""
         browser.run(answer, option)
-        browser.until("the thanks", lambda: "Your answer was taken" in browser.text())
+        browser.until("the thanks", lambda: "Answer saved" in browser.text())
     assert run.wait_run() == "success"
     noted = ["For *Mona*", "revise.review: Revise by admin", "revise.review: Accept by admin"]
     assert run.stack.run(run.dag_id, run.run_id)["note"].split("\n\n") == noted

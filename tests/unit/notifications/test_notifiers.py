@@ -23,7 +23,7 @@ from tests.rules.play import aged, parked_with
 from tests.unit.notifications.receivers import mail_server, web_server
 
 from airflow_handoff.hitl.policy import EscalationStep
-from airflow_handoff.hitl.question import Question, Respondent
+from airflow_handoff.hitl.question import FormField, Question, Respondent
 from airflow_handoff.hitl.revocations import people_of
 from airflow_handoff.hitl.signature import is_genuine
 from airflow_handoff.hitl.state import WITHDRAWN, RequestState
@@ -55,6 +55,7 @@ def context(*people: Respondent, **asked: Any) -> Any:
         body=asked.pop("body", "To *Example*"),
         options=("Approve", "Reject"),
         assigned_users=people,
+        form=asked.pop("form", {}),
     )
     state = RequestState(
         approval_key="pay",
@@ -144,7 +145,7 @@ def test_case_links_end_with_their_person_who_is_told_no_more(monkeypatch: pytes
 
 def test_a_task_that_asks_nobody_is_told() -> None:
     """The standard provider's operators have no such request."""
-    with pytest.raises(NothingAsked, match="'other' asks nobody"):
+    with pytest.raises(NothingAsked, match="'other' has no request"):
         letters({"task": SimpleNamespace(task_id="other"), "ti": None})  # type: ignore[typeddict-item]
 
 
@@ -166,7 +167,7 @@ def test_one_who_cannot_be_reached_keeps_nobody_else_waiting() -> None:
         addresses={"Ada": "A", "Bob": "B"}, subject="No {{ params.number }}: {{ handoff.subject }}"
     )
     told.sent = []
-    with pytest.raises(NotSent, match=r"1 of 2 could not be told: Ada \(ConnectionError\)") as failed:
+    with pytest.raises(NotSent, match=r"1 of 2 .* Ada \(ConnectionError\)") as failed:
         told(context(ADA, BOB))
     assert "token" not in str(failed.value)
     ((letter, subject),) = told.sent
@@ -239,7 +240,7 @@ def test_a_slack_message_has_a_button_for_each_link(monkeypatch: pytest.MonkeyPa
     assert (channel["channel"], bob["channel"]) == ("#all", "U1")
     assert bob["text"] == "&lt;!channel&gt; &amp; more"
     buttons = bob["blocks"][-1]["elements"]
-    assert [button["text"]["text"] for button in buttons] == ["Approve", "Reject", "Read and answer"]
+    assert [button["text"]["text"] for button in buttons] == ["Approve", "Reject", "Review request"]
     assert [claim_of(button["url"]).option for button in buttons] == ["Approve", "Reject", None]
     (button,) = channel["blocks"][-1]["elements"]
     assert "token" not in button["url"]
@@ -264,7 +265,7 @@ def test_an_apprise_message_goes_to_the_tag_of_its_person(monkeypatch: pytest.Mo
 
 
 @pytest.mark.parametrize(
-    ("tag", "said"), [("bobs-phne", "it has bobs-phone"), ("bobs-phone", "took no message")]
+    ("tag", "said"), [("bobs-phne", "it has bobs-phone"), ("bobs-phone", "Delivery failed")]
 )
 def test_an_apprise_message_that_nobody_took_is_told(
     monkeypatch: pytest.MonkeyPatch, tag: str, said: str
@@ -308,19 +309,19 @@ def test_case_apprise_widens(apprised: Callable[..., list[str]]) -> None:
     assert apprised("bob", *tags) == ["bob", "bob+team"]
     assert apprised("bob", *tags, signed=False) == ["always", "bob", "bob+team"], "the page's address may"
     for crowd in ("all", "always", "bob,ada", "bob ada", "bob;ada", "bob/ada", "bob|ada"):
-        with pytest.raises(NotSent, match="is not one person's address"):
+        with pytest.raises(NotSent, match="is not a personal address"):
             apprised(crowd, *tags)
-    with pytest.raises(NotSent, match="'bob' also reaches ada: a link that answers without a login"):
+    with pytest.raises(NotSent, match="'bob' also reaches ada"):
         apprised("bob", "bob,ada", addresses={"ada": "ada"})
 
 
 @pytest.mark.parametrize(
     ("place", "more", "said"),
     [
-        ("b@example.org, a@example.org", {}, "not one person's address"),
-        ("team: a@example.org, b@example.org;", {}, "not one person's address"),
+        ("b@example.org, a@example.org", {}, "not a personal address"),
+        ("team: a@example.org, b@example.org;", {}, "not a personal address"),
         ("Team <Team@example.org>", {"addresses": {"ada": "team@example.org"}}, "also reaches ada"),
-        ("team@example.org", {"shared": ["team@example.org"]}, "not one person's address"),
+        ("team@example.org", {"shared": ["team@example.org"]}, "not a personal address"),
     ],
 )
 def test_case_apprise_widens_by_mail(
@@ -350,7 +351,7 @@ def test_case_apprise_widens_in_slack(monkeypatch: pytest.MonkeyPatch) -> None:
         RequestSlackMessage(addresses={"bob": place})(context(BOB))
     assert len(sent) == 4
     for place in ("C024BE91L", "G012AC86C", "#all", "bob"):
-        with pytest.raises(NotSent, match="not one person's address"):
+        with pytest.raises(NotSent, match="not a personal address"):
             RequestSlackMessage(addresses={"bob": place})(context(BOB))
         RequestSlackMessage(addresses={"bob": place}, signed=False)(context(BOB))
     assert len(sent) == 8
@@ -527,7 +528,7 @@ def test_case_mails_say_what_happened(monkeypatch: pytest.MonkeyPatch) -> None:
         assert "/prod/dags/d/runs/" in html
         assert "a-secret" not in text + html
     assert "4711" in asked.get_body(("plain",)).get_content()
-    assert "mira says: &lt;b&gt;Fine." in html
+    assert "mira commented: &lt;b&gt;Fine." in html
     assert "zoe [EU] says: Ordered twice" in sent[-6].get_body(("plain",)).get_content()
 
 
@@ -616,3 +617,28 @@ def test_case_webhook_connection_uri_has_headers(monkeypatch: pytest.MonkeyPatch
     (message,) = caught
     assert (message["path"], message["headers"].get("x")) == ("/a/b", "1")
     assert "timeout" not in message["headers"]
+
+
+def test_email_names_logical_date_run_deadline_and_values(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Secrets are masked, and a shared address gets no form values."""
+    from airflow_handoff.notifications import smtp
+
+    sent: list[Any] = []
+    monkeypatch.setattr(smtp.mail, "send", lambda conn_id, message, sender: sent.append(message))
+    form = {
+        n: FormField(n, {}, None, True, v) for n, v in {"amount": 1234567.8, "api_key": "hunter2"}.items()
+    }
+    asked = context(ADA, form=form, deadline=NOW + timedelta(days=3))
+    asked["dag"] = DAG("d", dagrun_timeout=timedelta(hours=1))
+    day = datetime(2025, 3, 4, tzinfo=timezone.utc)
+    asked["dag_run"] = SimpleNamespace(run_type="backfill", logical_date=day, start_date=NOW)
+    smtp.RequestMail(shared="team@example.org")(asked)
+    assert all("2025-03-04" in message["Subject"] for message in sent)
+    for part in ("plain", "html"):
+        shared, personal = (message.get_body((part,)).get_content() for message in sent)
+        assert "2026-01-01 13:00" in personal
+        assert ("1,234,567.8" in personal, "1,234,567.8" in shared, "hunter2" in personal) == (
+            True,
+            False,
+            False,
+        )

@@ -161,7 +161,8 @@ async def test_one_request_is_handed_over(api, dag_id):
     assert json.loads(line.extra)["detail"] == "bob for alice, reassigned by alice"
     path = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=gate"
     shown = (await api.call("GET", path, user="bob", cookie=True)).text
-    assert "bob for alice, reassigned by alice: He has ordered it" in shown
+    assert "from alice to bob" in shown
+    assert "He has ordered it" in shown
     # A delegation that begins or ends later takes nothing of it.
     await delegate(api, "alice", to="admin")
     assert (await api.patch(dag_id, "other", ["Approve"], user="bob")).status_code == 403
@@ -208,11 +209,11 @@ async def test_case_nobody_is_left(api, dag_id):
     found = {one["check"]: one["subject"] for one in health if one["subject"].startswith(dag_id)}
     assert found == {"nobody-left": f"{dag_id}/run/gate", "nobody-told": f"{dag_id}/run/untold"}
     listed = await api.call("GET", f"/handoff/inbox?view=all&dag={dag_id}", user="alice", cookie=True)
-    assert listed.text.count("nobody is left to answer") == 1
-    assert listed.text.count("nobody could be told") == 1
+    assert listed.text.count("No active assignee") == 1
+    assert listed.text.count("No one was notified") == 1
     path = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=gate"
     shown = (await api.call("GET", path, user="alice", cookie=True)).text
-    assert "Nobody is left to answer." in shown
+    assert "No active assignee" in shown
     assert '<option value="carol">carol</option>' in shown
     assert (await hand_over(api, dag_id, "viewer", to="bob", **{"from": "carol"})).status_code == 403
     assert (await hand_over(api, dag_id, "alice", to="bob")).status_code == 403, (

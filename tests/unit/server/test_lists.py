@@ -120,7 +120,7 @@ async def test_a_batch_tells_refusals_first(api: Api, dag_id: str) -> None:
     ask(dag_id, "not ticked")
     path = f"/handoff/inbox?dag={dag_id}"
     page = await api.call("GET", path, cookie=True)
-    boxes = dict(re.findall(r'name="request" value="([^"]+)" aria-label="Tick ([^"]+)"', page.text))
+    boxes = dict(re.findall(r'name="request" value="([^"]+)" aria-label="Select ([^"]+)"', page.text))
     assert len(boxes) == 6
     rows.ask_again(dag_id, "run", "stale", rows.question("another", form={}))
     rows.change_task(dag_id, "run", "broken", next_kwargs={"handoff": {"version": 1}})
@@ -176,9 +176,10 @@ async def test_case_batch_with_forms(api: Api, dag_id: str) -> None:
     ask(dag_id, "long", body="It is a long story. " * 20, age=30)
     path = f"/handoff/inbox?dag={dag_id}"
     page = await api.call("GET", path, cookie=True)
-    assert "Item EUR · Chairs 420" in page.text
-    assert re.findall(r'</a> <span class="count">((?:has|needs) [^<]*)</span>', page.text) == [
-        *("has a form", "has a form", "needs a comment of its own", "has more to read"),
+    assert "Table (1 row)" in page.text
+    assert "<td>Chairs</td>" in page.text
+    assert re.findall(r"Review individually: ([^<]*)", page.text) == [
+        *("has a form", "has a form", "requires a comment", "has a long description"),
     ]
     ticked = re.findall(r'name="request" value="([^"]+)"', page.text)
     for option, left_out, taken in (
@@ -195,8 +196,8 @@ async def test_case_batch_with_forms(api: Api, dag_id: str) -> None:
     seen, there = [], html.unescape(found[0][0])
     for _ in range(4):
         page = await api.call("GET", there.partition(ROOT_PATH)[2], cookie=True)
-        seen += re.findall("<h1>([^<]*)</h1>", page.text)
-        form = re.search(r'<form class="card" method="post" action="([^"]*)"', page.text)
+        seen += re.findall("<h1[^>]*>([^<]*)</h1>", page.text)
+        form = re.search(r'<form id="answer" method="post" action="([^"]*)"', page.text)
         assert form is not None
         values = {**form_of(page), "option": "Approve", "comment": "Read", "field-0": "1"}
         sent = await send(api, html.unescape(form[1]).partition(ROOT_PATH)[2], values)
@@ -205,7 +206,7 @@ async def test_case_batch_with_forms(api: Api, dag_id: str) -> None:
         ).headers["location"]
     assert seen == ["price", "corrected by two", "reason", "long"]
     end = await api.call("GET", there.partition(ROOT_PATH)[2], cookie=True)
-    assert "That was the end of this list." in end.text
+    assert "You approved “long”" in end.text
 
 
 async def test_a_batch_tells_a_voter_what_they_have_said(api: Api, dag_id: str) -> None:
@@ -215,7 +216,7 @@ async def test_a_batch_tells_a_voter_what_they_have_said(api: Api, dag_id: str) 
     page = await api.call("GET", path, user="alice", cookie=True)
     ticked = re.findall(r'name="request" value="([^"]+)"', page.text)
     sent = await batch(api, path, page, "Approve", ticked, user="alice")
-    assert "1 answered with Approve.</strong> 1 of them is a vote of several." in sent.text
+    assert "1 answered with Approve.</strong> 1 counted" in sent.text
     rows.count(dag_id, "run", "both")
     again = await batch(api, path, page, "Approve", ticked, user="alice")
     assert re.search(r"both \([^)]*\): You approved at \d\d:\d\d UTC; one more is needed\.", again.text)
@@ -229,7 +230,9 @@ async def test_what_the_reader_may_not_answer_cannot_be_ticked(api: Api, dag_id:
     ask(dag_id, "not by alice", policy=Rules(excluded=(out,)))
     path = f"/handoff/inbox?{urlencode({'dag': dag_id, 'view': 'all'})}"
     page = (await api.call("GET", path, user="alice", cookie=True)).text
-    found = re.findall(r'<td class="box"([^>]*)><input[^>]*aria-label="Tick ([^"]+)"([^>]*)>(.*?)</td>', page)
+    found = re.findall(
+        r'<td class="box"([^>]*)><input[^>]*aria-label="Select ([^"]+)"([^>]*)>(.*?)</td>', page
+    )
     boxes = {name: (title, more, text) for title, name, more, text in found}
     assert boxes["for alice"] == ("", "", "")
     reasons = {
@@ -274,7 +277,7 @@ async def test_the_history_tells_who_answered(api: Api, dag_id: str) -> None:
     (later,) = re.findall(r'rel="next" href="\?([^"]*)"', first.text)
     assert await subjects(api, dag_id, where="history", **dict(parse_qsl(html.unescape(later)))) == ["second"]
     shown = await api.call("GET", f"/handoff/history?dag={dag_id}", cookie=True)
-    assert 'data-label="By">admin</td>' in shown.text
+    assert "Approved by admin" in shown.text
 
 
 async def test_who_has_started_a_run_sees_where_its_requests_stand(api: Api, dag_id: str) -> None:
@@ -303,8 +306,8 @@ async def test_who_has_started_a_run_sees_where_its_requests_stand(api: Api, dag
     assert (await api.patch(dag_id, "answered", ["Approve"], user="alice")).status_code == 200
     assert await subjects(api, dag_id, "alice", view="asked") == []
     listed = await api.call("GET", f"/handoff/inbox?view=asked&dag={dag_id}", user="bob", cookie=True)
-    assert re.findall(r'stands">([^<]*?) *<', listed.text) == [
-        *("waits for alice", "waits for bob (1 of 2: alice approved. Needs one more.)", "alice: Approve"),
+    assert re.findall(r'"status \w+">([^<]*)', listed.text) == [
+        *("Waiting for alice", "Waiting for bob, 1 of 2", "Approved by alice"),
     ]
     path = f"/handoff/answer?{urlencode({'dag_id': dag_id, 'run_id': 'run', 'task_id': 'open'})}"
     for name, ended in (("open", "scheduled" if HAS_AWAITING_INPUT else "failed"), ("voted", "failed")):
@@ -334,9 +337,9 @@ async def test_a_page_tells_every_answer_to_its_task(api: Api, dag_id: str) -> N
     rows.change_task(dag_id, "run", "vote", state="success", next_kwargs=None)
     query = urlencode({"dag_id": dag_id, "run_id": "run", "task_id": "vote"})
     page = (await api.call("GET", f"/handoff/answer?{query}", cookie=True)).text
-    assert "<strong>bob</strong> chose <strong>Approve</strong>" in page
-    trail = page[page.index("All answers to this task") :]
-    assert re.findall(r"<li><strong>(\w+)</strong>: Approve", trail) == ["alice", "bob"]
+    assert "Approved by bob" in page
+    trail = page[page.index("Timeline") :]
+    assert re.findall(r"(\w+)</strong> approved", trail) == ["alice", "bob"]
     assert "Fine by me" in trail
 
 
@@ -377,20 +380,20 @@ async def test_case_answers_outlive_their_process_in_the_history(
     counted = {"outcome": "approved", "code": None, "try_number": 2, "answer": answer}
     rows.add_xcom(dag_id, "tried again", "handoff", counted)
     shown = (await api.call("GET", f"/handoff/history?dag={dag_id}", cookie=True)).text
-    cell = r'data-label="Answer">Approve(?: <span class="soft">([^<]*)</span>)?</td>'
+    cell = r'Approved by admin</p>\s*(?:<p class="help">([^<]*)</p>)?'
     told = re.findall(rf'answer\?[^"]*">([^<]*)</a>.*?{cell}', shown, re.DOTALL)
-    assert {html.unescape(name): text for name, text in told} == {
-        "died": "the task failed before it went on",
+    assert {html.unescape(name): text.lower() for name, text in told} == {
+        "died": "the task failed before processing the answer",
         "rejected": "rejected",
         "died later": "approved, then the task failed",
-        "cleared": "the task was cleared since, or is tried again",
+        "cleared": "the task was later cleared or retried",
         "tried again": "approved in attempt 2",
         "elsewhere": "approved in attempt 2",
         "goes on": "",
         "another operator's": "",
     }
-    assert "What followed: the task failed before it went on." in await page_of(api, dag_id, "died")
-    assert "by airflow · counted in attempt 2" in await page_of(api, dag_id, "tried again")
+    assert "failed before processing" in await page_of(api, dag_id, "died")
+    assert "counted in attempt 2" in await page_of(api, dag_id, "tried again")
 
 
 async def test_case_quorum_on_one_thing_in_the_history(api: Api, dag_id: str) -> None:
@@ -400,10 +403,10 @@ async def test_case_quorum_on_one_thing_in_the_history(api: Api, dag_id: str) ->
     for user, data in (("bob", {}), ("alice", {"amount": 300})):
         assert (await api.approve(dag_id, "pay", user=user, data=data)).status_code == 200
         rows.count(dag_id, "run", "pay")
-    found = r"<li><strong>(\w+)</strong>: Approve .*?by approve(?: · ([^<]*))?</span>"
+    found = r"(?s)(\w+)</strong> approved.*?via approve(?: · attempt 1)?(?: · ([^<]*))?</p>"
     page = await page_of(api, dag_id, "pay")
-    trail = page[page.index("All answers to this task") :]
-    assert re.findall(found, trail) == [("bob", "asked again after a correction"), ("alice", "")]
+    trail = page[page.index("Timeline") :]
+    assert re.findall(found, trail) == [("bob", "asked again after a change"), ("alice", "")]
     rows.clear_task(dag_id, "run", "pay")
     rows.ask_again(dag_id, "run", "pay", rows.question("Pay?"))
     again = re.findall(found, await page_of(api, dag_id, "pay"))

@@ -13,7 +13,7 @@ from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.hitl import links
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.server.middleware import worker_calls
-from airflow_handoff.server.pages import lists
+from airflow_handoff.server.pages import batch
 from airflow_handoff.server.services.request import OpenRequest, Place
 
 pytestmark = pytest.mark.asyncio
@@ -77,7 +77,7 @@ async def test_the_pages_tell_the_passes_apart(api, dag_id):
             assert page.status_code == 200, page.text
             assert record.ti_id in page.text
         assert ("· iteration" in page.text) is (f"· iteration {record.iteration}" in page.text) is HAS_REGIONS
-        place, _ = lists.unpack(lists.pack(OpenRequest.of(record)))
+        place, _ = batch.unpack(batch.pack(OpenRequest.of(record)))
         assert place == Place(*record.coordinates)
 
 

@@ -101,8 +101,9 @@ async def test_a_page_is_answered_by_its_form_without_a_script(api: Api, dag_id:
     assert sent.status_code == 303, sent.text
     assert answered(dag_id) == ("admin", ["Approve"], {"n": 7, "comment": "Fine"})
     after = await api.call("GET", sent.headers["location"].removeprefix(ROOT_PATH), cookie=True)
-    assert "Your answer was taken" in after.text
-    assert "<strong>admin</strong> chose <strong>Approve</strong>" in after.text
+    assert "Answer saved" in after.text
+    assert "Approved by admin" in after.text
+    assert "You approved “Buy it?”" in after.text
     assert "<form" not in after.text
     late = await send(api, address(dag_id), values, user="alice")
     assert late.status_code in (403, 409)
@@ -122,8 +123,8 @@ async def test_a_refusal_stands_beside_its_field_and_keeps_what_was_typed(api: A
     values = {**form_of(page), "option": "Approve", "field-0": "1", "field-1": "", "comment": "not lost"}
     sent = await send(api, address(dag_id), values)
     assert sent.status_code == 400
-    assert re.search(r'id="field-0-wrong"><li>1 is less than the minimum of 3', sent.text)
-    assert re.search(r'id="field-1-wrong"><li>This is required', sent.text)
+    assert re.search(r'id="field-0-notes">\s*<p class="error">1 is less than the minimum of 3', sent.text)
+    assert re.search(r'id="field-1-notes">\s*<p class="error">[^<]*required', sent.text)
     assert 'aria-invalid="true"' in sent.text
     assert 'value="1"' in sent.text
     assert "not lost</textarea>" in sent.text
@@ -139,13 +140,13 @@ async def test_case_stale_tab_on_our_page(api: Api, dag_id: str) -> None:
     old = form_of(await api.call("GET", address(dag_id), cookie=True))
     rows.clear_task(dag_id, "run", "ask")
     closed = await api.call("GET", address(dag_id), cookie=True)
-    assert "has to ask again" in closed.text
+    assert "will ask again" in closed.text
     sent = await send(api, address(dag_id), {**old, "option": "Approve"})
     assert sent.status_code == 409, "case answer-after-clear"
     rows.ask_again(dag_id, "run", "ask", rows.question("Buy two?"))
     sent = await send(api, address(dag_id), {**old, "option": "Approve"})
     assert sent.status_code == 409
-    assert "asked again since you opened it" in sent.text
+    assert "changed after you opened it" in sent.text
     assert "Buy two?" in sent.text
     assert answered(dag_id)[1] is None
     assert (await send(api, address(dag_id), {**form_of(sent), "option": "Approve"})).status_code == 303
@@ -268,7 +269,7 @@ async def test_a_young_park_says_that_the_answer_is_held(api: Api, dag_id: str) 
     # So far ahead that the page is young however long the first one takes to come.
     rows.add_task(dag_id, "run", "ask", age=-600)
     page = await api.call("GET", address(dag_id), cookie=True)
-    told = re.search(r'data-held="(\d+)">(\d+) seconds<', page.text)
+    told = re.search(r'data-delay="(\d+)">(\d+) seconds<', page.text)
     assert told, page.text
     assert told[1] == told[2]
     assert 0 < int(told[1]) <= 601
@@ -300,7 +301,7 @@ async def test_a_link_is_answered_without_a_login_once(api: Api, dag_id: str) ->
     values = {**form_of(page), "option": "Approve", "field-0": "4"}
     sent = await send(api, "/handoff/link", values, user=None)
     assert sent.status_code == 200, sent.text
-    assert "Your answer was taken" in sent.text
+    assert "Answer saved" in sent.text
     assert answered(dag_id) == ("mona", ["Approve"], {"n": 4})
     replayed = await send(api, "/handoff/link", values, user=None)
     assert replayed.status_code == 409
@@ -328,7 +329,7 @@ async def test_ten_thousand_links_that_nobody_signed_do_nothing(api: Api, dag_id
     assert answered(dag_id)[1] is None
     assert rows.stored(dag_id, "run", "other")[1].responded_at is None
     taken = await send(api, "/handoff/link", {**form, "option": "Approve", "field-0": "4"}, user=None)
-    assert "Your answer was taken" in taken.text
+    assert "Answer saved" in taken.text
 
 
 @pytest.mark.asyncio
@@ -359,9 +360,7 @@ async def test_case_late_is_told(api: Api, dag_id: str) -> None:
     assert "expired" in await shown()
     rows.change_task(dag_id, "run", "ask", state="success", next_kwargs=None)
     rows.add_xcom(dag_id, "ask", "handoff", {"outcome": "timed_out", "try_number": 1})
-    assert (
-        "Nobody has answered this request in time, and it is not open any more: timed out." in await shown()
-    )
+    assert "timed out" in await shown()
 
 
 @pytest.mark.asyncio
@@ -486,8 +485,8 @@ async def test_case_quorum_on_one_thing_on_our_page(api: Api, dag_id: str) -> No
     rows.add_task(dag_id, "run", "ask", asked=asked, policy=Rules(required_approvals=3))
     shut = r"<button [^>]*disabled[^>]*>Approve"
     for before, amount, said in (
-        (None, "300", "alice has changed amount: 300 instead of 500."),
-        (r"You approved at \d\d:\d\d UTC; two more are needed\.", "200", "200 instead of 500."),
+        (None, "300", "alice changed Amount: 500 → 300"),
+        (r"You approved at \d\d:\d\d UTC; two more are needed\.", "200", "500 → 200"),
     ):
         page = await api.call("GET", address(dag_id), cookie=True, user="alice")
         assert bool(re.search(before or "You approved", page.text)) is bool(before)
@@ -496,7 +495,7 @@ async def test_case_quorum_on_one_thing_on_our_page(api: Api, dag_id: str) -> No
         assert (await send(api, address(dag_id), values, user="alice")).status_code == 303
         rows.count(dag_id, "run", "ask")
         page = await api.call("GET", address(dag_id), cookie=True, user="bob")
-        (top,) = re.findall(r'aria-label="Details"><p class="why">([^<]*)</p><p>A claim of 500', page.text)
+        (top,) = re.findall(r'(?s)corrections"><li>([^<]*)</li>.*A claim of 500', page.text)
         assert top.endswith(said)
         assert f'value="{amount}"' in page.text
     page = await api.call("GET", address(dag_id), cookie=True, user="alice")

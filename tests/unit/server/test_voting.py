@@ -100,15 +100,15 @@ async def test_a_page_shows_a_vote_that_is_being_counted(api, dag_id):
         for page in (voter, other):
             assert "1 of 2: alice approved. Needs one more." in page
             assert "<strong>alice</strong>: Approve" in page
-            assert ("is just being counted" in page) is not counted
-            assert ">Answered</h2>" not in page
+            assert ("is being processed" in page) is not counted
+            assert "status approved" not in page
         assert "You approved at " in voter
         assert "one more is needed. You may still change your mind." in voter
         assert 'value="Approve" disabled aria-describedby="why"' in voter
         assert 'value="Reject">' in voter
         assert 'value="Approve" class="preferred">' in other
     assert (await api.approve(dag_id, "gate", user="bob")).status_code == 200
-    assert ">Answered</h2>" in (await api.call("GET", address, user="bob", cookie=True)).text
+    assert "status approved" in (await api.call("GET", address, user="bob", cookie=True)).text
 
 
 async def test_an_excluded_person_is_told_why(api, dag_id):

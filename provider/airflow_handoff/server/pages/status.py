@@ -52,7 +52,7 @@ def status_of(request: OpenRequest) -> Status:
         return answer_status(row.chosen_options, (row.responded_by or {}).get("name"))
     if status is RequestStatus.OVER:
         return Status("closed", why_closed(request))
-    if status is RequestStatus.BUSY and (withdrawn := withdrawal.withrender_template(request)):
+    if status is RequestStatus.BUSY and (withdrawn := withdrawal.withdrawn(request)):
         return Status("closed", withdrawn)
     return Status("pending", _waiting_for(request))
 
@@ -86,7 +86,7 @@ def _waiting_for(request: OpenRequest) -> str:
 
 def why_closed(request: OpenRequest) -> str:
     """Explain why a request ended without an answer."""
-    if withdrawn := withdrawal.withrender_template(request):
+    if withdrawn := withdrawal.withdrawn(request):
         return withdrawn
     outcome = outcomes_of([request]).get(request.record.ti_id)
     if outcome is None:

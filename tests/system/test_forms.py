@@ -1,0 +1,77 @@
+"""Typed forms on a real Airflow, from the browser to the downstream task."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import pytest
+from dev.stack import Stack
+
+from tests.system.browser import Browser, press
+from tests.system.conftest import Run
+from tests.system.pages import form_of, keep, log_in, page_of
+from tests.unit.notifications.receivers import mail_server
+
+PRICE = "document.querySelector('[aria-label=\"Lines, row 1, Unit price\"]')"
+
+
+@pytest.mark.needs("chromium", "chromedriver")
+def test_invoice_is_corrected_in_german_and_approved_in_english(stack: Stack) -> None:
+    """Downstream receives the exact model, and the emails show its values."""
+    with mail_server() as (port, mails), Browser() as browser:
+        extra = json.dumps({"disable_ssl": True, "disable_tls": True})
+        mail = {"connection_id": "forms_mail", "conn_type": "smtp", "host": "127.0.0.1", "port": port}
+        stack.client().post("/api/v2/connections", json={**mail, "extra": extra}).raise_for_status()
+        run = Run(stack, "forms_invoice", stack.trigger("forms_invoice"))
+        stack.wait_settled(run.dag_id, run.run_id)
+        for user, language, zone, shown, typed in (
+            ("alice", "de-DE", "Europe/Berlin", "1.250,50", "1.199,9"),
+            ("bob", "en-US", "America/New_York", "1,199.90", None),
+        ):
+            browser.use_language(language)
+            browser.live_in(zone)
+            log_in(browser, stack, user)
+            browser.open(page_of(run, "review"))
+            browser.until("the local time", lambda zone=zone: zone in browser.text())
+            assert browser.run(f"return {PRICE}.value") == shown
+            assert "due in 4 hours" in browser.text(), "the Dag run times out first"
+            if typed:
+                browser.run(f"{PRICE}.value = arguments[0]", typed)
+            press(browser, "Approve")
+            browser.until("the confirmation", lambda: "You approved “Pay invoice" in browser.text())
+        assert run.wait_run() == "success"
+        browser.open(page_of(run, "review"))
+        keep(browser, "forms-approved")
+        assert "1,199.90" in browser.text()
+    lines = (
+        "[Line(description='Standing desk', quantity=2, unit_price=Decimal('1199.90')), "
+        "Line(description='Desk lamp', quantity=4, unit_price=Decimal('39.90'))]"
+    )
+    assert run.xcom("pay") == ["Invoice", "2027-10-31T01:30:15.250000+00:00", lines]
+    for part in ("plain", "html"):
+        request, *_, outcome = (mail.get_body((part,)).get_content() for mail in mails)
+        assert "1,250.50" in request
+        assert "Unit price: 1,250.50 → 1,199.90" in outcome
+        assert "Approved values" in outcome
+
+
+@pytest.mark.run("forms_plain")
+def test_dictionary_keeps_its_types_and_standard_form_has_choices(run: Any) -> None:
+    """Invalid and ambiguous input leaves the request pending."""
+    client = run.stack.client()
+
+    def submit(task_id: str, values: dict[str, str]) -> Any:
+        page = client.get(page_of(run, task_id), headers={"accept-language": "de-DE"})
+        return client.post(page.url, data=form_of(page) | values)
+
+    assert run.answer("review", "Approve", {"price": "about forty"}).status_code == 400
+    ambiguous = submit("review", {"option": "Approve", "field-3": "1.200"})
+    assert (ambiguous.status_code, "1200 or 1,20" in ambiguous.text) == (400, True)
+    assert submit("review", {"option": "Approve", "field-3": "1200"}).status_code == 303
+    page = client.get(page_of(run, "standard")).text
+    control = page.partition('type="radio" name="')[2].partition('"')[0]
+    assert submit("standard", {"option": "OK", control: '"M"', "comment": "Fits"}).status_code == 303
+    assert run.wait_run() == "success"
+    assert run.xcom("pay") == "[Decimal('126'), datetime.date(2027, 1, 15), 1200.0]"
+    assert run.xcom("standard")["params_input"] == {"size": "M", "note": None}
