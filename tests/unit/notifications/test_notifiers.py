@@ -529,7 +529,7 @@ def test_case_mails_say_what_happened(monkeypatch: pytest.MonkeyPatch) -> None:
         assert "a-secret" not in text + html
     assert "4711" in asked.get_body(("plain",)).get_content()
     assert "mira commented: &lt;b&gt;Fine." in html
-    assert "zoe [EU] says: Ordered twice" in sent[-6].get_body(("plain",)).get_content()
+    assert "zoe [EU] commented: Ordered twice" in sent[-6].get_body(("plain",)).get_content()
 
 
 def test_case_nobody_could_be_told(monkeypatch: pytest.MonkeyPatch) -> None:

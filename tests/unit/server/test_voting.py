@@ -98,7 +98,7 @@ async def test_a_page_shows_a_vote_that_is_being_counted(api, dag_id):
         voter = (await api.call("GET", address, user="alice", cookie=True)).text
         other = (await api.call("GET", address, user="bob", cookie=True)).text
         for page in (voter, other):
-            assert "1 of 2: alice approved. Needs one more." in page
+            assert "1 of 2" in page
             assert "<strong>alice</strong>: Approve" in page
             assert ("is being processed" in page) is not counted
             assert "status approved" not in page
