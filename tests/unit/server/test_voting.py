@@ -99,14 +99,14 @@ async def test_a_page_shows_a_vote_that_is_being_counted(api, dag_id):
         other = (await api.call("GET", address, user="bob", cookie=True)).text
         for page in (voter, other):
             assert "1 of 2" in page
-            assert "<strong>alice</strong>: Approve" in page
+            assert "alice</strong> approved" in page
             assert ("is being processed" in page) is not counted
             assert "status approved" not in page
         assert "You approved at " in voter
         assert "one more is needed. You may still change your mind." in voter
-        assert 'value="Approve" disabled aria-describedby="why"' in voter
-        assert 'value="Reject">' in voter
-        assert 'value="Approve" class="preferred">' in other
+        assert 'disabled aria-describedby="why">Approve' in voter
+        assert 'class="danger">Reject' in voter
+        assert 'class="primary">Approve' in other
     assert (await api.approve(dag_id, "gate", user="bob")).status_code == 200
     assert "status approved" in (await api.call("GET", address, user="bob", cookie=True)).text
 
