@@ -66,6 +66,16 @@ class SupervisorDouble:
     def _DeleteVariable(self, msg: Any) -> None:
         self.variables.pop(msg.key, None)
 
+    task_state: dict[str, Any] = field(default_factory=dict)
+
+    def _SetTaskStateStore(self, msg: Any) -> None:
+        self.task_state[msg.key] = msg.value
+
+    def _GetTaskStateStore(self, msg: Any) -> Any:
+        return (
+            comms.TaskStateStoreResult(value=self.task_state[msg.key]) if msg.key in self.task_state else None
+        )
+
     def _SetXCom(self, msg: Any) -> None:
         index = -1 if msg.map_index is None else msg.map_index
         self.xcoms[msg.task_id, index, msg.key] = json.loads(json.dumps(msg.value))

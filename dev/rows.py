@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import importlib
-import uuid
 from datetime import datetime, timedelta, timezone
 from typing import Any
 from uuid import UUID
@@ -17,7 +16,7 @@ from airflow.models.taskinstance import uuid7
 from airflow.utils.session import create_session
 from sqlalchemy import delete, insert, select, update
 
-from airflow_handoff._store.records import Region, native, read_request, write_audit
+from airflow_handoff._store.records import Region, native
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Answer, FormField, Question, Vote
@@ -237,7 +236,7 @@ def change_task(dag_id: str, run_id: str, task_id: str, **values: Any) -> None:
 
 def clear_task(dag_id: str, run_id: str, task_id: str) -> str:
     """Clear a waiting task as Airflow does: a new attempt id, no resume kwargs, the old request stays."""
-    ti_id = str(uuid.uuid4())
+    ti_id = str(uuid7())
     with create_session() as session:
         old = session.scalar(select(TI.id).where(TI.dag_id == dag_id, TI.task_id == task_id))
         detail = session.scalar(select(HITLDetail).where(HITLDetail.ti_id == old))
@@ -253,6 +252,14 @@ def clear_task(dag_id: str, run_id: str, task_id: str) -> str:
         )  # fmt: skip
         session.execute(insert(HITLDetail.__table__).values(ti_id=native(HITLDetail.ti_id, ti_id), **kept))
     return ti_id
+
+
+def clear_with_history(dag_id: str) -> None:
+    """Clear a Dag's tasks with Airflow's own function, which archives their attempts."""
+    from airflow.models.taskinstance import clear_task_instances
+
+    with create_session() as session:
+        clear_task_instances(list(session.scalars(select(TI).filter_by(dag_id=dag_id))), session)
 
 
 def ask_again(dag_id: str, run_id: str, task_id: str, asked: Question) -> None:
@@ -307,13 +314,6 @@ def answer_directly(
         row = session.scalar(select(HITLDetail).where(HITLDetail.ti_id == ti_id))
         row.responded_at, row.responded_by = utcnow(), {"id": "7", "name": "mona"}
         row.chosen_options, row.params_input = options, params
-
-
-def begin(dag_id: str, run_id: str, task_id: str) -> None:
-    """Write the line that Airflow's audit log has of each process of a task."""
-    record = read_request(dag_id, run_id, task_id, -1)
-    assert record is not None
-    write_audit("running", record, "airflow", "")
 
 
 def stored(dag_id: str, run_id: str, task_id: str) -> tuple[str | None, HITLDetail | None]:

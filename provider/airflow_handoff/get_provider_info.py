@@ -157,11 +157,32 @@ def get_provider_info() -> dict[str, Any]:
                         "example": "86400",
                         "default": "604800",
                     },
+                    "guard_mark_success": {
+                        "description": (
+                            "Whether marking a Handoff task as successful requires permission to edit "
+                            "Variables. If disabled, any user who can edit task instances can bypass an "
+                            "approval. If empty, the value of ``guard_airflow_api`` applies."
+                        ),
+                        "version_added": "0.2.0",
+                        "type": "string",
+                        "example": "True",
+                        "default": "",
+                    },
+                    "audit_snapshots": {
+                        "description": (
+                            "Whether audit log entries include the subject, body and form values of a "
+                            "request, truncated and with secrets masked, so that the history stays readable "
+                            "after its Dag run is deleted. Submitted values are always recorded."
+                        ),
+                        "version_added": "0.2.0",
+                        "type": "boolean",
+                        "example": "False",
+                        "default": "True",
+                    },
                     "guard_airflow_api": {
                         "description": (
                             "Whether to validate and, if necessary, delay answers from the Airflow UI and "
-                            "REST API. Disabling this also lets any user who can edit task instances mark a "
-                            "pending approval as successful."
+                            "REST API. This is also the default of ``guard_mark_success``."
                         ),
                         "version_added": "0.1.0",
                         "type": "boolean",

@@ -31,6 +31,6 @@
   ask: {assigned_users: [ada, grace], required_approvals: 2, revise: true, max_rounds: 2}
   then:
   - {grace: Approve, is: counted}
-  - {ada: Reject, comment: it is late, is: revised, progress: "0 of 2: nobody has voted yet. Needs two more."}
+  - {ada: Reject, comment: it is late, is: revised, progress: "0 of 2: no votes yet. Needs two more."}
   - {grace: Approve, is: counted}
   - {ada: Reject, comment: it is late, is: rejected, rounds: 2}

@@ -47,7 +47,7 @@ def until_body(run: Any, words: str, task_id: str = "ask") -> None:
 @pytest.mark.run("policies_quorum")
 def test_two_of_three(run: Any) -> None:
     """Self-approval and an outsider are refused, a voter is told, the progress is everywhere."""
-    until_body(run, "0 of 2: nobody has voted yet. Needs two more.")
+    until_body(run, "0 of 2: no votes yet. Needs two more.")
     own = say(run, "ask", "admin")
     assert (own.status_code, "admin has triggered this run" in own.json()["detail"]) == (403, True)
     assert run.answer("ask", "Approve", user="operator").status_code == 403

@@ -1,23 +1,22 @@
-"""Airflow's users, asked about by somebody who is not logged in as them."""
+"""Look up user accounts without a login. Only the FAB and simple auth managers support that."""
 
 from __future__ import annotations
 
 import importlib
-from collections.abc import Collection
-from typing import Any
+from collections.abc import Callable, Collection
+from typing import Any, NamedTuple
+
+from airflow_handoff.compat.versions import HAS_DISPLAY_NAMES
 
 _FAB = "airflow.providers.fab.auth_manager."
-#: FAB has no higher id, and PostgreSQL takes none.
+#: The largest user ID. PostgreSQL fails on a comparison with a larger number.
 _MOST = 2**31 - 1
-#: The key of that XCom.
-STARTER = "handoff_run_started_by"
 
 
 class NoAccount(LookupError):
-    """Nobody who may log in has this id or name.
+    """Raised when no active account has an ID or name.
 
-    :param certain: whether they could not be meant otherwise: an auth manager of its own may take the ids of
-        assignees for groups.
+    :param certain: False if a custom auth manager might interpret the ID differently, for example as a group.
     """
 
     def __init__(self, name: str, *, certain: bool) -> None:
@@ -26,24 +25,23 @@ class NoAccount(LookupError):
 
 
 def account(person_id: str, name: str) -> Any:
-    """Return the user whom the auth manager would have if this person logged in now.
+    """Return the auth manager's user, as if they had just logged in.
 
-    :returns: ``None`` where it cannot be asked: only Airflow's FAB and simple auth managers can, and the
-        simple one tells only of whom its configuration lists.
-    :raises NoAccount: if nobody is called so, or their account is not active.
+    :returns: ``None`` if the auth manager cannot look users up, or the simple one does not list this user.
+    :raises NoAccount: If the account does not exist or is deactivated.
     """
     from airflow.api_fastapi.app import get_auth_manager
     from airflow.api_fastapi.auth.managers.simple.simple_auth_manager import SimpleAuthManager
 
     manager, names = get_auth_manager(), tuple(dict.fromkeys((person_id, name)))
     if isinstance(manager, SimpleAuthManager):
-        return _of_simple(manager, names)
+        return next((user for one in names for user in _simple_users(manager) if user.username == one), None)
     fab = next((kind for kind in type(manager).__mro__ if kind.__module__.startswith(_FAB)), None)
     return None if fab is None else _of_fab(type(manager), fab, names)
 
 
 def active_users(manager: Any, names: Collection[str]) -> frozenset[str] | None:
-    """Return those of *names* that FAB's active users have as ids or names; ``None`` for another manager."""
+    """Return the *names* that identify active FAB users, or ``None`` for another auth manager."""
     from airflow.utils.session import create_session
     from sqlalchemy import or_, select
 
@@ -59,7 +57,7 @@ def active_users(manager: Any, names: Collection[str]) -> frozenset[str] | None:
 
 
 def roles_without_inbox() -> list[str]:
-    """Return FAB's roles whose people may answer requests, but whom Airflow shows no inbox."""
+    """Return the FAB roles that may answer requests but cannot see the inbox in the navigation."""
     from airflow.api_fastapi.app import get_auth_manager_cls
     from airflow.utils.session import create_session
     from sqlalchemy import select
@@ -77,33 +75,22 @@ def roles_without_inbox() -> list[str]:
     return sorted(name for name, may in roles.items() if answers in may and sees not in may)
 
 
-def _of_simple(manager: Any, names: tuple[str, ...]) -> Any:
-    from airflow.api_fastapi.auth.managers.simple.user import SimpleAuthManagerUser
-    from airflow.configuration import conf
-
-    if conf.getboolean("core", "simple_auth_manager_all_admins"):
-        return None
-    # Dictionaries on Airflow 3.1 and 3.2, objects later.
-    users = [SimpleAuthManagerUser(**one) if isinstance(one, dict) else one for one in manager.get_users()]
-    return next((user for called in names for user in users if user.username == called), None)
-
-
 def _of_fab(manager: Any, fab: Any, names: tuple[str, ...]) -> Any:
     from airflow.utils.session import create_session
     from sqlalchemy import select
 
     User = importlib.import_module(f"{_FAB}models").User
     if names[0].isdecimal():
-        # FAB's own id: who has it no more is gone, whoever has got the same name since.
+        # An ID must not fall back to the name, which a new account may have taken.
         meant = User.id == min(int(names[0]), _MOST)
     else:
-        # Users may choose a number for a name, but nobody is meant by it.
+        # A numeric username could be mistaken for another user's ID.
         names = tuple(name for name in names if not name.isdecimal())
         meant = User.username.in_(names)
-    # Past the manager's own reader: that one remembers a user for half a minute.
+    # Bypass the auth manager, which caches users for 30 seconds.
     with create_session(scoped=False) as session:
         found = {name: user for user in session.scalars(select(User).where(meant)) for name in _called(user)}
-        # Looked up once more: SQLite finds names whatever their case.
+        # Compare again, because the database may ignore case.
         user = next((found[name] for name in names if name in found), None)
         if user is not None and user.is_active:
             _ = user.perms  # read while the session is open
@@ -116,41 +103,88 @@ def _called(user: Any) -> tuple[str, str]:
     return str(user.id), str(user.username)
 
 
-def ask_starter(ti: Any) -> list[dict[str, str]]:
-    """Return who has started the run of *ti*: ``id``, ``name`` and ``mail``. For the worker.
+class Account(NamedTuple):
+    """The identity of a user. *email* is empty unless it is known and users cannot edit it."""
 
-    :returns: nothing where the auth manager does not know it, or has no such names; several people where they
-        share the name.
-    """
-    from airflow_handoff.compat.comms import pull_plainly
+    id: str
+    username: str
+    display_name: str = ""
+    email: str = ""
 
-    try:
-        return list(pull_plainly(ti, STARTER) or ())
-    except Exception:  # an api-server without our plugin
-        return []
+    @classmethod
+    def of(cls, user: Any) -> Account:
+        """Describe an auth manager's user."""
+        shown = getattr(user, "get_full_name", None) or getattr(user, "get_display_name", user.get_name)
+        return cls(str(user.get_id()), str(user.get_name()), str(shown()).strip(), email_of(user))
 
 
-def read_starter(attempt: str) -> list[dict[str, str]]:
-    """Return the same out of FAB's accounts. For the api-server.
+def email_of(user: Any) -> str:
+    """Return a user's email address if it is safe to authorize by, and otherwise an empty string."""
+    # FAB's profile page lets users edit only their first and last name.
+    return str(getattr(user, "email", None) or "") if _is_fab(type(user)) else ""
 
-    :param attempt: the id of a task instance's attempt.
-    """
+
+def has_directory() -> bool:
+    """Return whether all accounts can be searched."""
     from airflow.api_fastapi.app import get_auth_manager
-    from airflow.models.dagrun import DagRun
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import or_, select
 
-    from airflow_handoff._store.records import native
+    return _is_fab(type(get_auth_manager()))
 
-    if not any(kind.__module__.startswith(_FAB) for kind in type(get_auth_manager()).__mro__):
+
+def records_editable_names() -> bool:
+    """Return whether Airflow records users under a name that they can edit. This works on workers."""
+    from airflow.configuration import conf
+
+    return HAS_DISPLAY_NAMES and "fab" in str(conf.get("core", "auth_manager", fallback="")).lower()
+
+
+def called(name: str, usernames: Collection[str]) -> list[Account]:
+    """Return the accounts whose username or display name is *name*, and those with the given usernames."""
+    if not has_directory():
+        return [Account(username, username) for username in sorted(usernames)]
+    return _fab_accounts(lambda User, full_name: User.username.in_([name, *usernames]) | (full_name == name))
+
+
+def search(text: str, limit: int) -> list[Account]:
+    """Return active accounts whose username, display name or email address contains *text*."""
+    from airflow.api_fastapi.app import get_auth_manager
+    from sqlalchemy import func
+
+    def matches(User: Any, full_name: Any) -> Any:
+        searched = func.lower(User.username + " " + full_name + " " + User.email)
+        return User.active & searched.contains(text.lower(), autoescape=True)
+
+    if has_directory():
+        return _fab_accounts(matches, limit)
+    users = map(Account.of, _simple_users(get_auth_manager()))
+    return [user for user in users if text.lower() in user.username.lower()][:limit]
+
+
+def _simple_users(manager: Any) -> list[Any]:
+    from airflow.api_fastapi.auth.managers.simple.simple_auth_manager import SimpleAuthManager
+    from airflow.api_fastapi.auth.managers.simple.user import SimpleAuthManagerUser
+    from airflow.configuration import conf
+
+    if not isinstance(manager, SimpleAuthManager) or conf.getboolean(
+        "core", "simple_auth_manager_all_admins"
+    ):
         return []
+    # Dictionaries on Airflow 3.1 and 3.2, and objects later.
+    return [SimpleAuthManagerUser(**one) if isinstance(one, dict) else one for one in manager.get_users()]
+
+
+def _fab_accounts(condition: Callable[[Any, Any], Any], limit: int | None = None) -> list[Account]:
+    from airflow.utils.session import create_session
+    from sqlalchemy import func, select
+
     User = importlib.import_module(f"{_FAB}models").User
-    run = select(DagRun.triggering_user_name).join(TI, TI.run_id == DagRun.run_id)
-    run = run.where(TI.dag_id == DagRun.dag_id, TI.id == native(TI.id, attempt))
+    full_name = func.trim(User.first_name + " " + User.last_name)
+    query = select(User.id, User.username, full_name, User.email).where(condition(User, full_name))
     with create_session(scoped=False) as session:
-        name = session.scalar(run)
-        # From version 3.4 on Airflow keeps the full name.
-        called = or_(User.username == name, User.first_name + " " + User.last_name == name)
-        users = session.scalars(select(User).where(called)) if name else ()
-        return [{"id": str(one.id), "name": one.username, "mail": one.email or ""} for one in users]
+        return [
+            Account(*map(str, row)) for row in session.execute(query.order_by(User.username).limit(limit))
+        ]
+
+
+def _is_fab(cls: type) -> bool:
+    return any(base.__module__.startswith(_FAB) for base in cls.__mro__)

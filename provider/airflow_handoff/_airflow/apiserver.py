@@ -1,7 +1,8 @@
-"""The api-server's HTTP side: who calls, what they may, and Airflow's own models of a request."""
+"""Authentication and authorization in Airflow's API server."""
 
 from __future__ import annotations
 
+import functools
 import logging
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -12,22 +13,24 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-#: What is accessed of a Dag, as Airflow names it.
+#: The scope key through which the authenticator returns the user.
+_USERS = "airflow_handoff.users"
+#: The names of Airflow's ``DagAccessEntity``.
 Entity = Literal["HITL_DETAIL", "RUN", "XCOM", "AUDIT_LOG", "TASK_INSTANCE"]
 Method = Literal["GET", "PUT", "POST"]
 
 
 def user_dependency() -> Callable[..., Any]:
-    """Return Airflow's FastAPI dependency that reads bearer or cookie and answers 401 or 403."""
+    """Return Airflow's FastAPI dependency that authenticates by bearer token or cookie."""
     from airflow.api_fastapi.core_api.security import get_user
 
     return get_user
 
 
 async def user_of(request: Any) -> Any:
-    """Return who sends a request with a bearer token; a cookie does not count: other sites could use it.
+    """Authenticate by bearer token only, because other sites could use a cookie.
 
-    :raises fastapi.HTTPException: 401 where nobody is logged in.
+    :raises fastapi.HTTPException: 401 if the token is missing.
     """
     from airflow.api_fastapi.core_api.security import resolve_user_from_token
 
@@ -35,31 +38,13 @@ async def user_of(request: Any) -> Any:
     return await resolve_user_from_token(token if scheme.lower() == "bearer" and token else None)
 
 
-async def user_behind(scope: Any) -> Any:
-    """Return who sends a request to Airflow's own API; ``None`` where only Airflow can tell."""
-    from airflow.api_fastapi.core_api.security import resolve_user_from_token
-    from fastapi import HTTPException, Request
-
-    request = Request(scope)
-    scheme, _, token = request.headers.get("authorization", "").partition(" ")
-    try:
-        return await resolve_user_from_token(
-            token if scheme.lower() == "bearer" else request.cookies.get("_token")
-        )
-    except HTTPException:
-        return None
-
-
 def names(user: Any) -> tuple[str, ...]:
-    """Return the names under which Airflow remembers who has started a run.
-
-    From 3.4 on it is the one that it shows, which may be the full name.
-    """
+    """Return the names that Airflow may record for a user: the username and, on 3.4+, the display name."""
     return tuple({str(user.get_name()), str(getattr(user, "get_display_name", user.get_name)())})
 
 
 def access_dependency(method: Method, entity: Entity) -> Callable[..., Any]:
-    """Return Airflow's FastAPI dependency that answers 403 unless the caller may access the path's Dag."""
+    """Return Airflow's FastAPI dependency that requires access to the Dag in the path."""
     from airflow.api_fastapi.auth.managers.models.resource_details import DagAccessEntity
     from airflow.api_fastapi.core_api.security import requires_access_dag
 
@@ -67,10 +52,10 @@ def access_dependency(method: Method, entity: Entity) -> Callable[..., Any]:
 
 
 def configuration_dependency() -> Callable[..., Any]:
-    """Return a FastAPI dependency that answers 403 unless the caller looks after the whole of this Airflow.
+    """Return a FastAPI dependency that requires permission to read the configuration and edit connections.
 
-    That is who may read its configuration and change its connections. Either alone would not do: under
-    the simple auth manager a viewer reads the configuration, and under FAB nobody may change it.
+    Neither is enough alone: viewers can read the configuration under the simple auth manager, and FAB has no
+    permission to change it.
     """
     from airflow.api_fastapi.app import get_auth_manager
     from airflow.api_fastapi.core_api.security import get_user
@@ -86,10 +71,7 @@ def configuration_dependency() -> Callable[..., Any]:
 
 
 def may_access(user: Any, method: Method, entity: Entity, dag_id: str | None) -> bool:
-    """Say whether *user* may access this part of a Dag; asks the database for the Dag's team.
-
-    :param dag_id: ``None`` asks whether there may be such a Dag at all.
-    """
+    """Return whether *user* may access an entity of a Dag, or of any Dag for ``None``."""
     from airflow.api_fastapi.app import get_auth_manager
     from airflow.api_fastapi.auth.managers.models.resource_details import DagAccessEntity, DagDetails
     from airflow.models.dag import DagModel
@@ -103,12 +85,9 @@ def may_access(user: Any, method: Method, entity: Entity, dag_id: str | None) ->
 
 
 def admits(user: Any, assigned_ids: Collection[Any]) -> bool:
-    """Ask the auth manager whether *user* may answer a request that is assigned to these ids.
+    """Ask the auth manager whether *user* may answer a request that is assigned to these IDs.
 
-    Its ``is_authorized_hitl_task`` may be overridden: the ids may be those of groups, or everybody may
-    answer.
-
-    :param assigned_ids: not empty; Airflow does not ask about a request that is assigned to nobody.
+    A custom auth manager may interpret them as groups. *assigned_ids* must not be empty.
     """
     from airflow.api_fastapi.app import get_auth_manager
 
@@ -116,25 +95,21 @@ def admits(user: Any, assigned_ids: Collection[Any]) -> bool:
 
 
 def readable_dag_ids(user: Any) -> set[str]:
-    """Return the ids of the Dags that *user* may read."""
+    """Return the IDs of the Dags that *user* may read."""
     from airflow.api_fastapi.app import get_auth_manager
 
     return set(get_auth_manager().get_authorized_dag_ids(user=user, method="GET"))
 
 
 def known_users(names: Collection[str]) -> frozenset[str] | None:
-    """Return those of *names* that are ids or names of people who may log in.
-
-    :returns: ``None`` where it cannot be told. Only Airflow's FAB and simple auth managers can be asked,
-        unless everybody is an admin there, or assignees may be groups.
-    """
+    """Return the *names* that identify active users, or ``None`` if the auth manager cannot tell."""
     from airflow.api_fastapi.app import create_auth_manager, get_auth_manager
     from airflow.api_fastapi.auth.managers.simple.simple_auth_manager import SimpleAuthManager
     from airflow.configuration import conf
 
     try:
-        manager = get_auth_manager()  # to create one would replace the api-server's own up to Airflow 3.2
-    except RuntimeError:  # a terminal has none
+        manager = get_auth_manager()  # Up to Airflow 3.2, creating one replaces the API server's.
+    except RuntimeError:  # The CLI has none.
         manager = create_auth_manager()
     if type(manager) is not SimpleAuthManager:
         return accounts.active_users(manager, names)
@@ -146,14 +121,58 @@ def known_users(names: Collection[str]) -> frozenset[str] | None:
 
 
 def answer_payload_model() -> Any:
-    """Return Airflow's own model of an answer: ``chosen_options`` and ``params_input``."""
+    """Return Airflow's request body model for an answer."""
     from airflow.api_fastapi.core_api.datamodels.hitl import UpdateHITLDetailPayload
 
     return UpdateHITLDetailPayload
 
 
 def base_url() -> str:
-    """Return ``[api] base_url`` or an empty text."""
+    """Return ``[api] base_url``, or an empty string."""
     from airflow.configuration import conf
 
     return str(conf.get("api", "base_url", fallback="") or "")
+
+
+def may_edit_variable(user: Any, name: str) -> bool:
+    """Return whether *user* may edit a global Variable."""
+    from airflow.api_fastapi.app import get_auth_manager
+    from airflow.api_fastapi.auth.managers.models.resource_details import VariableDetails
+
+    details = VariableDetails(key=name)
+    return bool(get_auth_manager().is_authorized_variable(method="PUT", details=details, user=user))
+
+
+async def authenticated_user(scope: Any) -> Any:
+    """Return the user whom Airflow authenticates for a request, or ``None``.
+
+    This runs Airflow's own dependency, because the rules for cookies differ by version and auth manager.
+    """
+    found: list[Any] = []
+
+    async def receive() -> dict[str, str]:
+        return {"type": "http.request"}
+
+    async def discard(_message: Any) -> None:
+        pass
+
+    try:
+        await _authenticator()(
+            {**scope, "method": "GET", "path": "/", "root_path": "", _USERS: found}, receive, discard
+        )
+    except Exception:
+        log.exception("Could not authenticate the caller of %s", scope["path"])
+    return found[0] if found else None
+
+
+@functools.cache
+def _authenticator() -> Any:
+    from fastapi import Depends, FastAPI, Request
+
+    async def remember(request: Any, user: Any = Depends(user_dependency())) -> None:  # noqa: B008
+        request.scope[_USERS].append(user)
+
+    remember.__annotations__["request"] = Request  # FastAPI cannot resolve a name that is imported locally.
+    app = FastAPI(openapi_url=None)
+    app.get("/")(remember)
+    return app

@@ -19,7 +19,8 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow.inprocess import in_process_api, write_dag
-from airflow_handoff._store.records import read_instances, read_xcoms
+from airflow_handoff._store.records import read_instances
+from airflow_handoff._store.xcoms import read_xcoms
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.exceptions import HandoffError
 

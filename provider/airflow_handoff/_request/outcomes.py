@@ -7,6 +7,8 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any
 
+import msgspec
+
 from airflow_handoff.compat.errors import AirflowException, AirflowFailException
 from airflow_handoff.compat.standard import HITLRejectException, HITLTimeoutError, HITLTriggerEventError
 from airflow_handoff.exceptions import HandoffError
@@ -14,21 +16,6 @@ from airflow_handoff.hitl.question import SEEN, Answer, Vote
 
 if TYPE_CHECKING:
     from airflow_handoff.hitl.state import Refusal, RequestState
-
-#: The XCom that records every outcome, with its metadata, votes and answer.
-OUTCOME_KEY = "handoff"
-#: A summary of the outcome for the API server, pushed if a custom XCom backend stores the full record.
-OUTCOME_FACTS_KEY = "handoff_outcome"
-#: The XCom that the API server plugin appends to the Dag run's note.
-NOTE_KEY = "handoff_note"
-#: The XCom with this attempt's invalid answers, used if the resume kwargs are lost.
-REFUSED_KEY = "handoff_refused"
-#: The XCom with the votes so far.
-VOTES_KEY = "votes"
-#: The virtual XCom through which the plugin returns the votes of earlier attempts.
-RESTORED_KEY = "handoff_votes_after_try"
-#: The virtual XCom that returns the results of ``once()``, and the XCom under which each is pushed.
-DONE_KEY, ONCE_KEY = "handoff_done_after_try", "handoff_once"
 
 
 class HumanRejected(HandoffError, AirflowFailException, HITLRejectException):
@@ -185,5 +172,26 @@ def record(
         "votes": votes(state.votes) if state.votes else [],
         "digest": state.digest,
         "try_number": state.try_number,
+        # The audit log takes the subject from the HITL row, which approve_if does not create.
+        **({"subject": state.question.subject} if outcome.endswith("_by_rule") else {}),
         **({"earlier": votes(state.earlier), "rounds": state.round} if state.earlier else {}),
     }
+
+
+class Decided(msgspec.Struct, frozen=True):
+    """A decided request.
+
+    :param timedout: Whether the defaults or the policy decided after a timeout.
+    :param outcome: Overrides the outcome derived from the answer.
+    """
+
+    state: RequestState
+    answer: Answer
+    timedout: bool = False
+    outcome: str | None = None
+
+
+def automatic_answer(state: RequestState, option: str) -> Answer:
+    """Build an automatic answer, which has no respondent."""
+    values = {name: field.value for name, field in state.question.form.items()}
+    return Answer(chosen_options=(option,), params_input=values, responded_at=datetime.now(timezone.utc))

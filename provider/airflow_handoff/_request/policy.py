@@ -10,9 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from airflow_handoff._request import arguments, assignees, dagchecks, outcomes
+from airflow_handoff._request import arguments, assignees, dagchecks
 from airflow_handoff._request.assignees import Resolver
-from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import (
     APPROVAL_ONLY,
@@ -306,25 +305,6 @@ def approves(task: HITLOperator, written: Written, context: Context) -> bool:
     return truth(called(context) if callable(called) else task.policy.get("approve_if"))
 
 
-def excluded(task: HITLOperator, context: Context) -> Iterator[Excluded]:
-    """Yield the users excluded by ``allow_self_approval`` and ``distinct_from``."""
-    if task.policy.get("allow_self_approval") is False:
-        name = getattr(context.get("dag_run"), "triggering_user_name", None)
-        if name:
-            person = Respondent(id=name, name=name)
-            yield Excluded(
-                person=person, reason=f"{name} has triggered this run, so another user must decide."
-            )
-        else:
-            task.log.info("This Dag run has no triggering user, so allow_self_approval has no effect.")
-    for task_id in earlier_gates(task):
-        for who in _who_decided(task, context["ti"], task_id):
-            yield Excluded(
-                person=who,
-                reason=f"{who.name} has decided {task_id}, so another user must decide this request.",
-            )
-
-
 def earlier_gates(task: HITLOperator) -> list[str]:
     """Resolve ``distinct_from`` to task IDs.
 
@@ -332,34 +312,6 @@ def earlier_gates(task: HITLOperator) -> list[str]:
     """
     names = task.policy.get("distinct_from") or ()
     return [dagchecks.upstream_task(task, name) for name in arguments.texts(names)]
-
-
-def _who_decided(task: HITLOperator, ti: Any, task_id: str) -> Iterable[Respondent]:
-    """Return the users who answered another HITL task.
-
-    :raises InvalidQuestion: If it was answered but its respondents were not recorded.
-    """
-    found = {}
-    kept = comms.pull_of_all_indexes(ti, outcomes.OUTCOME_KEY, task_id)
-    for record in kept:
-        votes = [record.get("answer"), *(record.get("votes") or ()), *(record.get("earlier") or ())]
-        for vote in votes:
-            for who in ((vote or {}).get("respondent"), (vote or {}).get("on_behalf_of")):
-                if who:
-                    found[str(who["id"])] = Respondent.of(who)
-        by_people = record.get("outcome") in ("answered", "approved", "rejected", "branched")
-        if by_people and not record.get("timedout") and not any(votes):
-            raise InvalidQuestion(
-                f"distinct_from: the respondents of {task_id!r} are unknown because it has "
-                "do_xcom_push=False."
-            )
-    if not kept:
-        for result in comms.pull_of_all_indexes(ti, "return_value", task_id):
-            if who := result.get("responded_by_user"):
-                found[str(who["id"])] = Respondent.of(who)
-    if not found:
-        task.log.info("No user answered %s, so distinct_from has no effect for it.", task_id)
-    return found.values()
 
 
 def whole(value: Any, name: str) -> int:

@@ -11,25 +11,22 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff._request import outcomes
-from airflow_handoff.compat import comms
 from airflow_handoff.hitl.question import COMMENT, Answer, Respondent
 from airflow_handoff.hitl.state import Delegation, RequestState
 from airflow_handoff.hitl.verdict import Accepted, Counted, decide
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Mapping
 
-    from airflow.sdk import Context
 
 #: A delegation's end time is exclusive, so it must be later than the answer.
 _MOMENT = timedelta(seconds=1)
-#: The voting progress that is appended to the body in the HITL row.
-_PROGRESS = re.compile(r"(\A|\n\n)\*\*\d+ of \d+: .*\*\*\Z")
+#: The voting progress, if any, is appended to the row's body as one bold line that starts with a number.
+_PROGRESS = re.compile(r"((\n\n)?\*\*\d.*\*\*)?")
 
 
 @dataclass(frozen=True)
-class Earlier:
+class RecoveredAnswer:
     """An answer that was accepted before this process started.
 
     :param level: The escalation level at the time.
@@ -76,16 +73,22 @@ class Earlier:
 
     def is_about(self, state: RequestState) -> bool:
         """Return whether this answer belongs to the current question."""
+        user, assignees = self.answer.respondent, state.question.assigned_users
+        if self.asked and state.policy and assignees and not (user and user.is_one_of(assignees)):
+            return False  # The row does not record whose quorum slot a delegate filled.
         if self.asked is None:
             return self.answer.digest is None or state.is_about(self.answer.digest)
         asked = state.question
-        before = (
-            self.asked["subject"],
-            tuple(self.asked["options"]),
-            _PROGRESS.sub("", self.asked["body"] or ""),
+        body, added = self.asked["body"] or "", ""
+        if state.policy is not None and body.startswith(asked.body or ""):
+            body, added = asked.body or "", body[len(asked.body or "") :]
+        same = (self.asked["subject"], tuple(self.asked["options"]), body) == (
+            asked.subject,
+            asked.options,
+            asked.body or "",
         )
         # The HITL row does not identify a result pending approval.
-        return state.held is None and before == (asked.subject, asked.options, asked.body or "")
+        return state.held is None and same and _PROGRESS.fullmatch(added) is not None
 
     def evaluate(self, state: RequestState) -> Accepted | Counted | None:
         """Evaluate the answer against *state*. Return ``None`` if it does not count."""
@@ -97,29 +100,10 @@ class Earlier:
         return decided if isinstance(decided, (Accepted, Counted)) else None
 
 
-def earlier_answers(context: Context, *, retries: int | None) -> Sequence[Earlier]:
-    """Return the answers accepted since the task was last cleared, oldest first.
-
-    :param retries: The task's ``retries``.
-    """
-    return [read(item) for item in handed_back(context, outcomes.RESTORED_KEY, retries=retries)]
-
-
-def handed_back(context: Context, key: str, *, retries: int | None) -> Sequence[Any]:
-    """Return the plugin's records for the attempts since the last clear, oldest first."""
-    ti = context["ti"]
-    # Clearing resets max_tries, which reveals the last attempt before the clear.
-    cleared = max(int(getattr(ti, "max_tries", 0) or 0) - (retries or 0), 0)
-    if ti.try_number <= cleared + 1 and not context.get("task_reschedule_count"):
-        return ()
-    found = comms.pull_plainly(ti, f"{key}_{cleared}")
-    return found if isinstance(found, list) else ()
-
-
-def read(item: Mapping[str, Any]) -> Earlier:
-    """Parse an answer returned by the plugin or by :meth:`Earlier.kept`."""
+def read(item: Mapping[str, Any]) -> RecoveredAnswer:
+    """Parse an answer returned by the plugin or by :meth:`RecoveredAnswer.kept`."""
     giver = item.get("on_behalf_of")
-    return Earlier(
+    return RecoveredAnswer(
         Answer.model_validate(item),
         level=int(item.get("level") or 0),
         stands=bool(item.get("stands")),

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from airflow_handoff._request.dagchecks import downstream_of
 from airflow_handoff._request.outcomes import SkipImpossible
+from airflow_handoff._store import keys
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.comms import count_instances, pull_of_all_indexes
 from airflow_handoff.compat.errors import DownstreamTasksSkipped
@@ -29,8 +30,6 @@ log = logging.getLogger(__name__)
 RejectPolicy = Literal["any", "majority", "all"]
 #: The XCom that the scheduler reads to skip tasks again after they are cleared.
 SKIP_KEY = "skipmixin_key"
-#: The XCom in which a map index lists the shared downstream tasks that it votes to skip.
-VOTES_KEY = "handoff_skip"
 EXPANSION_WAIT = 120.0
 EXPANSION_POLL = 0.25
 _UNTOUCHABLE = ("running", "success", "failed")
@@ -82,17 +81,23 @@ def skip(
     value: Any,
     targets: Sequence[Operator],
     policy: RejectPolicy = "all",
+    *,
+    later_tasks: bool = True,
 ) -> None:
     """Skip *targets* and finish the task with *value*. Returns only if there is nothing to skip.
 
     :param policy: How many map indexes must agree to skip a shared task.
     :raises DownstreamTasksSkipped: Makes the task runner skip the targets and mark this task successful.
+    :param later_tasks: Whether to also skip direct downstream tasks that are added to the Dag later.
     """
     if not targets:
         task.log.info("There is nothing downstream to skip.")
+        if later_tasks and comms.is_running(context):
+            _record(context["ti"], [], task.downstream_task_ids)
     elif comms.is_running(context):
         comms.push_result(context["ti"], value, task.log)
-        skip_instances(context["ti"], reach(task, targets), policy=policy)
+        children = task.downstream_task_ids if later_tasks else None
+        skip_instances(context["ti"], reach(task, targets), policy=policy, children=children)
     else:  # Called outside a running task.
         index = getattr(context.get("ti"), "map_index", -1)
         index = index if isinstance(index, int) else -1
@@ -113,7 +118,20 @@ def alternatives(task: BaseOperator, chosen: Sequence[str]) -> list[Operator]:
     return [one for one in downstream_of(task, all_levels=False) if one.task_id not in followed]
 
 
-def skip_instances(ti: RuntimeTaskInstanceProtocol, where: Reach, *, policy: RejectPolicy) -> None:
+def _record(ti: RuntimeTaskInstanceProtocol, skipped: list[str], children: Collection[str] | None) -> None:
+    """Store the decision. The scheduler skips every direct downstream task that is not ``followed``."""
+    followed = {} if children is None else {"followed": sorted(set(children) - set(skipped))}
+    # The scheduler cannot read a value that a custom XCom backend stores.
+    comms.push_plainly(ti, SKIP_KEY, {"skipped": skipped, **followed})
+
+
+def skip_instances(
+    ti: RuntimeTaskInstanceProtocol,
+    where: Reach,
+    *,
+    policy: RejectPolicy,
+    children: Collection[str] | None = None,
+) -> None:
     """Skip the tasks in *where*. Returns only if there is nothing to skip.
 
     :param policy: How many map indexes must agree to skip a shared task.
@@ -124,7 +142,7 @@ def skip_instances(ti: RuntimeTaskInstanceProtocol, where: Reach, *, policy: Rej
     names = sorted({*where.own_index, *where.index_wise, *whole})
     if not names:
         return
-    ti.xcom_push(key=SKIP_KEY, value={"skipped": names})
+    _record(ti, names, children)
     instances = [(name, index) for name in (*where.own_index, *where.index_wise)]
     for name in whole:
         instances += _instances(ti, name, expanded=name in where.expanded, shared=index >= 0)
@@ -153,10 +171,10 @@ def _agreed(ti: RuntimeTaskInstanceProtocol, names: Sequence[str], policy: Rejec
     """
     if not names:
         return []
-    ti.xcom_push(key=VOTES_KEY, value={"tasks": list(names)})
+    ti.xcom_push(key=keys.XCom.SKIP_VOTES, value={"tasks": list(names)})
     total = count_instances(ti, [ti.task_id])
     votes: Counter[str] = Counter()
-    for vote in pull_of_all_indexes(ti, VOTES_KEY):
+    for vote in pull_of_all_indexes(ti, keys.XCom.SKIP_VOTES):
         votes.update(set(vote.get("tasks", ())))
     needed = total if policy == "all" else total // 2 + 1
     return [name for name in names if votes[name] >= needed]

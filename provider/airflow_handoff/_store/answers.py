@@ -1,165 +1,36 @@
-"""The api-server's side of a request: Airflow's rows locked and written in Airflow's own order.
-
-The task instance is locked first, then its request.
-"""
+"""Every write to a request. Like Airflow, lock the task instance first and then its HITL row."""
 
 from __future__ import annotations
 
-import contextlib
-import contextvars
-import logging
-from collections.abc import Callable, Iterator, Mapping, Sequence
+import json
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import datetime, timezone
 from typing import Any
 
+from airflow_handoff._store import audit_log
 from airflow_handoff._store.records import (
-    PARKED_STATES,
+    SUSPENDED_STATES,
     RequestRecord,
     as_record,
-    audit_line,
     native,
     raw_next_kwargs,
     request_columns,
 )
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 
-log = logging.getLogger(__name__)
-
-
-@dataclass(frozen=True)
-class Expectation:
-    """What has to be true at the moment an answer is written.
-
-    :param ti_id: the attempt that was judged.
-    :param next_kwargs: the resume kwargs that were judged.
-    :param assignees: whom the auth manager has been asked about: Airflow's route asks about the same,
-        whatever the row says. ``None`` leaves it to the row.
-    :param person: who answers, by the name that Dags know; Airflow 3.4 writes the full name instead.
-    """
-
-    ti_id: str
-    next_kwargs: Any
-    assignees: Sequence[Mapping[str, Any]] | None = None
-    person: Mapping[str, str] | None = None
-
-
-_EXPECTED: contextvars.ContextVar[Expectation | None] = contextvars.ContextVar(
-    "airflow_handoff_expected", default=None
-)
-
-
-@contextlib.contextmanager
-def expecting(expectation: Expectation) -> Iterator[None]:
-    """Let Airflow write an answer in this context only while *expectation* still holds, else answer 409."""
-    token = _EXPECTED.set(expectation)
-    try:
-        yield
-    finally:
-        _EXPECTED.reset(token)
-
-
-def watch_writes() -> None:
-    """Hook the check of :func:`expecting` into the ORM, once per process.
-
-    Airflow 3.1 and 3.2 do not lock, so that two answers at once both get 200; all versions write an answer
-    that arrives just after a clear. The hook runs where Airflow sets the answer, in Airflow's transaction.
-    """
-    from airflow.models.hitl import HITLDetail
-    from sqlalchemy import event
-
-    if not event.contains(HITLDetail.responded_at, "set", _confirm):
-        event.listen(HITLDetail.responded_at, "set", _confirm)
-        event.listen(HITLDetail, "load", _assign)
-
-
-_MARKED: contextvars.ContextVar[Callable[[str], str | None] | None] = contextvars.ContextVar(
-    "airflow_handoff_marked", default=None
-)
-
-
-@contextlib.contextmanager
-def judging_marks(judge: Callable[[str], str | None]) -> Iterator[None]:
-    """Let Airflow mark a task a success by hand in this context only if *judge* has nothing against it.
-
-    Whatever is asked for, one task, its relatives, a group or a run, Airflow sets the state of each row.
-
-    :param judge: takes an attempt's id and returns the reason for a 403.
-    """
-    from airflow.models.taskinstance import TaskInstance
-    from sqlalchemy import event
-
-    if not event.contains(TaskInstance.state, "set", _judge_mark):
-        event.listen(TaskInstance.state, "set", _judge_mark)
-    token = _MARKED.set(judge)
-    try:
-        yield
-    finally:
-        _MARKED.reset(token)
-
-
-def _judge_mark(task: Any, state: Any, _old: Any, _initiator: Any) -> None:
-    judge = _MARKED.get()
-    if judge is None or state != "success":
-        return
-    if reason := judge(str(task.id)):
-        from fastapi import HTTPException
-
-        raise HTTPException(403, reason)
+_BATCH = 200
 
 
 def is_sqlite() -> bool:
-    """Say whether the database is SQLite.
-
-    There a second writer blocks the api-server's event loop, which the first one needs to commit.
-    """
+    """Return whether the database is SQLite, which allows only one writer."""
     from airflow import settings
 
     return settings.engine is not None and settings.engine.dialect.name == "sqlite"
 
 
-def _assign(detail: Any, _context: Any) -> None:
-    expected = _EXPECTED.get()
-    if expected is None or expected.assignees is None or str(detail.ti_id) != expected.ti_id:
-        return
-    from sqlalchemy.orm.attributes import set_committed_value
-
-    # Seen by this one call of Airflow's handler, never stored.
-    set_committed_value(detail, "assignees", [dict(person) for person in expected.assignees])
-
-
-def _confirm(detail: Any, value: Any, _old: Any, _initiator: Any) -> None:
-    expected = _EXPECTED.get()
-    if expected is None or value is None:
-        return
-    from airflow.models.hitl import HITLDetail
-    from fastapi import HTTPException
-    from sqlalchemy import select
-    from sqlalchemy.orm import object_session
-
-    session = object_session(detail)
-    if session is None:
-        return
-    with session.no_autoflush:
-        _take_write_lock(session, [detail.ti_id])
-        task = _locked_task(session, detail.ti_id)
-        answered = session.scalar(
-            select(HITLDetail.responded_at)
-            .where(HITLDetail.ti_id == detail.ti_id)
-            .with_for_update(of=HITLDetail)
-        )
-    if answered is not None:
-        raise HTTPException(409, "This request has already been answered.")
-    if task is None or str(task.id) != expected.ti_id or task.state not in PARKED_STATES:
-        raise HTTPException(409, "This request is no longer open: its task does not wait any more.")
-    if task.next_kwargs != expected.next_kwargs:
-        raise HTTPException(409, "This request was asked again while it was answered.")
-    if expected.person is not None:
-        detail.responded_by = dict(expected.person)
-
-
 def _take_write_lock(session: Any, ti_ids: Sequence[Any]) -> None:
-    """SQLite has no row locks: a write that changes nothing makes a second writer wait here."""
+    """Lock the database on SQLite, which has no row locks, with an update that changes nothing."""
     if session.get_bind().dialect.name != "sqlite":
         return
     from airflow.models.hitl import HITLDetail
@@ -174,7 +45,7 @@ def _take_write_lock(session: Any, ti_ids: Sequence[Any]) -> None:
 
 
 def _locked_tasks(session: Any, ti_ids: Sequence[Any]) -> dict[str, Any]:
-    """Lock task instances, always in the same order, and return what an answer needs to know of each."""
+    """Lock task instances in ID order, and return their state and resume kwargs."""
     from airflow.models.taskinstance import TaskInstance as TI
     from sqlalchemy import select
 
@@ -187,7 +58,7 @@ def _locked_task(session: Any, ti_id: Any) -> Any:
 
 
 def _store_kwargs(session: Any, ti_id: Any, kwargs: Any, **more: Any) -> None:
-    """Write the resume kwargs of a parked task as they are encoded; the time of the park stays what it is."""
+    """Write serialized resume kwargs. ``updated_at`` is preserved because the resume delay starts there."""
     from airflow.models.taskinstance import TaskInstance as TI
     from sqlalchemy import JSON, type_coerce, update
 
@@ -196,31 +67,22 @@ def _store_kwargs(session: Any, ti_id: Any, kwargs: Any, **more: Any) -> None:
     session.execute(update(table).where(table.c.id == ti_id).values(values))
 
 
-def replace_kwargs(ti_id: str, judged: Any, changed: Any) -> bool:
-    """Write other resume kwargs to a parked task, if it still has those that were judged.
-
-    The time of the park stays what it is: answers are held by it.
-
-    :param judged: as stored.
-    :param changed: encoded as *judged* is.
-    :returns: whether they were written.
-    """
+def replace_kwargs(ti_id: str, expected: Any, changed: Any) -> bool:
+    """Replace the serialized resume kwargs of a suspended task. Return false if they have changed."""
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
 
     with create_session(scoped=False) as session:
+        _take_write_lock(session, [native(TI.id, ti_id)])
         task = _locked_task(session, native(TI.id, ti_id))
-        if task is None or task.state not in PARKED_STATES or task.next_kwargs != judged:
+        if task is None or task.state not in SUSPENDED_STATES or task.next_kwargs != expected:
             return False
         _store_kwargs(session, task.id, changed)
         return True
 
 
 def lock_open(session: Any, record: RequestRecord) -> Any:
-    """Lock a request that still waits as *record* says, in Airflow's order.
-
-    :returns: its row; ``None`` where it was answered, asked again or cleared since.
-    """
+    """Lock a pending request and return its HITL row, or ``None`` if it no longer matches *record*."""
     from airflow.models.hitl import HITLDetail
     from airflow.models.taskinstance import TaskInstance as TI
     from sqlalchemy import select
@@ -228,7 +90,7 @@ def lock_open(session: Any, record: RequestRecord) -> Any:
     ti_id = native(HITLDetail.ti_id, record.ti_id)
     _take_write_lock(session, [ti_id])
     task = _locked_task(session, native(TI.id, record.ti_id))
-    if task is None or task.state not in PARKED_STATES or task.next_kwargs != record.next_kwargs:
+    if task is None or task.state not in SUSPENDED_STATES or task.next_kwargs != record.next_kwargs:
         return None
     detail = session.scalar(
         select(HITLDetail).where(HITLDetail.ti_id == ti_id).with_for_update(of=HITLDetail)
@@ -236,13 +98,10 @@ def lock_open(session: Any, record: RequestRecord) -> Any:
     return None if detail is None or detail.responded_at is not None else detail
 
 
-def note_progress(record: RequestRecord, changed: Any, body: str | None, event: str, extra: str) -> bool:
-    """Write other resume kwargs and what the row shows to a request that still waits as *record* says.
-
-    :param changed: encoded as those of *record* are.
-    :param event: of the audit line that is written with them.
-    :returns: whether they were written.
-    """
+def note_progress(
+    record: RequestRecord, changed: Any, body: str | None, event: str, facts: Mapping[str, Any]
+) -> bool:
+    """Store a callback's progress update and its audit log entry. Return false if the request changed."""
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
 
@@ -252,28 +111,19 @@ def note_progress(record: RequestRecord, changed: Any, body: str | None, event: 
             return False
         detail.body = body
         _store_kwargs(session, native(TI.id, record.ti_id), changed)
-        session.add(audit_line(event, record, "callback", extra))
+        session.add(audit_log.entry(event, record, "callback", facts))
         return True
 
 
-def parked() -> list[RequestRecord]:
-    """Read every request that waits for an answer."""
-    from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-
-    query = request_columns().where(TI.state.in_(PARKED_STATES), HITLDetail.responded_at.is_(None))
-    with create_session(scoped=False) as session:
-        return [as_record(found) for found in session.execute(query)]
-
-
 def reassign(
-    record: RequestRecord, kwargs: Any, people: Sequence[Mapping[str, Any]], event: str, who: str, extra: str
+    record: RequestRecord,
+    kwargs: Any,
+    people: Sequence[Mapping[str, Any]],
+    event: str,
+    who: str,
+    facts: Mapping[str, Any],
 ) -> bool:
-    """Write other resume kwargs and assignees to a request that still waits as *record* says.
-
-    :returns: whether they were written; the audit line *event* with them.
-    """
+    """Store new resume kwargs and assignees with an audit log entry. Return false if the request changed."""
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
 
@@ -283,18 +133,17 @@ def reassign(
             return False
         detail.assignees = [dict(person) for person in people]
         _store_kwargs(session, native(TI.id, record.ti_id), kwargs)
-        session.add(audit_line(event, record, who, extra))
+        session.add(audit_log.entry(event, record, who, facts))
         return True
 
 
-def park_as_standard(
+def convert_to_standard(
     record: RequestRecord, kwargs: Any, defaults: Sequence[str] | None, deadline: datetime | None
 ) -> bool:
-    """Leave a request that still waits as *record* says as the standard provider's operator would have.
+    """Convert a pending request for the standard provider. Return false if the request changed.
 
-    :param kwargs: the resume kwargs without ours, encoded as those of *record* are.
-    :param defaults: what Airflow takes at *deadline*; ``None`` fails the task then.
-    :returns: whether it was done.
+    :param kwargs: The serialized resume kwargs without Handoff's state.
+    :param defaults: The options that Airflow chooses at *deadline*. If ``None``, the task fails then.
     """
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.models.trigger import Trigger
@@ -305,7 +154,7 @@ def park_as_standard(
         task = session.get(TI, native(TI.id, record.ti_id))
         if detail is None or task is None:
             return False
-        # The standard operators take a comment for a field that nobody has asked for.
+        # The standard operators would treat the comment as an unknown form field.
         params = {name: field for name, field in (detail.params or {}).items() if name != "comment"}
         detail.params, detail.defaults = params, None if defaults is None else list(defaults)
         if task.trigger_id is not None and (trigger := session.get(Trigger, task.trigger_id)):
@@ -319,18 +168,14 @@ def park_as_standard(
         return True
 
 
-#: What Airflow's audit log calls an answer on Airflow's own route.
-ROUTE = "update_hitl_detail"
-
-
 @dataclass(frozen=True)
-class Judged:
-    """An answer that was judged.
+class ValidAnswer:
+    """An authorized and validated answer.
 
-    :param record: the request, which has to be the same still.
-    :param kwargs: what its task resumes with, encoded as the resume kwargs of *record* are.
-    :param person: who answers: ``id`` and ``name``.
-    :param audit: what Airflow's audit log is to say, as JSON, by the name of the event.
+    :param record: The request that it was validated against.
+    :param kwargs: The serialized kwargs with which the task resumes.
+    :param person: The respondent's ``id`` and ``name``.
+    :param audit: The details of each audit log entry, by event.
     """
 
     record: RequestRecord
@@ -338,24 +183,23 @@ class Judged:
     chosen_options: Sequence[str]
     params_input: Mapping[str, Any]
     person: Mapping[str, str]
-    audit: Mapping[str, str]
+    username: str
+    audit: Mapping[str, Mapping[str, Any]]
 
 
-def write(judged: Sequence[Judged], trigger_classes: Sequence[str]) -> list[datetime | str]:
-    """Write answers without Airflow's route, their audit lines, and resume their tasks: all or none.
+def write(answers: Sequence[ValidAnswer], trigger_classes: Sequence[str]) -> list[datetime | str]:
+    """Store answers with their audit log entries and resume their tasks, in one transaction.
 
-    Airflow's locks in Airflow's order: the task instances, then their requests. Everything that could have
-    changed since an answer was judged is looked at again under them. The tasks resume as on Airflow's own
-    route; on Airflow 3.1 and 3.2 as :func:`resume` does, and so on SQLite by their triggers.
+    An answer is stored only if its locked request is exactly the one that it was validated against.
 
-    :returns: for each answer when it was given, or a sentence that says why it was not written.
+    :returns: For each answer, its timestamp or the reason why it was not stored.
     """
     from airflow.models.hitl import HITLDetail
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
     from sqlalchemy import select
 
-    ids = [one.record.ti_id for one in judged]
+    ids = [one.record.ti_id for one in answers]
     with create_session(scoped=False) as session, session.no_autoflush:
         _take_write_lock(session, [native(HITLDetail.ti_id, ti_id) for ti_id in ids])
         tasks = _locked_tasks(session, [native(TI.id, ti_id) for ti_id in ids])
@@ -364,38 +208,46 @@ def write(judged: Sequence[Judged], trigger_classes: Sequence[str]) -> list[date
         details = {str(detail.ti_id): detail for detail in session.scalars(locked)}
         return [
             _write(session, one, tasks.get(ti_id), details.get(ti_id), trigger_classes)
-            for ti_id, one in zip(ids, judged, strict=True)
+            for ti_id, one in zip(ids, answers, strict=True)
         ]
 
 
 def _write(
-    session: Any, judged: Judged, locked: Any, detail: Any, trigger_classes: Sequence[str]
+    session: Any, answer: ValidAnswer, locked: Any, detail: Any, trigger_classes: Sequence[str]
 ) -> datetime | str:
     from airflow.models.taskinstance import TaskInstance as TI
 
-    if locked is None or locked.state not in PARKED_STATES or detail is None:
-        return "This request is no longer open: its task does not wait any more."
+    if locked is None or locked.state not in SUSPENDED_STATES or detail is None:
+        return "This request is no longer open: its task is not waiting."
     if detail.responded_at is not None:
         return "This request has already been answered."
-    if locked.next_kwargs != judged.record.next_kwargs:
+    row = answer.record.row
+    if locked.next_kwargs != answer.record.next_kwargs or (row and row.created_at != detail.created_at):
         return "This request was asked again while it was answered."
-    if changed := judged.kwargs is not judged.record.next_kwargs:
-        _store_kwargs(session, locked.id, judged.kwargs)
+    if changed := answer.kwargs is not answer.record.next_kwargs:
+        _store_kwargs(session, locked.id, answer.kwargs)
     task = session.get(TI, locked.id, populate_existing=changed)
     answered_at = datetime.now(timezone.utc)
-    detail.responded_by = dict(judged.person)
+    detail.responded_by = dict(answer.person)
     detail.responded_at = answered_at
-    detail.chosen_options = list(judged.chosen_options)
-    detail.params_input = dict(judged.params_input)
-    for event, extra in judged.audit.items():
-        session.add(audit_line(event, judged.record, judged.person["name"], extra))
+    detail.chosen_options = list(answer.chosen_options)
+    detail.params_input = dict(answer.params_input)
+    for event, facts in answer.audit.items():
+        session.add(
+            audit_log.entry(
+                event, answer.record, answer.username, {**facts, "responded_at": answered_at.isoformat()}
+            )
+        )
     if HAS_AWAITING_INPUT or _resumes_at_once(session, task, trigger_classes):
         _submit(session, task, detail)
     return answered_at
 
 
 def _resumes_at_once(session: Any, task: Any, trigger_classes: Sequence[str]) -> bool:
-    """Say whether a deferred task bears to be resumed past its trigger."""
+    """Return whether a deferred task can be resumed without waiting for its trigger.
+
+    SQLite reuses trigger IDs, so the trigger's late event would resume another task there.
+    """
     from airflow.models.trigger import Trigger
     from sqlalchemy import select
 
@@ -420,18 +272,12 @@ def _submit(session: Any, task: Any, detail: Any) -> None:
 
 
 def can_wake() -> bool:
-    """Say whether :func:`wake` does anything with this Airflow and database."""
+    """Return whether :func:`wake` works with this Airflow version and database."""
     return HAS_AWAITING_INPUT or not is_sqlite()
 
 
 def wake(record: RequestRecord, event: Mapping[str, Any], trigger_classes: Sequence[str]) -> bool:
-    """Let the task of an open request go on before it is answered.
-
-    Nothing happens unless it still waits as *record* says; on Airflow 3.1 and 3.2 as in :func:`resume`.
-
-    :param event: what the task resumes with.
-    :returns: whether it goes on.
-    """
+    """Resume the task of a pending request with *event* instead of an answer, and return whether it was."""
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.models.trigger import handle_event_submit
     from airflow.triggers.base import TriggerEvent
@@ -443,43 +289,14 @@ def wake(record: RequestRecord, event: Mapping[str, Any], trigger_classes: Seque
         task = session.get(TI, native(TI.id, record.ti_id))
         if task is None or not (HAS_AWAITING_INPUT or _resumes_at_once(session, task, trigger_classes)):
             return False
-        told = TriggerEvent(dict(event))  # type: ignore[no-untyped-call]
-        handle_event_submit(told, task_instance=task, session=session)
+        resume = TriggerEvent(dict(event))  # type: ignore[no-untyped-call]
+        handle_event_submit(resume, task_instance=task, session=session)
         return True
 
 
 def can_resume() -> bool:
-    """Say whether :func:`resume` does anything with this Airflow and database."""
+    """Return whether :func:`write` resumes deferred tasks, so that their triggers can poll slowly."""
     return not HAS_AWAITING_INPUT and not is_sqlite()
-
-
-def resume(record: RequestRecord, trigger_classes: Sequence[str], settle: timedelta) -> bool:
-    """Resume an answered, deferred task at once (3.1 and 3.2; later versions do so themselves).
-
-    Nothing happens unless the task is still deferred in the attempt of *record*, to a trigger of
-    *trigger_classes*, parked for at least *settle*, and its request is answered. On SQLite nothing happens
-    either: trigger ids are reused there, and a stale event would resume another task.
-
-    :returns: whether the task was resumed.
-    """
-    if HAS_AWAITING_INPUT:
-        return False
-    from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
-    with create_session(scoped=False) as session:
-        task = session.scalar(select(TI).where(TI.id == native(TI.id, record.ti_id)).with_for_update(of=TI))
-        if task is None or task.state != "deferred" or not _resumes_at_once(session, task, trigger_classes):
-            return False
-        if datetime.now(timezone.utc) - task.updated_at < settle:
-            return False
-        detail = session.scalar(select(HITLDetail).where(HITLDetail.ti_id == task.id))
-        if detail is None or detail.responded_at is None:
-            return False
-        _submit(session, task, detail)
-        return True
 
 
 #: Fields of an upsert and the columns they belong to.
@@ -495,12 +312,10 @@ _QUESTION_COLUMNS = {
 
 
 def refresh_question(ti_id: str, upsert: dict[str, Any], began: datetime) -> dict[str, Any]:
-    """Write the question of *upsert* to the row of the task instance that has just upserted it.
+    """Write an upserted question to its row, because Airflow before 3.4 keeps the first one.
 
-    Airflow keeps the first attempt's question for ever.
-
-    :param began: when the upsert came in; a row that is older belongs to an earlier round.
-    :returns: the fields that the row now holds.
+    :param began: When the upsert arrived. An older row belongs to an earlier round.
+    :returns: The fields that were written.
     """
     from airflow.models.hitl import HITLDetail
     from airflow.utils.session import create_session
@@ -522,3 +337,32 @@ def refresh_question(ti_id: str, upsert: dict[str, Any], began: datetime) -> dic
         if detail.created_at < began:
             detail.created_at = datetime.now(timezone.utc)
     return written
+
+
+def pending(assigned_to: Collection[str] | None = None, *, running: bool = False) -> Iterator[RequestRecord]:
+    """Yield the pending requests, loading one batch at a time.
+
+    :param assigned_to: Only requests with an assignee whose ID or name is one of these, in any case.
+    :param running: Select the requests whose task is running instead of suspended.
+    """
+    from airflow.models.hitl import HITLDetail
+    from airflow.models.taskinstance import TaskInstance as TI
+    from airflow.utils.session import create_session
+    from sqlalchemy import Text, cast, func, or_, select
+
+    query = select(TI.id).join(HITLDetail, HITLDetail.ti_id == TI.id)
+    if running:
+        query = query.where(TI.state == "running")
+    else:
+        query = query.where(TI.state.in_(SUSPENDED_STATES), HITLDetail.responded_at.is_(None))
+    if assigned_to is not None:
+        # Databases differ in whether they escape non-ASCII characters in JSON.
+        texts = {json.dumps(name, ensure_ascii=escape) for name in assigned_to for escape in (True, False)}
+        assignees = func.lower(cast(HITLDetail.assignees, Text))
+        query = query.where(or_(*(assignees.contains(text.lower(), autoescape=True) for text in texts)))
+    with create_session(scoped=False) as session:
+        ids = list(session.scalars(query))
+    for start in range(0, len(ids), _BATCH):
+        with create_session(scoped=False) as session:
+            rows = session.execute(request_columns().where(TI.id.in_(ids[start : start + _BATCH]))).all()
+        yield from map(as_record, rows)

@@ -9,7 +9,7 @@ from datetime import datetime, timezone
 from typing import Any, Literal
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store.records import PARKED_STATES, RequestRecord, as_record, native, request_columns
+from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord, as_record, native, request_columns
 
 Order = Literal["oldest", "newest", "deadline", "dag", "subject"]
 #: Of a search; more would only slow the database down.
@@ -169,7 +169,7 @@ def _narrowed(query: Any, filters: Filters, *, all_dags: bool = False) -> Any:
     elif filters.answered:
         query = query.where(HITLDetail.responded_at.is_not(None))
     else:
-        query = query.where(HITLDetail.responded_at.is_(None), TI.state.in_(sorted(PARKED_STATES)))
+        query = query.where(HITLDetail.responded_at.is_(None), TI.state.in_(sorted(SUSPENDED_STATES)))
     if not all_dags:
         query = query.where(TI.dag_id.in_(sorted(filters.dag_ids)))
     if filters.dag:

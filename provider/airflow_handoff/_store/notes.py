@@ -1,19 +1,16 @@
-"""The note of a Dag run, as Airflow's database has it."""
+"""Append to the note of a Dag run."""
 
 from __future__ import annotations
 
 #: Characters that Airflow allows in a note.
-MOST = 1000
+MAX_LENGTH = 1000
 
 
 def add_to_note(dag_id: str, run_id: str, text: str) -> bool:
-    """Add a paragraph to the note of a run, after what is there.
+    """Append a Markdown paragraph to a run's note, and return whether it fit.
 
-    Each step is one statement: several tasks may end at the same time. A note that a task has changed is
-    nobody's, as in Airflow.
-
-    :param text: Markdown.
-    :returns: whether there was room for it.
+    Each step is a single statement, because several tasks may finish at once. As in Airflow, a note that a
+    task has changed has no author.
     """
     from airflow.models.dagrun import DagRun, DagRunNote
     from airflow.utils.session import create_session
@@ -24,12 +21,14 @@ def add_to_note(dag_id: str, run_id: str, text: str) -> bool:
     longer = (
         update(DagRunNote)
         .where(DagRunNote.dag_run_id == run.scalar_subquery())
-        .where(func.length(DagRunNote.content) + len(text) + 2 <= MOST)
+        .where(func.length(DagRunNote.content) + len(text) + 2 <= MAX_LENGTH)
         .values(content=DagRunNote.content + f"\n\n{text}", user_id=None)
         .execution_options(synchronize_session=False)
     )
-    first = insert(DagRunNote).from_select(["dag_run_id", "content"], run.add_columns(literal(text[:MOST])))
-    for statement in (longer, first, longer):  # the last one where another task was the first meanwhile
+    first = insert(DagRunNote).from_select(
+        ["dag_run_id", "content"], run.add_columns(literal(text[:MAX_LENGTH]))
+    )
+    for statement in (longer, first, longer):  # Another task may create the note in between.
         try:
             with create_session(scoped=False) as session:
                 if session.execute(statement).rowcount:  # type: ignore[attr-defined]

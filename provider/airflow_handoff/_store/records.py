@@ -1,17 +1,16 @@
-"""What Airflow's database knows of requests, runs and answers, read in short sessions.
+"""Read task instances with their requests, and Dag runs.
 
-Every function opens its own session, so no connection is held between two calls.
+Each function opens its own session, so no connection is held between calls.
 """
 
 from __future__ import annotations
 
 import contextlib
 import importlib
-import json
 import uuid
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
 from typing import Any, NamedTuple
 
 from pydantic import TypeAdapter
@@ -19,17 +18,15 @@ from pydantic import TypeAdapter
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 #: States in which a request is open.
-PARKED_STATES = frozenset({"awaiting_input", "deferred"})
-#: What Airflow calls tasks whose body is a program in another language.
-_FOREIGN = frozenset({"@task.stub", "@task.runtime", "ExternalRuntimeOperator"})
+SUSPENDED_STATES = frozenset({"awaiting_input", "deferred"})
+#: The operator names of non-Python tasks.
+NON_PYTHON_OPERATORS = frozenset({"@task.stub", "@task.runtime", "ExternalRuntimeOperator"})
 
 
 class Region(NamedTuple):
-    """The loop, or the expansion of a task, in which a task instance lives (Airflow 3.4).
+    """The loop or task expansion that contains a task instance (Airflow 3.4+).
 
-    Airflow's routes take both members as their query.
-
-    :param region_index: ``None`` where the map index says which instance of the region is meant.
+    :param region_index: ``None`` if the map index selects the instance.
     """
 
     region_id: str
@@ -37,10 +34,9 @@ class Region(NamedTuple):
 
     @classmethod
     def of(cls, named: Mapping[str, Any]) -> Region | None:
-        """Read the region out of a query, or out of Airflow's description of a task instance.
+        """Parse the region from a query string or a task instance response, if it has one.
 
-        :returns: ``None`` where none is named; Airflow before 3.4 knows none.
-        :raises ValueError: for what Airflow would refuse.
+        :raises ValueError: If Airflow would consider it invalid.
         """
         if not HAS_REGIONS or named.get("region_id") is None:
             return None
@@ -52,19 +48,19 @@ class Region(NamedTuple):
 
     @property
     def query(self) -> dict[str, str]:
-        """The query that names it."""
+        """The query parameters for Airflow's endpoints."""
         return {name: str(value) for name, value in self._asdict().items() if value is not None}
 
 
-#: Which iteration of a loop: by its number from 1 on, or by its region, as Airflow's own clients say it.
+#: A loop iteration, given by its number (starting at 1) or, as in Airflow's API, by its region.
 Iteration = int | Region
-#: Names a task instance: Dag, run, task, map index and, in a loop, its iteration.
+#: A task instance key: Dag ID, run ID, task ID, map index and loop iteration.
 Coordinates = tuple[str, str, str, int, Iteration | None]
 
 
 @dataclass(frozen=True)
 class RequestRow:
-    """What Airflow's ``hitl_detail`` says."""
+    """A row of Airflow's ``hitl_detail`` table."""
 
     subject: str
     body: str | None
@@ -78,25 +74,31 @@ class RequestRow:
     chosen_options: tuple[str, ...]
     params_input: dict[str, Any]
 
+    @property
+    def fields(self) -> dict[str, dict[str, Any]]:
+        """The form fields with ``value`` and optional ``schema``. Older providers store only the value."""
+        return {
+            name: field if isinstance(field, dict) and "value" in field else {"value": field}
+            for name, field in self.params.items()
+        }
+
 
 @dataclass(frozen=True)
 class RequestRecord:
-    """A task instance, its request and its trigger as they lie in the database.
+    """A task instance with its request and details of its Dag run.
 
-    :param ti_id: changes with every attempt.
-    :param state: the task's state; ``None`` before it is scheduled.
-    :param updated_at: when the task instance last changed: for a parked task, when it parked.
-    :param next_kwargs: the resume kwargs as stored.
-    :param scheduler_seen_at: last heartbeat of the scheduler that queued the task; ``None`` if it has ended.
-    :param row: ``None`` where nothing was asked yet.
-    :param operator: the name of its class, or of its decorator: ``@task.approval``.
-    :param foreign: whether its body is a program in another language (``@task.stub``, ``@task.runtime``).
-    :param dag_gone: whether Airflow no longer finds its Dag and keeps no version of it: it could not go on.
-    :param iteration: of a loop, from 1 on; ``None`` outside of loops, and before Airflow 3.4.
-    :param region: what names it to Airflow's routes.
-    :param run_type: how its run came about: ``manual``, ``scheduled`` and so on.
-    :param started_by: who has started the run, by name; ``None`` where nobody has.
-    :param times_out_at: when Airflow wakes a parked task.
+    :param ti_id: The ID of the current attempt.
+    :param updated_at: The last change. For a suspended task, this is when it was suspended.
+    :param next_kwargs: The serialized resume kwargs.
+    :param scheduler_seen_at: The last heartbeat of the scheduler that queued the task, if it is running.
+    :param row: ``None`` if the task has not created a request.
+    :param operator: The class or decorator name, such as ``@task.approval``.
+    :param foreign: Whether it is a non-Python task.
+    :param dag_gone: Whether the task cannot resume because its Dag file was removed.
+    :param iteration: The loop iteration, starting at 1, or ``None`` outside a loop.
+    :param started_by: The name that Airflow recorded for the requester. It does not identify an account.
+    :param triggered_by: What triggered the run, such as ``ui``, ``rest_api`` or ``cli``.
+    :param times_out_at: When Airflow resumes the suspended task.
     """
 
     dag_id: str
@@ -121,10 +123,12 @@ class RequestRecord:
     started_at: datetime | None = None
     operator: str | None = None
     times_out_at: datetime | None = None
+    dag_paused: bool = False
+    triggered_by: str | None = None
 
     @property
     def coordinates(self) -> Coordinates:
-        """What names its task instance, whatever its attempt."""
+        """The task instance key, which is the same for all attempts."""
         return self.dag_id, self.run_id, self.task_id, self.map_index, self.iteration
 
 
@@ -141,14 +145,14 @@ class RunRecord:
 
 
 def raw_next_kwargs() -> Any:
-    """Select the resume kwargs as stored: decoding them could run code or fail."""
+    """Select the serialized resume kwargs. Deserializing them could run code or fail."""
     from sqlalchemy import JSON, literal_column
 
     return literal_column("task_instance.next_kwargs", JSON).label("next_kwargs")
 
 
-def _map_index() -> Any:
-    """Select the map index that people know: the column of Airflow 3.4 numbers iterations, too."""
+def map_index_column() -> Any:
+    """Select the public map index. On Airflow 3.4 the column also holds loop iterations."""
     from airflow.models.taskinstance import TaskInstance as TI
 
     if not HAS_REGIONS:
@@ -156,8 +160,8 @@ def _map_index() -> Any:
     return importlib.import_module("airflow.models.task_coordinates").public_map_index_expression(TI)
 
 
-def _iteration() -> Any:
-    """Select the iteration of a loop: what a mapped task is expanded to lies one region deeper."""
+def iteration_column() -> Any:
+    """Select the loop iteration. Instances of a mapped task are in a nested region."""
     from airflow.models.taskinstance import TaskInstance as TI
     from sqlalchemy import case, null, select
 
@@ -180,32 +184,32 @@ def _region_columns() -> tuple[Any, ...]:
 
 
 def _region(found: Any) -> Region | None:
-    """Read what :func:`_region_columns` has selected: all zeros stand for no region."""
+    """Parse the columns of :func:`_region_columns`. The nil UUID means no region."""
     if found.region_id is None or not found.region_id.int:
         return None
     return Region(str(found.region_id), found.region_index)
 
 
 def _is_at(map_index: int, iteration: Iteration | None) -> Any:
-    """Match a task instance by its map index and iteration or, where Airflow would, by its region alone."""
+    """Match a task instance by map index and iteration, or by region as Airflow does."""
     from airflow.models.taskinstance import TaskInstance as TI
     from sqlalchemy import and_, false
 
     if iteration is None:
-        return _map_index() == map_index
+        return map_index_column() == map_index
     if not isinstance(iteration, Region):
-        return and_(_map_index() == map_index, _iteration() == iteration)
+        return and_(map_index_column() == map_index, iteration_column() == iteration)
     regional: Any = TI
     inside = regional.region_id == uuid.UUID(iteration.region_id)
     if iteration.region_index is None:
-        return and_(inside, _map_index() == map_index)
+        return and_(inside, map_index_column() == map_index)
     if map_index not in (-1, iteration.region_index):
         return false()
     return and_(inside, regional.region_index == iteration.region_index)
 
 
 def request_columns() -> Any:
-    """Select what a record is made of: task instance, request, and the scheduler that queued it."""
+    """Select the columns of a :class:`RequestRecord`."""
     from airflow.jobs.job import Job
     from airflow.models.dag import DagModel
     from airflow.models.dagrun import DagRun
@@ -219,8 +223,8 @@ def request_columns() -> Any:
         TI.dag_id,
         TI.run_id,
         TI.task_id,
-        _map_index().label("map_index"),
-        _iteration().label("iteration"),
+        map_index_column().label("map_index"),
+        iteration_column().label("iteration"),
         *_region_columns(),
         TI.id,
         TI.try_number,
@@ -245,6 +249,11 @@ def request_columns() -> Any:
         HITLDetail.params_input,
         Job.latest_heartbeat.label("scheduler_seen_at"),
         stale.label("dag_is_stale"),
+        select(DagModel.is_paused)
+        .where(DagModel.dag_id == TI.dag_id)
+        .scalar_subquery()
+        .label("dag_is_paused"),
+        DagRun.triggered_by,
         DagRun.bundle_version,
         DagRun.run_type,
         DagRun.triggering_user_name.label("started_by"),
@@ -254,23 +263,25 @@ def request_columns() -> Any:
     return query.outerjoin(Job, running).outerjoin(DagRun, of_run)
 
 
+def as_row(found: Any) -> RequestRow:
+    """Convert the columns of ``hitl_detail``."""
+    return RequestRow(
+        subject=found.subject,
+        body=found.body,
+        options=tuple(found.options or ()),
+        multiple=bool(found.multiple),
+        params=found.params or {},
+        assignees=tuple(found.assignees or ()),
+        created_at=found.created_at,
+        responded_at=found.responded_at,
+        responded_by=found.responded_by,
+        chosen_options=tuple(found.chosen_options or ()),
+        params_input=found.params_input or {},
+    )
+
+
 def as_record(found: Any) -> RequestRecord:
-    """Read what :func:`request_columns` has selected."""
-    row = None
-    if found.row_id is not None:
-        row = RequestRow(
-            subject=found.subject,
-            body=found.body,
-            options=tuple(found.options or ()),
-            multiple=bool(found.multiple),
-            params=found.params or {},
-            assignees=tuple(found.assignees or ()),
-            created_at=found.created_at,
-            responded_at=found.responded_at,
-            responded_by=found.responded_by,
-            chosen_options=tuple(found.chosen_options or ()),
-            params_input=found.params_input or {},
-        )
+    """Convert a result row of :func:`request_columns`."""
     return RequestRecord(
         dag_id=found.dag_id,
         run_id=found.run_id,
@@ -283,10 +294,12 @@ def as_record(found: Any) -> RequestRecord:
         queued_at=found.queued_dttm,
         next_kwargs=found.next_kwargs,
         dag_version_id=None if found.dag_version_id is None else str(found.dag_version_id),
-        row=row,
+        row=None if found.row_id is None else as_row(found),
+        dag_paused=bool(found.dag_is_paused),
+        triggered_by=found.triggered_by and found.triggered_by.value,
         scheduler_seen_at=found.scheduler_seen_at,
-        foreign=found.custom_operator_name in _FOREIGN,
-        # A run of a versioned bundle finds its Dag where it was.
+        foreign=found.custom_operator_name in NON_PYTHON_OPERATORS,
+        # A run of a versioned bundle can still load the Dag from its bundle version.
         dag_gone=bool(found.dag_is_stale) and found.bundle_version is None,
         iteration=found.iteration,
         region=_region(found),
@@ -301,10 +314,7 @@ def as_record(found: Any) -> RequestRecord:
 def read_request(
     dag_id: str, run_id: str, task_id: str, map_index: int, iteration: Iteration | None = None
 ) -> RequestRecord | None:
-    """Read one task instance with its request; ``None`` where there is no such task instance.
-
-    :param iteration: of a loop; the latest is read where it is left out.
-    """
+    """Read a task instance, or return ``None``. *iteration* defaults to the latest."""
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
 
@@ -312,25 +322,25 @@ def read_request(
         TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id, _is_at(map_index, iteration)
     )
     with create_session(scoped=False) as session:
-        # Ids grow with time.
+        # IDs are ordered by time.
         found = session.execute(query.order_by(TI.id.desc()).limit(1)).one_or_none()
         return None if found is None else as_record(found)
 
 
-def read_requests(places: Sequence[Coordinates]) -> list[RequestRecord]:
-    """Read the task instances at *places* with their requests, and with them all iterations of a loop."""
+def read_requests(keys: Sequence[Coordinates]) -> list[RequestRecord]:
+    """Read several task instances, including all of their loop iterations."""
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
     from sqlalchemy import tuple_
 
-    key = tuple_(TI.dag_id, TI.run_id, TI.task_id, _map_index())
-    query = request_columns().where(key.in_([place[:4] for place in places]))
+    key = tuple_(TI.dag_id, TI.run_id, TI.task_id, map_index_column())
+    query = request_columns().where(key.in_([place[:4] for place in keys]))
     with create_session(scoped=False) as session:
-        return [as_record(found) for found in session.execute(query)] if places else []
+        return [as_record(found) for found in session.execute(query)] if keys else []
 
 
 def read_attempt(ti_id: str) -> RequestRecord | None:
-    """Read the task instance whose attempt has this id, with its request."""
+    """Read a task instance by the ID of its current attempt."""
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
 
@@ -340,35 +350,8 @@ def read_attempt(ti_id: str) -> RequestRecord | None:
         return None if found is None else as_record(found)
 
 
-def read_left_kwargs(record: RequestRecord) -> Any:
-    """Read what the attempt before was parked with when it was cleared; ``None`` for one that had ended."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import JSON, select, type_coerce
-
-    table = TI.__table__  # From version 3.4 on earlier attempts lie beside the latest.
-    if not HAS_REGIONS:
-        table = importlib.import_module("airflow.models.taskinstancehistory").TaskInstanceHistory.__table__
-    names = [
-        "dag_id",
-        "run_id",
-        "task_id",
-        *(["region_id", "region_index"] if HAS_REGIONS else ["map_index"]),
-    ]
-    latest = TI.__table__
-    own = select(*(latest.c[name] for name in names)).where(latest.c.id == native(TI.id, record.ti_id))
-    with create_session(scoped=False) as session:
-        place = session.execute(own).one_or_none()
-        if place is None:
-            return None
-        query = select(type_coerce(table.c.next_kwargs, JSON))
-        query = query.where(*(table.c[name] == value for name, value in zip(names, place, strict=True)))
-        query = query.where(table.c.try_number < record.try_number)
-        return session.scalar(query.order_by(table.c.try_number.desc()).limit(1))
-
-
 def read_run_requests(dag_id: str, run_id: str, task_ids: Sequence[str] = ()) -> list[RequestRecord]:
-    """Read every task instance of a run that has asked something, and those of *task_ids*."""
+    """Read the task instances of a run that have a request or are listed in *task_ids*."""
     from airflow.models.hitl import HITLDetail
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
@@ -378,41 +361,43 @@ def read_run_requests(dag_id: str, run_id: str, task_ids: Sequence[str] = ()) ->
         request_columns()
         .where(TI.dag_id == dag_id, TI.run_id == run_id)
         .where(or_(HITLDetail.ti_id.is_not(None), TI.task_id.in_(task_ids)))
-        .order_by(HITLDetail.created_at, TI.task_id, _map_index())
+        .order_by(HITLDetail.created_at, TI.task_id, map_index_column())
     )
     with create_session(scoped=False) as session:
         return [as_record(found) for found in session.execute(query)]
 
 
-def read_kwargs(places: Sequence[Coordinates]) -> dict[Coordinates, Any]:
-    """Read the stored resume kwargs of the task instances at *places*, and since when they are there."""
+def read_kwargs(keys: Sequence[Coordinates]) -> dict[Coordinates, Any]:
+    """Read the serialized resume kwargs and last update time of several task instances."""
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
     from sqlalchemy import select, tuple_
 
-    key = (TI.dag_id, TI.run_id, TI.task_id, _map_index())
-    query = select(*key, _iteration().label("iteration"), raw_next_kwargs(), TI.updated_at)
-    query = query.where(tuple_(*key).in_([place[:4] for place in places]))
+    key = (TI.dag_id, TI.run_id, TI.task_id, map_index_column())
+    query = select(*key, iteration_column().label("iteration"), raw_next_kwargs(), TI.updated_at)
+    query = query.where(tuple_(*key).in_([place[:4] for place in keys]))
     with create_session(scoped=False) as session:
-        rows = session.execute(query) if places else ()
+        rows = session.execute(query) if keys else ()
         return {
             (row[0], row[1], row[2], row[3], row.iteration): (row.next_kwargs, row.updated_at) for row in rows
         }
 
 
 def read_instances(dag_id: str, run_id: str) -> dict[str, tuple[int, int | None]]:
-    """Read the map indexes and iterations of a run's task instances, by the ids of their attempts."""
+    """Map the attempt IDs of a run to their map index and iteration."""
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
     from sqlalchemy import select
 
-    query = select(TI.id, _map_index(), _iteration()).where(TI.dag_id == dag_id, TI.run_id == run_id)
+    query = select(TI.id, map_index_column(), iteration_column()).where(
+        TI.dag_id == dag_id, TI.run_id == run_id
+    )
     with create_session(scoped=False) as session:
         return {str(ti_id): (index, iteration) for ti_id, index, iteration in session.execute(query)}
 
 
 def read_runs(run_id: str, dag_id: str | None = None) -> list[RunRecord]:
-    """Read the runs with this id, of one Dag or of all."""
+    """Read the runs with this ID, optionally of one Dag."""
     from airflow.models.dagrun import DagRun
     from airflow.utils.session import create_session
     from sqlalchemy import select
@@ -437,7 +422,7 @@ def read_runs(run_id: str, dag_id: str | None = None) -> list[RunRecord]:
 
 
 def read_conf(dag_id: str, run_id: str) -> Any:
-    """Return with what configuration a run was started."""
+    """Read the configuration of a run."""
     from airflow.models.dagrun import DagRun
     from airflow.utils.session import create_session
     from sqlalchemy import select
@@ -447,7 +432,7 @@ def read_conf(dag_id: str, run_id: str) -> Any:
 
 
 def read_run_version(dag_id: str, run_id: str) -> str | None:
-    """Return the version of its Dag that a run's latest task ran with; ``None`` if none is recorded."""
+    """Return the Dag version of the run's most recently started task, if any."""
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
     from sqlalchemy import select
@@ -459,279 +444,9 @@ def read_run_version(dag_id: str, run_id: str) -> str | None:
         return None if found is None else str(found)
 
 
-def read_xcoms(
-    dag_id: str,
-    run_id: str,
-    key: str,
-    task_ids: Sequence[str] | None = None,
-    read: Callable[[Any], Any] | None = None,
-) -> dict[Coordinates, Any]:
-    """Read the XComs named *key* of a run's task instances, as stored: JSON, maybe in envelopes.
-
-    :param task_ids: of these tasks only; ``None`` for all.
-    :param read: is given what lies in the column; text there is read as JSON where it is left out.
-    """
-    from airflow.models.xcom import XComModel
-
-    query = _xcoms(key).where(XComModel.dag_id == dag_id, XComModel.run_id == run_id)
-    if task_ids is not None:
-        query = query.where(XComModel.task_id.in_(task_ids))
-    return _by_place(query, read or _decoded)
-
-
-def read_xcoms_at(places: Sequence[Coordinates], key: str) -> dict[Coordinates, Any]:
-    """Read the XComs named *key* of the task instances at *places*, as stored."""
-    from airflow.models.xcom import XComModel
-    from sqlalchemy import tuple_
-
-    tasks = tuple_(XComModel.dag_id, XComModel.run_id, XComModel.task_id, _xcom_index())
-    found = (
-        _by_place(_xcoms(key).where(tasks.in_([place[:4] for place in places])), _decoded) if places else {}
-    )
-    return {place: found[place] for place in places if place in found}
-
-
-def _by_place(xcoms: Any, read: Callable[[Any], Any]) -> dict[Coordinates, Any]:
-    from airflow.utils.session import create_session
-
-    with create_session(scoped=False) as session:
-        return {
-            (row.dag_id, row.run_id, row.task_id, row.map_index, row.iteration): read(row.value)
-            for row in session.execute(xcoms)
-        }
-
-
-def _xcom_index() -> Any:
-    from airflow.models.xcom import XComModel
-
-    return _map_index() if HAS_REGIONS else XComModel.map_index
-
-
-def _xcoms(key: str) -> Any:
-    """Select the XComs named *key* with their coordinates, those of the latest iteration of a loop last."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.models.xcom import XComModel
-    from sqlalchemy import select
-
-    of_task = (XComModel.dag_id, XComModel.run_id, XComModel.task_id, _xcom_index().label("map_index"))
-    query = select(*of_task, _iteration().label("iteration"), XComModel.value).where(XComModel.key == key)
-    if not HAS_REGIONS:
-        return query
-    stored: Any = XComModel
-    return query.select_from(XComModel).join(TI, TI.id == stored.task_instance_id).order_by(TI.id)
-
-
-def _decoded(value: Any) -> Any:
-    if isinstance(value, str):
-        with contextlib.suppress(ValueError):
-            return json.loads(value)
-    return value
-
-
-def xcom_size(dag_id: str, run_id: str, key: str, task_ids: Sequence[str]) -> int:
-    """Return how large the XComs named *key* of these tasks are as stored, in characters; none is read."""
-    from airflow.models.xcom import XComModel
-    from airflow.utils.session import create_session
-    from sqlalchemy import Text, cast, func, select
-
-    query = select(func.sum(func.length(cast(XComModel.value, Text)))).where(
-        XComModel.dag_id == dag_id,
-        XComModel.run_id == run_id,
-        XComModel.key == key,
-        XComModel.task_id.in_(task_ids),
-    )
-    with create_session(scoped=False) as session:
-        return int(session.scalar(query) or 0)
-
-
-def read_dag(dag_id: str, dag_version_id: str | None = None) -> dict[str, dict[str, Any]]:
-    """Return the serialized tasks of a Dag by id, at one version or the latest; never runs Dag code."""
-    from airflow.models.serialized_dag import SerializedDagModel
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
-    query = select(SerializedDagModel).where(SerializedDagModel.dag_id == dag_id)
-    if dag_version_id is not None:
-        column = SerializedDagModel.dag_version_id
-        query = query.where(column == native(column, dag_version_id))
-    with create_session(scoped=False) as session:
-        model = session.scalar(query.order_by(SerializedDagModel.created_at.desc()).limit(1))
-        data = None if model is None else model.data
-    tasks = ((data or {}).get("dag") or {}).get("tasks") or ()
-    plain = [task.get("__var", task) for task in tasks if isinstance(task, dict)]
-    return {task["task_id"]: task for task in plain if "task_id" in task}
-
-
 def native(column: Any, value: str) -> Any:
-    """Ids are text on Airflow 3.1 and UUIDs later."""
+    """Convert an ID to the column's type: a string on Airflow 3.1, and a UUID later."""
     with contextlib.suppress(NotImplementedError):
         if column.type.python_type is uuid.UUID:
             return uuid.UUID(value)
     return value
-
-
-@dataclass(frozen=True)
-class AuditLine:
-    """One line of Airflow's audit log about an answer."""
-
-    when: datetime
-    event: str
-    who: str | None
-    dag_id: str | None
-    run_id: str | None
-    task_id: str | None
-    map_index: int | None
-    try_number: int | None
-    extra: str | None = field(default=None, repr=False)
-    iteration: int | None = None
-
-
-def audit_line(event: str, record: RequestRecord, who: str, extra: str) -> Any:
-    """Return a line for Airflow's audit log, to be added to a session."""
-    from airflow.models.log import Log
-    from airflow.models.taskinstance import TaskInstance as TI
-
-    attempt = {"task_instance_id": native(TI.id, record.ti_id)} if HAS_REGIONS else {}
-    return Log(
-        event=event,
-        owner=who,
-        owner_display_name=who,
-        extra=extra,
-        dag_id=record.dag_id,
-        task_id=record.task_id,
-        run_id=record.run_id,
-        map_index=record.map_index,
-        try_number=record.try_number,
-        **attempt,
-    )
-
-
-def write_audit(event: str, record: RequestRecord, who: str, extra: str) -> None:
-    """Add a line to Airflow's audit log in a transaction of its own."""
-    from airflow.utils.session import create_session
-
-    with create_session(scoped=False) as session:
-        session.add(audit_line(event, record, who, extra))
-
-
-def write_audit_at(
-    event: str,
-    dag_id: str,
-    run_id: str,
-    task_id: str,
-    map_index: int,
-    who: str,
-    extra: str,
-    *,
-    try_number: int | None,
-) -> None:
-    """Add a line about a task that may have no instance yet to Airflow's audit log."""
-    from airflow.models.log import Log
-    from airflow.utils.session import create_session
-
-    line = Log(
-        event=event,
-        owner=who,
-        owner_display_name=who,
-        extra=extra,
-        dag_id=dag_id,
-        task_id=task_id,
-        run_id=run_id,
-        map_index=map_index,
-        try_number=try_number,
-    )
-    with create_session(scoped=False) as session:
-        session.add(line)
-
-
-def forget_audit(event: str, dag_id: str, run_id: str, task_id: str, map_index: int, part: str) -> None:
-    """Take back the audit lines of *event* about a task whose extra has *part*."""
-    from airflow.models.log import Log
-    from airflow.utils.session import create_session
-    from sqlalchemy import delete, func
-
-    where = (Log.event == event, Log.dag_id == dag_id, Log.run_id == run_id, Log.task_id == task_id)
-    mine = func.coalesce(Log.map_index, -1) == map_index
-    with create_session(scoped=False) as session:
-        session.execute(delete(Log).where(*where, mine, Log.extra.contains(part)))
-
-
-def read_audited_dags(events: Sequence[str]) -> set[str]:
-    """Return the ids of the Dags that audit lines of *events* are about."""
-    from airflow.models.log import Log
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
-    query = select(Log.dag_id).where(Log.event.in_(events), Log.dag_id.is_not(None)).distinct()
-    with create_session(scoped=False) as session:
-        return set(session.scalars(query))
-
-
-def read_audit(
-    events: Sequence[str],
-    *,
-    dag_ids: Sequence[str],
-    own: tuple[str, Sequence[str]] | None = None,
-    run_id: str | None = None,
-    task_id: str | None = None,
-    map_index: int | None = None,
-    iteration: int | None = None,
-    after_try: int | None = None,
-    since: datetime | None = None,
-    limit: int,
-    offset: int = 0,
-) -> list[AuditLine]:
-    """Read audit lines of *events* about the Dags of *dag_ids*, oldest first.
-
-    :param own: a user's name, and the ids of Dags about which only lines of that user are read.
-    :param map_index: -1 for a task that is not mapped.
-    :param iteration: of a loop; lines about all of them are read where it is left out.
-    :param after_try: only lines of later attempts.
-    """
-    from airflow.models.log import Log
-    from airflow.utils.session import create_session
-    from sqlalchemy import and_, func, or_, select
-
-    readable: Any = Log.dag_id.in_(dag_ids)
-    if own is not None:
-        readable = or_(readable, and_(Log.owner == own[0], Log.dag_id.in_(own[1])))
-    number = _audited_iteration()
-    query = select(Log, number.label("iteration")).where(Log.event.in_(events), readable)
-    for column, value in ((Log.run_id, run_id), (Log.task_id, task_id), (number, iteration)):
-        if value is not None:
-            query = query.where(column == value)
-    if map_index is not None:
-        query = query.where(func.coalesce(Log.map_index, -1) == map_index)
-    if after_try is not None:
-        query = query.where(Log.try_number > after_try)
-    if since is not None:
-        query = query.where(Log.dttm >= since)
-    query = query.order_by(Log.dttm, Log.id).limit(limit).offset(offset)
-    with create_session(scoped=False) as session:
-        return [
-            AuditLine(
-                line.dttm or datetime.now(timezone.utc),
-                line.event,
-                line.owner,
-                line.dag_id,
-                line.run_id,
-                line.task_id,
-                line.map_index,
-                line.try_number,
-                line.extra,
-                found,
-            )
-            for line, found in session.execute(query.execution_options(include_all_attempts=True))
-        ]
-
-
-def _audited_iteration() -> Any:
-    """Select the iteration of a loop that an audit line is about; the attempt it names may be over."""
-    from airflow.models.log import Log
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import null, select
-
-    if not HAS_REGIONS:
-        return null()
-    attempts: Any = Log
-    return select(_iteration()).where(TI.id == attempts.task_instance_id).correlate(Log).scalar_subquery()

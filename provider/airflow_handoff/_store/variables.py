@@ -1,4 +1,4 @@
-"""Airflow's Variables, from a task and from the api-server."""
+"""Read and write Airflow Variables from a task or from the API server."""
 
 from __future__ import annotations
 
@@ -6,97 +6,123 @@ import logging
 from collections.abc import Callable
 from typing import Any
 
+from airflow_handoff.exceptions import HandoffError
+
 log = logging.getLogger(__name__)
 
-_DESCRIPTION = "Kept by airflow-provider-handoff."
+_DESCRIPTION = "Managed by airflow-provider-handoff."
+_ATTEMPTS = 8
+
+
+class UnreadableVariable(HandoffError):
+    """Raised when a Variable exists but cannot be decrypted."""
 
 
 def of_task(name: str) -> str | None:
-    """Read a Variable where a task runs; ``None`` where it is missing or cannot be read."""
+    """Read a Variable in a task. Return ``None`` if it is missing or unreadable."""
     from airflow.sdk import Variable
 
     try:
         found = Variable.get(name, default=None)
     except Exception as error:
-        log.warning("The Variable %s could not be read: %s", name, error)
+        log.warning("Could not read Variable %s: %s", name, error)
         return None
     return found if isinstance(found, str) else None
 
 
-def keep(name: str, value: str) -> None:
-    """Write a Variable where a task runs."""
+def set_in_task(name: str, value: str) -> None:
+    """Write a Variable in a task. Errors are logged."""
     from airflow.sdk import Variable
 
     try:
         Variable.set(name, value, description=_DESCRIPTION)
     except Exception as error:
-        log.warning("The Variable %s could not be written: %s", name, error)
+        log.warning("Could not write Variable %s: %s", name, error)
 
 
-def change(name: str, changed: Callable[[str | None], str]) -> None:
-    """Change a Variable in the api-server; two changes at once do not lose one.
+def delete_in_task(name: str) -> None:
+    """Delete a Variable in a task. Errors are logged."""
+    from airflow.sdk import Variable
 
-    :param changed: from the value it has, or ``None``, to the one it gets.
+    try:
+        Variable.delete(name)
+    except Exception as error:
+        log.warning("Could not delete Variable %s: %s", name, error)
+
+
+def stored(name: str) -> str | None:
+    """Read a Variable from the database. Return ``None`` only if it does not exist.
+
+    :raises UnreadableVariable: If it cannot be decrypted.
     """
     from airflow.models.variable import Variable
     from airflow.utils.session import create_session
     from sqlalchemy import select
 
     with create_session(scoped=False) as session:
-        row = session.scalar(select(Variable).where(Variable.key == name).with_for_update())
-        value = changed(None if row is None else row.get_val())
-        if row is None:
-            session.add(Variable(key=name, val=value, description=_DESCRIPTION))  # type: ignore[no-untyped-call]
-        else:
-            row.set_val(value)
+        return _value(session.scalar(select(Variable).where(Variable.key == name)))
 
 
-def stored(name: str) -> str | None:
-    """Read a Variable in the api-server, from the database."""
+def of_secrets_backend(name: str) -> str | None:
+    """Read a Variable in the API server from all configured sources, as a task would."""
     from airflow.models.variable import Variable
+
+    found: str | None = Variable.get_variable_from_secrets(name)
+    return found
+
+
+def change(
+    name: str, changed: Callable[[str | None], str], audit_entry: Any = None, *, dag_id: str | None = None
+) -> None:
+    """Update or create a Variable atomically.
+
+    :param changed: Maps the current value, or ``None``, to the new one. It may be called more than once.
+    :param audit_entry: An audit log entry for the same transaction.
+    :param dag_id: The Dag whose team owns a new Variable.
+    :raises UnreadableVariable: If the current value cannot be decrypted.
+    """
     from airflow.utils.session import create_session
-    from sqlalchemy import select
+    from sqlalchemy.exc import IntegrityError, OperationalError
 
-    with create_session(scoped=False) as session:
-        row = session.scalar(select(Variable).where(Variable.key == name))
-        return None if row is None else row.get_val()
-
-
-def may_change(user: Any, name: str) -> bool:
-    """Say whether *user* may edit this Variable."""
-    from airflow.api_fastapi.app import get_auth_manager
-    from airflow.api_fastapi.auth.managers.models.resource_details import VariableDetails
-
-    return bool(
-        get_auth_manager().is_authorized_variable(method="PUT", details=VariableDetails(key=name), user=user)
-    )
+    for attempt in range(1, _ATTEMPTS + 1):
+        try:
+            with create_session(scoped=False) as session:
+                _change(session, name, changed, dag_id)
+                if audit_entry is not None:
+                    session.add(audit_entry)
+            return
+        except (IntegrityError, OperationalError):
+            # Another request created the Variable first. MySQL reports that as a deadlock.
+            if attempt == _ATTEMPTS:
+                raise
 
 
-def audit(event: str, who: str, extra: str) -> None:
-    """Add a line about no task to Airflow's audit log."""
-    from airflow.models.log import Log
-    from airflow.utils.session import create_session
-
-    with create_session(scoped=False) as session:
-        session.add(Log(event=event, owner=who, owner_display_name=who, extra=extra))
-
-
-def remove(name: str) -> None:
-    """Remove a Variable where a task runs."""
-    from airflow.sdk import Variable
-
-    try:
-        Variable.delete(name)
-    except Exception as error:
-        log.warning("The Variable %s could not be removed: %s", name, error)
-
-
-def forget(name: str) -> bool:
-    """Remove a Variable in the api-server and say whether it was there."""
+def _change(session: Any, name: str, changed: Callable[[str | None], str], dag_id: str | None) -> None:
+    from airflow.models.dag import DagModel
     from airflow.models.variable import Variable
-    from airflow.utils.session import create_session
-    from sqlalchemy import delete
+    from sqlalchemy import select, update
 
-    with create_session(scoped=False) as session:
-        done: Any = session.execute(delete(Variable).where(Variable.key == name))
-        return bool(done.rowcount)
+    # SQLite ignores FOR UPDATE, so lock with an update that changes nothing.
+    session.execute(update(Variable).where(Variable.key == name).values(key=name))
+    row = session.scalar(select(Variable).where(Variable.key == name).with_for_update())
+    value = changed(_value(row))
+    if row is None:
+        row = Variable(key=name, val=value, description=_DESCRIPTION)  # type: ignore[no-untyped-call]
+        if dag_id is not None:
+            row.team_name = DagModel.get_team_name(dag_id, session=session)
+        session.add(row)
+    else:
+        row.set_val(value)
+    session.flush()
+
+
+def _value(row: Any) -> str | None:
+    if row is None:
+        return None
+    # Airflow logs a decryption error and returns None, as if the Variable did not exist.
+    if (value := row.get_val()) is None:
+        raise UnreadableVariable(
+            f"Variable {row.key} cannot be decrypted. Add the previous key to [core] fernet_key and run "
+            "`airflow rotate-fernet-key`."
+        )
+    return str(value)

@@ -173,3 +173,10 @@ def region(ti: Any) -> dict[str, str]:
 def _own(ti: RuntimeTaskInstanceProtocol) -> dict[str, Any]:
     index = -1 if ti.map_index is None else int(ti.map_index)
     return {"dag_id": ti.dag_id, "task_id": ti.task_id, "run_id": ti.run_id, "map_index": index}
+
+
+def set_task_state(store: Any, key: str, value: Any) -> None:
+    """Write a value that never expires to the task state store (Airflow 3.3+)."""
+    from airflow.sdk.execution_time.context import NEVER_EXPIRE
+
+    store.set(key, value, retention=NEVER_EXPIRE)

@@ -46,3 +46,10 @@ def mask(text: str) -> None:
     from airflow.sdk.log import mask_secret
 
     mask_secret(text)
+
+
+def redacted_on_server(value: Any) -> Any:
+    """Like :func:`redacted`, with the API server's masker, which is separate from the task SDK's."""
+    from airflow._shared.secrets_masker import redact
+
+    return redact(value, max_depth=40)

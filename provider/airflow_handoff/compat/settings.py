@@ -51,6 +51,8 @@ def switch(name: str) -> bool:
     """Read a switch; the declared default where it is none."""
     words = {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}
     found = _read(name)
+    if name == "guard_mark_success" and found.strip().lower() not in words:
+        return switch("guard_airflow_api")
     value = words.get(found.strip().lower())
     if value is not None:
         return value

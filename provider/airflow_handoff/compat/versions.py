@@ -79,3 +79,7 @@ def installed_versions(names: tuple[str, ...]) -> dict[str, str]:
     from importlib.metadata import distributions
 
     return {name: found.version for name in names if (found := next(iter(distributions(name=name)), None))}
+
+
+#: Runs and responses record a user's display name instead of the username (3.4+).
+HAS_DISPLAY_NAMES = _VERSION >= (3, 4)

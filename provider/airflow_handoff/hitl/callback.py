@@ -17,6 +17,8 @@ from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, field_validator
 
+from airflow_handoff._store import formats
+from airflow_handoff._store.keys import Variable
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import CALLBACK_ID
 from airflow_handoff.hitl.question import FormField, Respondent
@@ -88,6 +90,11 @@ class Address:
         """Return an opaque identifier for this address."""
         return hashlib.sha256(self._salted()).hexdigest()[:40]
 
+    @property
+    def variable(self) -> str:
+        """The name of the Variable that queues early callbacks."""
+        return Variable.EARLY_CALLBACKS + self.name()
+
     def secret(self, key: str) -> str:
         """Derive this callback's secret (64 hexadecimal digits) from a deployment key."""
         return hmac.new(key.encode(), self._salted(), hashlib.sha256).hexdigest()
@@ -152,3 +159,15 @@ def form() -> dict[str, FormField]:
 def post_of(values: Mapping[str, Any]) -> Post:
     """Build a callback from form values."""
     return Post(status=values.get(STATUS) or "success", payload=values.get(PAYLOAD))
+
+
+def queued(stored: str | None) -> list[dict[str, Any]]:
+    """Parse the Variable that queues early callbacks."""
+    posts = json.loads(stored or "[]")
+    formats.EARLY_CALLBACKS.check(posts)
+    return list(posts)
+
+
+def content_digest(status: str, payload: Any) -> str:
+    """Return the digest with which a task verifies a queued callback."""
+    return hashlib.sha256(json.dumps([status, payload], sort_keys=True).encode()).hexdigest()

@@ -10,16 +10,17 @@ from typing import Any
 
 from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, ValidationError
 
+from airflow_handoff._store import formats, keys
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import Delegation, RequestState
 
 log = logging.getLogger(__name__)
 
 #: The Variable that holds all delegations, as a JSON list.
-VARIABLE = "handoff_delegations"
+VARIABLE = keys.Variable.DELEGATIONS
 #: The audit log event for a reassignment. Also the XCom key that a task reads to get the reassignments made
 #: before it started.
-HANDED_OVER = "handoff_handed_over"
+HANDED_OVER = keys.Event.REASSIGNED
 #: The expiry of a reassignment, which is permanent.
 NO_EXPIRY = datetime(9999, 1, 1, tzinfo=timezone.utc)
 #: Maximum number of stored delegations.
@@ -44,8 +45,14 @@ class Delegated(BaseModel):
     receiver: str = Field(alias="to", min_length=1, max_length=250)
     until: AwareDatetime
     giver_id: str | None = Field(None, alias="from_id")
+    giver_email: str | None = Field(None, alias="from_email")
     by: str | None = None
     at: datetime | None = None
+
+    @property
+    def giver_names(self) -> list[str]:
+        """Each way in which a request can refer to the delegator."""
+        return list(filter(None, (self.giver, self.giver_id, self.giver_email)))
 
     def within(self, state: RequestState) -> tuple[Delegation, ...]:
         """Return the entries to store in *state*, identifying the delegator the same way as the request.
@@ -56,7 +63,7 @@ class Delegated(BaseModel):
         rules, person = state.policy, Respondent(id=self.giver_id or self.giver, name=self.giver)
         is_out = rules is not None and rules.excludes(person) is not None
         found, left = [], list(state.question.assigned_users)
-        for called in (self.giver, *(() if self.giver_id is None or is_out else (self.giver_id,))):
+        for called in [self.giver] if is_out else self.giver_names:
             giver = Respondent(id=called, name=called)
             if giver.is_one_of(left):
                 found.append(Delegation(giver=called, receiver=self.receiver, until=self.until))
@@ -71,6 +78,7 @@ def read(stored: Any) -> tuple[Delegated, ...]:
     except ValueError as error:
         log.warning("Ignoring all delegations because Variable %s is not valid JSON: %s", VARIABLE, error)
         return ()
+    formats.DELEGATIONS.check(items)
     found = []
     for item in items if isinstance(items, Sequence) else ():
         try:

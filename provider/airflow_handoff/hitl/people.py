@@ -65,7 +65,11 @@ def eligibility(
         return MayAnswer()
     if state.policy is not None and (reason := state.policy.excludes(person)):
         return MayNot(reason, "excluded")
-    if not (was_admitted(state, person) if admitted is None else admitted):
+    if admitted is None:
+        # Airflow's row still lists a delegate after the delegation has expired.
+        expired = person.is_one_of(open_to(state)) and not person.is_one_of(open_to(state, now))
+        admitted = was_admitted(state, person) and not expired
+    if not admitted:
         names = ", ".join(other.name for other in open_to(state, now))
         return MayNot(f"{person.name} is not assigned to this request. Assignees: {names}.", "not_assigned")
     givers = [] if person.is_one_of(people) else _givers(state, person, now)

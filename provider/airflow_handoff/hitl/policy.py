@@ -209,6 +209,10 @@ class Rules(_Rule):
         """Return why *person* is excluded, or ``None`` if they are not."""
         return next((item.reason for item in self.excluded if item.means(person)), None)
 
+    def excludes_by_name(self, name: str | None) -> Excluded | None:
+        """Return the exclusion of a user of whom only this name is known, if there is one."""
+        return next((item for item in self.excluded if item.person.id == item.person.name == name), None)
+
     def able(self, people: Iterable[Respondent]) -> tuple[Respondent, ...]:
         """Return *people* without excluded users and duplicates."""
         return unique_users(person for person in people if self.excludes(person) is None)
@@ -240,9 +244,11 @@ def _people_problems(rules: Rules) -> list[str]:
     """Return an error message for each quorum that has too few eligible users."""
     everyone, groups = rules.everyone, rules.groups
     if rules.first and not everyone:
-        return [f"all assignees are excluded: {'; '.join(item.reason for item in rules.excluded)}"]
+        return [
+            f"all assignees are excluded: {'; '.join(dict.fromkeys(item.reason for item in rules.excluded))}"
+        ]
     found = []
-    out = f" ({len(rules.excluded)} excluded)" if rules.excluded else ""
+    out = f" ({len({item.person.id for item in rules.excluded})} excluded)" if rules.excluded else ""
     for needed, what in ((needed_approvals(rules), "approval"), (rules.required_rejections, "rejection")):
         if everyone and needed > len(everyone):
             found.append(f"{_too_few(needed, what, len(everyone))}{out}.")

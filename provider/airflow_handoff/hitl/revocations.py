@@ -6,21 +6,21 @@ virtual XCom whose key encodes the users.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 
-from pydantic import AwareDatetime, ConfigDict, TypeAdapter, ValidationError
+from pydantic import AwareDatetime, ConfigDict, TypeAdapter
 
+from airflow_handoff._store import formats, keys
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.token import decoded, encoded
 
 #: The Variable that maps users to revocation times: ``{"ada": "2026-12-24T09:00:00+00:00"}``.
-VARIABLE = "handoff_ended_links"
+VARIABLE = keys.Variable.REVOKED_LINKS
 #: The maximum value of ``[handoff] link_lifetime``.
 LONGEST = timedelta(days=365)
-#: Key prefix of the virtual XCom.
-LEFT_AMONG = "handoff_left_among_"
 
 
 _TIMES: TypeAdapter[dict[str, datetime]] = TypeAdapter(
@@ -38,8 +38,9 @@ def read(stored: str | None) -> dict[str, datetime]:
     :raises InvalidRevocationList: If the Variable's value is invalid.
     """
     try:
-        return _TIMES.validate_json(stored or "{}")
-    except ValidationError:
+        formats.REVOKED_LINKS.check(parsed := json.loads(stored or "{}"))
+        return _TIMES.validate_python(parsed)
+    except ValueError:
         raise InvalidRevocationList(
             f"All signed links are disabled because the revocation list is invalid. Variable {VARIABLE} "
             "must be a JSON object that maps users to timestamps. Fix it, or delete it (this "
@@ -66,7 +67,7 @@ def ended_at(stored: str | None, person: Iterable[Respondent], made_at: datetime
 
 def key_of(people: Iterable[Respondent]) -> str:
     """Return the XCom key under which the API server reports which of *people* are deactivated."""
-    return LEFT_AMONG + encoded([[person.id, person.name] for person in people])
+    return keys.Call.UNAVAILABLE_USERS + encoded([[person.id, person.name] for person in people])
 
 
 def people_of(key: str) -> list[Respondent]:
@@ -74,5 +75,7 @@ def people_of(key: str) -> list[Respondent]:
 
     :raises ValueError: If the key is malformed.
     """
-    people = TypeAdapter(list[tuple[str, str]]).validate_python(decoded(key.removeprefix(LEFT_AMONG)))
+    people = TypeAdapter(list[tuple[str, str]]).validate_python(
+        decoded(key.removeprefix(keys.Call.UNAVAILABLE_USERS))
+    )
     return [Respondent(id=person, name=name) for person, name in people]

@@ -10,14 +10,15 @@ from typing import Annotated, Any, Literal
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_serializer, model_validator
 from pydantic_core import to_jsonable_python
 
+from airflow_handoff._store import formats, keys
 from airflow_handoff.exceptions import UnknownStateVersion
 from airflow_handoff.hitl.digest import names, of_question
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import FormField, Question, Respondent, Vote
 from airflow_handoff.hitl.values import value_reasons
 
-HANDOFF_KEY = "handoff"
-STATE_VERSION = 1
+HANDOFF_KEY = keys.STATE
+STATE_VERSION = formats.REQUEST_STATE.version
 #: The task fails after this many invalid answers.
 MAX_REFUSED = 20
 #: Events beyond this limit are dropped.
@@ -31,7 +32,7 @@ NOTIFY = "tell"
 #: The ``error_type`` of the resume event for a withdrawn request. The event also has ``by`` and ``note``.
 WITHDRAWN = "withdrawn"
 #: The XCom key that a task reads to get the previous attempt's ``threads``.
-THREADS = "handoff_threads"
+THREADS = keys.Call.THREADS
 #: Form fields that a callback fills in.
 STATUS, PAYLOAD = "status", "payload"
 
@@ -274,10 +275,19 @@ class RequestState(_Part):
         return self.model_copy(update={"events": (*self.events, event)[:MAX_EVENTS]})
 
     def vote_of(self, person: Respondent) -> Vote | None:
-        """Return the vote cast by or on behalf of *person*."""
+        """Return the vote cast by or on behalf of *person*, or else the one that fills their slot."""
         own = (vote for vote in self.votes if vote.respondent and vote.respondent.is_same_as(person))
         given = (vote for vote in self.votes if vote.on_behalf_of and person.is_one_of([vote.on_behalf_of]))
-        return next(own, None) or next(given, None)
+        slots = self.slots_of(person) if self.votes else set()
+        same_slot = (vote for vote in self.votes if slots & self.slots_of(vote.counts_for))
+        return next(own, None) or next(given, None) or next(same_slot, None)
+
+    def slots_of(self, person: Respondent) -> set[Respondent]:
+        """Return the assignees that *person* may be. A link and a login can have different IDs."""
+        assignees = self.question.assigned_users
+        return set(filter(person.is_same_as, assignees)) or {
+            one for one in assignees if person.is_one_of([one])
+        }
 
 
 def unwrapped(value: Any) -> Any:

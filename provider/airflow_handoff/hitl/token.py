@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from typing import Any
 
+from airflow_handoff._store import formats
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.question import Respondent
 
@@ -108,7 +109,8 @@ class LinkKeys:
         # Compare the encoded strings, because base64 has several encodings of the same bytes.
         if key is None or not hmac.compare_digest(_signed(key, body), token):
             raise LinkRefused("This link is invalid, or its signing key is no longer in use.")
-        ti_id, digest, person, name, expires, option, *made = decoded(body)
+        formats.LINK_TOKEN.check(claims := decoded(body))
+        ti_id, digest, person, name, expires, option, *made = claims
         expires_at, *made_at = (datetime.fromtimestamp(at, timezone.utc) for at in (expires, *made))
         if now >= expires_at:
             raise LinkRefused("This link has expired.", expired=True)

@@ -55,7 +55,6 @@ def progress(state: RequestState, now: datetime | None = None) -> VoteProgress |
     level = state.level if now is None else level_at(state, now)
     voted = [vote.counts_for for vote in votes]
     approvals, needed, still = count(votes, "approved"), needed_approvals(rules), missing(rules, votes)
-    who = ", ".join(f"{_by(vote)} {vote.verb}{_changes(vote)}" for vote in votes) or "nobody has voted yet"
     needs = f" Needs {listed(still)}." if still else ""
     return VoteProgress(
         approvals=approvals,
@@ -68,8 +67,14 @@ def progress(state: RequestState, now: datetime | None = None) -> VoteProgress |
         waiting_for=tuple(one for one in rules.able(at_level(rules, level)) if not one.is_one_of(voted)),
         on_timeout=rules.on_timeout,
         round=state.round,
-        sentence=f"{approvals} of {needed}: {who}.{needs}",
+        sentence=tally(state) + needs,
     )
+
+
+def tally(state: RequestState) -> str:
+    """Describe the votes so far: ``1 of 2: ada approved.``"""
+    who = ", ".join(f"{_by(vote)} {vote.verb}{_changes(vote)}" for vote in state.votes) or "no votes yet"
+    return f"{count(state.votes, 'approved')} of {needed_approvals(state.policy or Rules())}: {who}."
 
 
 def describe_vote(state: RequestState, person: Respondent) -> str | None:

@@ -11,10 +11,10 @@ from urllib.parse import urlencode
 
 from pydantic_core import to_jsonable_python
 
-from airflow_handoff._airflow import accounts
+from airflow_handoff._airflow import plugin_calls
 from airflow_handoff.compat import comms, secrets, settings
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl import links, markdown, revocations, text
+from airflow_handoff.hitl import links, markdown, text
 from airflow_handoff.hitl.people import MayAnswer, MayNot, eligibility, open_to, turns
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
@@ -164,7 +164,7 @@ def _starter(context: Context) -> dict[Respondent, str]:
     name = getattr(context.get("dag_run"), "triggering_user_name", None)
     if not name:
         return {}
-    found = accounts.ask_starter(context["ti"])
+    found = plugin_calls.requester_contacts(context["ti"])
     return {Respondent.of(found[0]): found[0]["mail"]} if len(found) == 1 else {Respondent.of(name): ""}
 
 
@@ -219,7 +219,7 @@ def letters(
 
 def _left(context: Context, people: Sequence[Respondent]) -> Sequence[str]:
     try:
-        return comms.pull_plainly(context["ti"], revocations.key_of(people)) or () if people else ()
+        return plugin_calls.unavailable_users(context["ti"], people) if people else ()
     except Exception as error:
         log.debug("Could not check for deactivated users: %s", error)
         return ()

@@ -14,16 +14,13 @@ from airflow_handoff.compat.versions import require_airflow
 
 require_airflow("airflow_handoff.operators.callback")
 
-import dataclasses
-import itertools
 import json
-
-from airflow.sdk.timezone import utcnow
 
 from airflow_handoff._request import arguments
 from airflow_handoff._request.assignees import people
-from airflow_handoff._request.runner import Decided, RequestRunner, map_index
-from airflow_handoff._store import variables
+from airflow_handoff._request.early_callbacks import EarlyCallbacks
+from airflow_handoff._request.outcomes import Decided
+from airflow_handoff._request.runner import RequestRunner, map_index
 from airflow_handoff.compat import (
     comms,
     secrets,
@@ -84,6 +81,7 @@ class ExternalCallbackOperator(HITLOperator):
     """
 
     kind: ClassVar[Kind] = "callback"
+    _queue: EarlyCallbacks | None = None
     template_fields: Sequence[str] = (*HITLOperator.template_fields, "escalate_to", "payload_schema")
 
     def __init__(
@@ -140,7 +138,15 @@ class ExternalCallbackOperator(HITLOperator):
     # -- waiting
 
     def _runner(self, context: Context, **kept: Any) -> _CallbackRunner:
+        # A retry needs the queue, so it is deleted only after Airflow has recorded the final state.
+        for name in ("on_success_callback", "on_failure_callback", "on_skipped_callback"):
+            setattr(self, name, [*getattr(self, name), self._queue_of(context).discard])
         return _CallbackRunner(self, context, kept)
+
+    def _queue_of(self, context: Context) -> EarlyCallbacks:
+        if self._queue is None or self._queue.ti is not context["ti"]:
+            self._queue = EarlyCallbacks(context["ti"], self.own_address(context))
+        return self._queue
 
     def execute(self, context: Context) -> Any:
         """Consume an early callback, or create the request and suspend the task."""
@@ -180,21 +186,14 @@ class ExternalCallbackOperator(HITLOperator):
 
     def early(self, context: Context, state: RequestState) -> Answer | None:
         """Consume queued callbacks: log the progress updates and return the result, if any."""
-        own, found, attempt = self.own_address(context), None, str(context["ti"].id)
-        # A callback to a loop may omit the iteration.
-        names = dict.fromkeys(map(variable_name, (own, dataclasses.replace(own, iteration=None))))
-        kept = {name: text for name in names if (text := variables.of_task(name))}
-        for post in itertools.chain(*map(json.loads, kept.values())):
-            if post.get("attempt") not in (None, attempt):
-                continue  # An earlier attempt escalated this callback.
+        found = None
+        for post in self._queue_of(context).read_new():
             if post["status"] == "progress":
                 self.log.info("Progress at %s: %s", post["at"], post["message"] or "no message")
             elif found is None:
                 found = self._usable(state, post)
         if found is not None:
             self.log.info("The callback arrived before the task started waiting.")
-        for name in kept:
-            variables.remove(name)
         return found
 
     def _usable(self, state: RequestState, post: Mapping[str, Any]) -> Answer | None:
@@ -233,9 +232,7 @@ class ExternalCallbackOperator(HITLOperator):
     def _escalate_to_user(self, run: RequestRunner, state: RequestState, post: Post) -> Any:
         """Escalate a fatal result, unless a user answered before the task was rescheduled."""
         if not any(one.stands and one.is_about(state) for one in run.earlier()):
-            # Queue the callback again, or a rescheduled task would wait for it forever.
-            kept = callback.kept(post, utcnow(), "", state.ti_id)
-            variables.keep(variable_name(self.own_address(run.context)), json.dumps([kept]))
+            self._queue_of(run.context).keep_fatal(post)
         return run.ask_unless_answered(state)
 
     def _value(
@@ -294,11 +291,6 @@ class _CallbackRunner(RequestRunner):
             raise _CameEarly(early)
         return written
 
-    def _end(self, state: RequestState, *args: Any, **kwargs: Any) -> None:
-        super()._end(state, *args, **kwargs)
-        if state.callback is None:  # The escalated callback is no longer needed.
-            variables.remove(variable_name(self.task.own_address(self.context)))
-
 
 class _CameEarly(Exception):
     """Raised when a callback was queued while the HITL row was being written."""
@@ -306,11 +298,6 @@ class _CameEarly(Exception):
     def __init__(self, answer: Answer) -> None:
         super().__init__()
         self.answer = answer
-
-
-def variable_name(address: Address) -> str:
-    """Return the name of the Variable that queues early callbacks to *address*."""
-    return f"handoff_callback_{address.name()}"
 
 
 def _masked(address: Address) -> str:

@@ -15,9 +15,11 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
 
-from airflow_handoff._request import arguments, outcomes
-from airflow_handoff._request.recovery import Earlier, handed_back, read
-from airflow_handoff._request.runner import Decided, RequestRunner
+from airflow_handoff._request import arguments
+from airflow_handoff._request.once import run_once
+from airflow_handoff._request.outcomes import Decided
+from airflow_handoff._request.recovery import RecoveredAnswer, read
+from airflow_handoff._request.runner import RequestRunner
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowFailException
 from airflow_handoff.compat.taskflow import DecoratedOperator
@@ -86,7 +88,7 @@ class Conversation:
     operator: AskingFunctionOperator
     run: RequestRunner
     answered: list[Mapping[str, Any]]
-    known: list[Earlier]
+    known: list[RecoveredAnswer]
     finish_latest: Callable[[], Any] | None = None
     done: dict[str, Any] = field(default_factory=dict)
     position: int = 0
@@ -242,7 +244,8 @@ def ask(
 def once(name: str, do: Callable[[], Any]) -> Any:
     """Call *do* once, and return its recorded result whenever the function runs again.
 
-    The result survives task retries. Clearing the task discards it.
+    The result survives task retries. Clearing the task discards it. If the worker dies while *do* is
+    running, or before its result is stored, the retry calls it again.
 
     :param name: Identifies the call when the function runs again.
     :param do: A side effect that must not be repeated, such as a payment.
@@ -252,14 +255,8 @@ def once(name: str, do: Callable[[], Any]) -> Any:
     conversation = _current("once")
     done, task = conversation.done, conversation.operator
     if name not in done:
-        done[name] = to_jsonable_python(do(), fallback=str)
-        try:
-            kept = {"name": name, "value": done[name]}
-            comms.push_plainly(conversation.run.context["ti"], outcomes.ONCE_KEY, kept)
-        except Exception as error:
-            task.log.warning(
-                "Could not record the result of %r, so a retry would run it again: %s", name, error
-            )
+        context = conversation.run.context
+        done[name] = run_once(context, task.retries, name, lambda: to_jsonable_python(do(), fallback=str))
     return done[name]
 
 
@@ -296,9 +293,7 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
     def execute(self, context: Context) -> Any:
         """Run the function until it returns or reaches an unanswered question."""
         run = self._runner(context)
-        before = handed_back(context, outcomes.DONE_KEY, retries=self.retries)
-        done = {item["name"]: item["value"] for item in before}
-        return self._converse(Conversation(self, run, [], list(run.earlier()), done=done))
+        return self._converse(Conversation(self, run, [], list(run.earlier())))
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
         """Validate the answer and replay the function.

@@ -628,7 +628,7 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         )
         if approved:
             if branch:
-                skipping.skip(self, context, value, skipping.next_tasks(self, branch))
+                skipping.skip(self, context, value, skipping.next_tasks(self, branch), later_tasks=False)
             return
         if self._fails_on_reject:
             if comms.is_running(context):

@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from airflow.sdk import BaseOperator
 
-from airflow_handoff._request import dagchecks, outcomes, skipping
+from airflow_handoff._request import dagchecks, skipping
 from airflow_handoff._request.outcomes import HumanRejected
+from airflow_handoff._store import keys
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.question import APPROVED
@@ -65,7 +66,7 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         found = [
             record.get("outcome")
             for name in names
-            for record in comms.pull_of_all_indexes(ti, outcomes.OUTCOME_KEY, name)
+            for record in comms.pull_of_all_indexes(ti, keys.XCom.OUTCOME, name)
         ]
         total = max(comms.count_instances(ti, names) if names else 0, len(found))
         approved = sum(1 for outcome in found if outcome in APPROVED)

@@ -8,13 +8,14 @@ from dataclasses import asdict
 from typing import Annotated, Any, TypeVar
 
 from fastapi import Depends, FastAPI, Query, Request, Response
+from fastapi.responses import JSONResponse
 from fastapi.routing import APIRouter
 from starlette.concurrency import run_in_threadpool
 from starlette.types import ASGIApp
 
 from airflow_handoff import __version__
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import answers, records
+from airflow_handoff._store import records
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.callback import Address, Post
 from airflow_handoff.hitl.delegation import Delegated
@@ -136,7 +137,7 @@ def _given(
 
 async def _answer(request: OpenRequest, gate: Gate, given: Submission, airflow: Any) -> models.AnswerTaken:
     taken = await AnswerService.configured().answer(request.place, given, airflow)
-    reply = taken.reply.json() or {}
+    reply = taken.response
     return models.AnswerTaken(
         **taken.request.place._asdict(),
         approval_key=gate.key,
@@ -294,7 +295,6 @@ def describe_service(_user: User) -> models.Service:
 def _app(**options: Any) -> FastAPI:
     app = FastAPI(docs_url=None, redoc_url=None, version=__version__, **options)
     handle_errors(app)
-    answers.watch_writes()
     return app
 
 
@@ -335,8 +335,7 @@ async def _airflow_answer(
         response: Response = ProblemResponse.of(refused)
         response.headers.append("set-cookie", airflow_ui.refusal_cookie(refused.detail, path))
         return response
-    response = Response(taken.reply.body, taken.reply.status)
-    response.raw_headers = list(taken.reply.headers)
+    response = JSONResponse(taken.response)
     if airflow_ui.COOKIE in request.cookies:
         response.headers.append("set-cookie", airflow_ui.refusal_cookie("", path))
     return response

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import inspect
 import json
 import logging
+from collections.abc import Callable
 from typing import Any
 
 from fastapi import FastAPI
 from fastapi.exceptions import RequestValidationError
 from fastapi.responses import JSONResponse
+from sqlalchemy import exc
 
 from airflow_handoff.exceptions import HandoffError
 
@@ -67,6 +70,21 @@ def handle_errors(app: FastAPI) -> None:
     app.add_exception_handler(ApiError, _refused)
     app.add_exception_handler(HandoffError, _unreadable)
     app.add_exception_handler(RequestValidationError, _malformed)
+    handle_database_errors(app, _refused)
+
+
+def handle_database_errors(app: FastAPI, respond: Callable[[Any, ApiError], Any]) -> None:
+    """Report an unreachable or overloaded database as 503, through the handler for :class:`ApiError`."""
+
+    async def unavailable(request: Any, error: Exception) -> Any:
+        log.error("The metadata database is unavailable: %s", getattr(error, "orig", error))
+        text = "Airflow's database is unavailable. Try again in a few seconds."
+        response = respond(request, ApiError(503, text, retry_after=5, code="database"))
+        return await response if inspect.isawaitable(response) else response
+
+    # asyncpg raises a plain ConnectionError.
+    for kind in (exc.OperationalError, exc.InterfaceError, exc.TimeoutError, ConnectionError):
+        app.add_exception_handler(kind, unavailable)
 
 
 async def _refused(_request: Any, error: Any) -> ProblemResponse:

@@ -30,14 +30,10 @@ SECRET = "Pay Olaf 4200?"
 @pytest.fixture(autouse=True)
 def _keys(api: Api, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """A key to sign links with, and one for the forms; links that a test has ended hold in the next one."""
-    from airflow_handoff._store import variables
     from airflow_handoff.compat import secrets
-    from airflow_handoff.hitl import revocations
 
     monkeypatch.setattr(secrets, "link_keys", lambda: KEY)
     monkeypatch.setattr(secrets, "api_secret", lambda: "the-secret-of-the-api-server")
-    yield
-    variables.forget(revocations.VARIABLE)
 
 
 def mailed(dag_id: str, person: Respondent, *, made_at: datetime | None = None, **asked: Any) -> str:
@@ -170,7 +166,6 @@ async def test_case_links_end_with_their_person_and_mails_do(api: Api, dag_id: s
 
     It asks for XComs that Airflow has not.
     """
-    from airflow_handoff._airflow.accounts import STARTER
     from airflow_handoff.hitl.revocations import key_of
     from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
@@ -192,4 +187,4 @@ async def test_case_links_end_with_their_person_and_mails_do(api: Api, dag_id: s
         for called in ("bob", "Bob Example"):
             rows.change_run(dag_id, "run", triggering_user_name=called)
             starter = {"id": "3", "name": "bob", "mail": "bob@example.org"}
-            assert (await task.get(f"{xcoms}/{STARTER}")).json()["value"] == [starter]
+            assert (await task.get(f"{xcoms}/handoff_run_started_by")).json()["value"] == [starter]

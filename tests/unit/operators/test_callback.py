@@ -15,7 +15,7 @@ from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.callback import Address
 from airflow_handoff.hitl.token import LinkKeys
-from airflow_handoff.operators.callback import CallbackFailed, ExternalCallbackOperator, variable_name
+from airflow_handoff.operators.callback import CallbackFailed, ExternalCallbackOperator
 from airflow_handoff.operators.hitl import HumanTimeout
 
 SCHEMA = {"type": "object", "required": ["id"]}
@@ -35,7 +35,7 @@ def posted(status: str, payload: Any) -> dict[str, Any]:
 
 def keep_early(driver: Driver, *posts: dict[str, Any]) -> str:
     """Keep posts as the api-server does before the task asks."""
-    name = variable_name(Address("d", RUN_ID, "paid"))
+    name = Address("d", RUN_ID, "paid").variable
     kept = [{"message": None, "payload": None, "at": "2026-03-01T12:00:00+00:00", **one} for one in posts]
     driver.supervisor.variables[name] = json.dumps(kept)
     return name

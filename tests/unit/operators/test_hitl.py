@@ -499,7 +499,7 @@ def test_reject_skips_downstream_and_keeps_the_answer(
     (message,) = driver.supervisor.of("SkipDownstreamTasks")
     assert sorted(message.tasks) == [(name, -1) for name in skipped]
     assert driver.supervisor.xcom("ask")["chosen_options"] == ["Reject"]
-    assert driver.supervisor.xcom("ask", "skipmixin_key") == {"skipped": skipped}
+    assert driver.supervisor.xcom("ask", "skipmixin_key") == {"skipped": skipped, "followed": ["clean"]}
     assert driver.supervisor.xcom("ask", "handoff")["outcome"] == "rejected"
 
 

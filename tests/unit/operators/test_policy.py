@@ -73,7 +73,7 @@ def test_two_of_three(driver: Driver) -> None:
     """The first vote parks again with its progress, the second decides; the result says who voted."""
     task = ask(required_approvals=2, assigned_users=THREE, body="Release 7")
     first = driver.start(task)
-    assert driver.supervisor.row.body == "Release 7\n\n**0 of 2: nobody has voted yet. Needs two more.**"
+    assert driver.supervisor.row.body == "Release 7\n\n**0 of 2: no votes yet. Needs two more.**"
     second = vote(driver, task, first, ADA)
     assert [item["respondent"]["name"] for item in asked(second)["votes"]] == ["ada"]
     assert driver.supervisor.row.body == "Release 7\n\n**1 of 2: ada approved. Needs one more.**"

@@ -14,7 +14,7 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from airflow_handoff._request import recovery
-from airflow_handoff._store.records import AuditLine
+from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff.hitl import delegation
 from airflow_handoff.hitl.callback import Address
 from airflow_handoff.hitl.question import Answer, Vote
@@ -22,8 +22,8 @@ from airflow_handoff.hitl.state import Refusal, RequestState, unwrapped
 from airflow_handoff.hitl.token import LinkKeys
 from airflow_handoff.operators import callback, taskflow
 from airflow_handoff.operators.conversation import AskedAnswer, Conversation
-from airflow_handoff.server.middleware import worker_calls
 from airflow_handoff.server.services import audit
+from airflow_handoff.server.services.recovery import _from_entry
 from airflow_handoff.triggers.hitl import HITLTrigger
 
 PARKED = Path(__file__).parents[2] / "parked"
@@ -146,7 +146,7 @@ def test_variables(rows: Rows) -> None:
     delegations = delegation.read(stored.pop(delegation.VARIABLE))
     assert [(one.giver, one.receiver) for one in delegations] == [("grace", "mira")]
     addresses = [Address("requests", "march", "early"), Address("more", "april", "delivery")]
-    assert [callback.variable_name(address) for address in addresses] == list(stored)
+    assert [address.variable for address in addresses] == list(stored)
     posts = [callback._answer(post).params_input for kept in stored.values() for post in json.loads(kept)]
     assert posts == [
         {"status": "success", "payload": {"id": 8}},
@@ -172,9 +172,9 @@ def test_audit_lines(rows: Rows) -> None:
             name: row[name]
             for name in ("event", "dag_id", "run_id", "task_id", "map_index", "try_number", "extra")
         }
-        line = AuditLine(when=_time(row["dttm"]), who=row["owner"], **named)
+        line = LogEntry(when=_time(row["dttm"]), who=row["owner"], **named)
         stored = json.loads(row["extra"])
-        for read in (worker_calls._vote(line), dumped(audit._entry(line))):
+        for read in (_from_entry(line), dumped(audit._entry(line))):
             assert read is not None
             known = {name: value for name, value in stored.items() if name in read}
             assert {"chosen_options", "params_input", "digest"} <= known.keys()

@@ -12,7 +12,7 @@ import pytest
 from dev import rows
 from tests.unit.server.conftest import Api
 
-from airflow_handoff._store import records
+from airflow_handoff._store import audit_log, records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS
 from airflow_handoff.hitl.question import FormField
 from airflow_handoff.server.middleware.dispatch import VALIDATED
@@ -179,7 +179,7 @@ async def test_a_held_answer_holds_no_connection(api, dag_id, channel):
 
 @pytest.mark.parametrize("channel", CHANNELS)
 async def test_a_login_that_expires_while_the_answer_is_held(api, dag_id, channel, monkeypatch):
-    """401 that says what has happened; nothing is written, and the request stays open."""
+    """The user was authenticated when the answer arrived, so it is not lost."""
     from airflow.api_fastapi import app as airflow_app
     from airflow.api_fastapi.auth.managers.simple.user import SimpleAuthManagerUser
     from airflow.configuration import conf
@@ -194,9 +194,8 @@ async def test_a_login_that_expires_while_the_answer_is_held(api, dag_id, channe
     monkeypatch.setitem(api._tokens, "soon", soon)
     rows.add_task(dag_id, "run", "gate", age=0.0)
     response = await give(api, channel, dag_id, "gate", user="soon")
-    assert response.status_code == 401, response.text
-    assert response.json()["detail"].startswith("Your login has expired")
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert response.status_code == 200, response.text
+    assert rows.stored(dag_id, "run", "gate")[1].responded_by["id"] == "alice"
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
@@ -401,7 +400,7 @@ async def test_a_refusal_is_explained_where_the_page_shows_it(api, dag_id):
     index = (await api.call("GET", path, headers=page)).json()["task_instance"]["map_index"]
     program = await api.patch(dag_id, "gate", ["Approve"], {"n": "x"}, map_index=index)
     assert (program.status_code, "set-cookie" in program.headers) == (400, False)
-    assert not records.read_audit(("handoff_refused",), dag_ids=[dag_id], limit=10)
+    assert not audit_log.read_audit(("handoff_refused",), dag_ids=[dag_id], limit=10)
     refused = await api.patch(dag_id, "gate", ["Approve"], {"n": "x"}, map_index=index, headers=page)
     assert refused.status_code == 400
     kept = refused.headers["set-cookie"]
@@ -410,7 +409,7 @@ async def test_a_refusal_is_explained_where_the_page_shows_it(api, dag_id):
     body = (await api.call("GET", path, headers=page)).json()["body"]
     assert body.startswith("> **Your last answer was not accepted.** ")
     assert refused.json()["detail"] in body
-    (line,) = records.read_audit(("handoff_refused",), dag_ids=[dag_id], limit=10)
+    (line,) = audit_log.read_audit(("handoff_refused",), dag_ids=[dag_id], limit=10)
     assert (line.who, line.task_id) == ("admin", "gate")
     assert json.loads(line.extra)["reason"] == refused.json()["detail"]
     taken = await api.patch(dag_id, "gate", ["Approve"], {"n": 5}, map_index=index, headers=page)
@@ -556,7 +555,7 @@ async def test_an_audit_line_of_an_earlier_version_keeps_its_channel(api, dag_id
     """It was written under another name."""
     rows.add_task(dag_id, "run", "gate")
     line = records.read_request(dag_id, "run", "gate", -1)
-    records.write_audit(audit.ANSWER, line, "admin", json.dumps({"door": "approve"}))
+    audit_log.append(audit.ANSWER, line, "admin", {"door": "approve"})
     told = await api.call("GET", f"/handoff/v1/audit?dag_id={dag_id}")
     assert [entry["channel"] for entry in told.json()["entries"]] == ["approve"]
 

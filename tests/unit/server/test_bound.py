@@ -14,14 +14,14 @@ pytest.importorskip("airflow.models.hitl", reason="needs Airflow")
 from dev import rows
 from tests.unit.server.conftest import Api
 
-from airflow_handoff._store import records
+from airflow_handoff._store import audit_log
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import audit
 from airflow_handoff.server.services.answer import AnswerService
+from airflow_handoff.server.services.identity import SignedUser
 from airflow_handoff.server.services.request import Place
-from airflow_handoff.server.services.respondents import SignedUser
 from airflow_handoff.server.services.validation import Submission
 
 MONA = Respondent(id="7", name="mona")
@@ -35,9 +35,9 @@ async def answer(dag_id: str, *options: str, person: Respondent = MONA, **given:
     return await SERVICE.answer(Place(dag_id, "run", "ask"), asked)
 
 
-def audited(dag_id: str) -> list[records.AuditLine]:
+def audited(dag_id: str) -> list[audit_log.LogEntry]:
     """The audit lines about answers of a Dag."""
-    return records.read_audit((audit.ANSWER,), dag_ids=[dag_id], limit=100)
+    return audit_log.read_audit((audit.ANSWER,), dag_ids=[dag_id], limit=100)
 
 
 @pytest.mark.asyncio
@@ -45,7 +45,7 @@ async def test_a_bound_person_answers_once(api: Api, dag_id: str) -> None:
     """The row, one audit line with the channel, and the task goes on; later is 409 with a name."""
     ti_id = rows.add_task(dag_id, "run", "ask")
     taken = await answer(dag_id, ti_id=ti_id)
-    assert taken.reply.status == 200
+    assert taken.response["chosen_options"] == ["Approve"]
     state, row = rows.stored(dag_id, "run", "ask")
     assert row is not None
     assert (row.chosen_options, row.params_input) == (["Approve"], {"n": 4})
@@ -81,7 +81,7 @@ async def test_only_who_is_asked(api: Api, dag_id: str) -> None:
     with pytest.raises(ApiError) as refused:
         await answer(dag_id, person=Respondent(id="8", name="otto"))
     assert refused.value.status == 403
-    assert (await answer(dag_id)).reply.status == 200
+    assert (await answer(dag_id)).response["chosen_options"] == ["Approve"]
 
 
 @pytest.mark.asyncio
@@ -126,4 +126,4 @@ async def test_what_changes_at_the_last_moment_is_seen_under_the_lock(
         rows.ask_again(dag_id, "run", "ask", rows.question())
     assert not audited(dag_id)
     monkeypatch.setattr(answers, "write", written)
-    assert (await answer(dag_id)).reply.status == 200
+    assert (await answer(dag_id)).response["chosen_options"] == ["Approve"]

@@ -18,7 +18,7 @@ from sqlalchemy.engine import Engine
 from tests.forged import forged_posts
 from tests.unit.server.conftest import ROOT_PATH, Api
 
-from airflow_handoff._store import records, variables
+from airflow_handoff._store import audit_log, dags, keys, records, variables
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.callback import Address
@@ -40,7 +40,7 @@ def _key(monkeypatch: pytest.MonkeyPatch, api: Api) -> None:
     monkeypatch.setenv("AIRFLOW__HANDOFF__SECRET_KEY", KEY)
     dag = {"template_fields": ["approval_key", "payload_schema"], "payload_schema": SCHEMA}
     monkeypatch.setattr(
-        records, "read_dag", lambda *_: {"paid": dag, "gate": {"template_fields": ["approval_key"]}}
+        dags, "read_dag", lambda *_: {"paid": dag, "gate": {"template_fields": ["approval_key"]}}
     )
     monkeypatch.setattr(
         "airflow_handoff.server.services.approval_keys.of_dag", lambda *_: {"paid": "paid", "gate": "gate"}
@@ -100,7 +100,7 @@ async def test_a_signed_success_ends_the_wait(api: Api, dag_id: str) -> None:
     assert detail.responded_by == {"id": callback.SYSTEM.id, "name": "callback"}
     assert detail.params_input == {"status": "success", "payload": {"id": 7}}
     assert state == ("scheduled" if HAS_AWAITING_INPUT else "deferred")
-    (line,) = records.read_audit(("handoff_answer",), dag_ids=[dag_id], limit=10)
+    (line,) = audit_log.read_audit(("handoff_answer",), dag_ids=[dag_id], limit=10)
     facts = json.loads(line.extra or "")
     assert (facts["channel"], facts["params_input"], facts["status"]) == ("callback", {}, "success")
 
@@ -114,11 +114,10 @@ async def test_the_same_post_gets_the_same_response_and_another_body_409(api: Ap
     assert (first.status_code, again.status_code, other.status_code) == (200, 200, 409)
     assert first.json() == again.json()
     assert "Idempotency-Key" in other.json()["detail"]
-    rows.clear_task(dag_id, "run", "paid")
-    before = state_of(dag_id)
+    rows.clear_with_history(dag_id)
     replayed = await post(api, dag_id, GOOD, once="pay-7")
     assert replayed.json() == first.json()
-    assert state_of(dag_id) == before, "the next attempt waits for a post of its own"
+    assert variables.stored(Address(dag_id, "run", "paid").variable) is None, "nothing is queued"
 
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="Airflow has loops from 3.4 on")
@@ -146,7 +145,7 @@ async def test_many_equal_posts_at_once_have_one_effect(api: Api, dag_id: str) -
     found = await asyncio.gather(*(post(api, dag_id, GOOD, once="once") for _ in range(20)))
     assert {one.status_code for one in found} == {200}, [one.text for one in found]
     assert len({one.text for one in found}) == 1
-    assert len(records.read_audit(("handoff_answer",), dag_ids=[dag_id], limit=100)) == 1
+    assert len(audit_log.read_audit(("handoff_answer",), dag_ids=[dag_id], limit=100)) == 1
 
 
 async def test_a_payload_that_breaks_the_schema_is_400_and_the_wait_goes_on(api: Api, dag_id: str) -> None:
@@ -208,7 +207,7 @@ async def test_a_replay_to_the_first_mapped_instance_does_nothing(api: Api, dag_
     body = {"status": "progress", "message": "half way"}
     found = [await post(api, dag_id, body, map_index=0, once="half") for _ in range(2)]
     assert found[0].json() == found[1].json()
-    assert len(records.read_audit((callbacks.EVENT,), dag_ids=[dag_id], limit=10)) == 1
+    assert len(audit_log.read_audit((keys.Event.CALLBACK,), dag_ids=[dag_id], limit=10)) == 1
 
 
 async def test_a_signature_has_one_spelling(api: Api, dag_id: str) -> None:
@@ -254,7 +253,7 @@ async def test_a_login_may_post_too(api: Api, dag_id: str) -> None:
     assert (await post(api, dag_id, GOOD, headers={}, user="viewer")).status_code == 403
     response = await post(api, dag_id, GOOD, headers={}, user="alice")
     assert response.status_code == 200, response.text
-    (line,) = records.read_audit(("handoff_answer",), dag_ids=[dag_id], limit=10)
+    (line,) = audit_log.read_audit(("handoff_answer",), dag_ids=[dag_id], limit=10)
     assert line.who == "alice"
 
 
@@ -266,7 +265,7 @@ async def test_what_comes_before_the_task_asks_is_kept(api: Api, dag_id: str) ->
         response = await post(api, dag_id, body, once=once)
         assert response.status_code == 200, response.text
         assert response.json()["held"] is True
-    kept = json.loads(variables.stored(callbacks.variable_name(Address(dag_id, "run", "paid"))) or "")
+    kept = json.loads(variables.stored(Address(dag_id, "run", "paid").variable) or "")
     assert [(one["status"], one["payload"]) for one in kept] == [("progress", None), ("success", {"id": 7})]
 
 
@@ -274,6 +273,7 @@ async def test_there_is_an_end_to_posts(api: Api, dag_id: str, monkeypatch: pyte
     """Whoever may post cannot fill a Variable or the audit log."""
     monkeypatch.setattr(callbacks, "MAX_EARLY", 2)
     monkeypatch.setattr(callbacks, "MAX_POSTS", 4)
+    rows.add_task(dag_id, "run", "order", state="success", row=False, ours=False)
     rows.add_task(dag_id, "run", "paid", state="queued", row=False, ours=False)
     progress = {"status": "progress"}
     early = [(await post(api, dag_id, progress, once=f"e{number}")).status_code for number in range(3)]
@@ -293,6 +293,7 @@ async def test_a_post_that_the_task_did_not_see_is_taken_from_the_row(
 
     What another instance was posted under the same key stays known.
     """
+    rows.add_task(dag_id, "run", "order", state="success", row=False, ours=False)
     assert (await post(api, dag_id, GOOD, map_index=1, once="same")).json()["held"] is True
     rows.add_task(dag_id, "run", "paid", state="queued", row=False, ours=False)
     write = callbacks._write_early
@@ -305,10 +306,10 @@ async def test_a_post_that_the_task_did_not_see_is_taken_from_the_row(
     monkeypatch.setattr(callbacks, "_write_early", parked_meanwhile)
     response = await post(api, dag_id, GOOD, once="same")
     assert (response.status_code, response.json()["held"]) == (200, False), response.text
-    (line,) = records.read_audit((callbacks.EVENT,), dag_ids=[dag_id], limit=10)
-    assert line.map_index == 1
+    entries = audit_log.read_audit((keys.Event.CALLBACK,), dag_ids=[dag_id], limit=10)
+    assert [entry.map_index for entry in entries] == [1, -1]
     assert rows.stored(dag_id, "run", "paid")[1].responded_at is not None
-    assert variables.stored(callbacks.variable_name(Address(dag_id, "run", "paid"))) is None
+    assert (await post(api, dag_id, GOOD, once="same")).json() == response.json()
 
 
 async def test_a_gate_for_people_takes_no_callback(api: Api, dag_id: str) -> None:
@@ -319,17 +320,16 @@ async def test_a_gate_for_people_takes_no_callback(api: Api, dag_id: str) -> Non
     assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
 
 
-async def test_a_post_joins_the_fatal_one_of_an_earlier_attempt(api: Api, dag_id: str) -> None:
+async def test_a_post_replaces_the_fatal_one_of_an_earlier_attempt(api: Api, dag_id: str) -> None:
     """The task was cleared while a person decided about that one: the new attempt takes the new one."""
     rows.add_task(dag_id, "run", "paid", state="queued", row=False, ours=False)
-    name = callbacks.variable_name(Address(dag_id, "run", "paid"))
+    name = Address(dag_id, "run", "paid").variable
     fatal = callback.kept(callback.Post(status="fatal"), rows.utcnow(), "", "an earlier attempt")
     variables.change(name, lambda _: json.dumps([fatal]))
     response = await post(api, dag_id, GOOD)
     assert (response.status_code, response.json()["held"]) == (200, True), response.text
     found = json.loads(variables.stored(name) or "")
     assert [(one["status"], one["attempt"]) for one in found] == [
-        ("fatal", "an earlier attempt"),
         ("success", None),
     ]
 
@@ -397,4 +397,4 @@ async def test_bad_posts_do_nothing(api: Api, dag_id: str, each: int) -> None:
     assert {status: len(texts) for status, texts in seen.items()} == {401: 7 * each, 200: each, 413: each}
     assert set(seen[200]) == {first.text}, "a replay gets the response of the first and does nothing"
     assert state_of(dag_id) == before
-    assert len(records.read_audit(("handoff_answer", callbacks.EVENT), dag_ids=[dag_id], limit=10)) == 1
+    assert len(audit_log.read_audit(("handoff_answer", keys.Event.CALLBACK), dag_ids=[dag_id], limit=10)) == 1

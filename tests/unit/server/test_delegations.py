@@ -11,14 +11,14 @@ from airflow.sdk import DAG
 from dev import rows
 from dev.harness import supervised
 
-from airflow_handoff._store import records, variables
+from airflow_handoff._store import audit_log, records, variables
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.delegation import HANDED_OVER, VARIABLE
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import Delegation, Undelivered
 from airflow_handoff.operators.hitl import HITLOperator
-from airflow_handoff.server.middleware import worker_calls
+from airflow_handoff.server.services import recovery
 
 pytestmark = pytest.mark.asyncio
 
@@ -53,7 +53,7 @@ async def test_a_delegation_opens_what_waits_already(api, dag_id):
     assert (await api.patch(dag_id, "gate", ["Approve"], user="bob")).status_code == 200
     entries = (await api.call("GET", f"/handoff/v1/audit?dag_id={dag_id}")).json()["entries"]
     assert [(entry["who"], entry["for_whom"]) for entry in entries] == [("bob", "alice")]
-    lines = records.read_audit(("handoff_delegation",), dag_ids=[dag_id], limit=10)
+    lines = audit_log.read_audit(("handoff_delegation",), dag_ids=[dag_id], limit=10)
     assert [line.who for line in lines] == ["alice"]
     assert "bob for alice until" in json.loads(lines[0].extra)["detail"]
 
@@ -156,7 +156,7 @@ async def test_one_request_is_handed_over(api, dag_id):
         assert (refused.status_code, words in refused.text) == (status, True), refused.text
     given = await hand_over(api, dag_id, "alice", to="bob", note="He has ordered it")
     assert given.json() == {"from": "alice", "to": "bob", "checked": True}, given.text
-    (line,) = records.read_audit(("handoff_handed_over",), dag_ids=[dag_id], limit=10)
+    (line,) = audit_log.read_audit(("handoff_handed_over",), dag_ids=[dag_id], limit=10)
     assert (line.who, json.loads(line.extra)["note"]) == ("alice", "He has ordered it")
     assert json.loads(line.extra)["detail"] == "bob for alice, reassigned by alice"
     path = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=gate"
@@ -176,13 +176,13 @@ async def test_who_was_handed_a_request_keeps_it(api, dag_id):
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(ALICE,)))
     for user, to in (("alice", "admin"), ("alice", "bob")):
         assert (await hand_over(api, dag_id, user, to=to)).status_code == 200
-    rows.clear_task(dag_id, "run", "gate")
+    rows.clear_with_history(dag_id)
     record = records.read_request(dag_id, "run", "gate", -1)
     with DAG("d"):
         gate = HITLOperator(task_id="gate", subject="Go?", options=["a"], assigned_users=[ALICE.model_dump()])
     with supervised() as driver:
         driver.try_number = 2
-        driver.supervisor.xcoms["gate", -1, HANDED_OVER] = worker_calls.handed_over(record.ti_id)
+        driver.supervisor.xcoms["gate", -1, HANDED_OVER] = recovery.reassignments(record)
         driver.start(gate)
         assert [person.id for person in driver.supervisor.row.assigned_users] == ["alice", "bob"]
 

@@ -9,8 +9,7 @@ import threading
 import pytest
 from dev import rows
 
-from airflow_handoff.server.client import AirflowClient, run_apart
-from airflow_handoff.server.exchanges import BufferedResponse
+from airflow_handoff.server.client import run_apart
 from airflow_handoff.server.services import answer
 
 pytestmark = pytest.mark.asyncio
@@ -63,18 +62,17 @@ async def test_case_sqlite_an_answer_that_airflow_rolled_back_is_tried_again(api
     rows.add_task(dag_id, "run", "gate")
     rows.add_task(dag_id, "run", "stuck")
     monkeypatch.setattr(answer, "AFTER_ROLLBACK", 0.01)
-    real = AirflowClient.call
-    failing = {"gate": 2, "stuck": 99}
+    real, failing = answer.answers.write, {"gate": 2, "stuck": 99}
 
-    async def locked(self, *path, **more):
-        task_id = path[5]
+    def locked(valid, triggers):
+        task_id = valid[0].record.task_id
         if failing[task_id]:
             failing[task_id] -= 1
-            return BufferedResponse(500, (), b"")
-        return await real(self, *path, **more)
+            raise answer.OperationalError("UPDATE", {}, Exception("database is locked"))
+        return real(valid, triggers)
 
-    monkeypatch.setattr(AirflowClient, "call", locked)
+    monkeypatch.setattr(answer.answers, "write", locked)
     assert (await api.approve(dag_id, "gate")).status_code == 200
     stuck = await api.approve(dag_id, "stuck")
-    assert stuck.status_code == 502
+    assert (stuck.status_code, stuck.headers["retry-after"]) == (503, "5")
     assert rows.stored(dag_id, "run", "stuck")[1].responded_at is None

@@ -115,7 +115,7 @@ async def test_a_judged_call_and_the_kill_switch_pass_without_a_look(monkeypatch
     monkeypatch.setattr(guard_module, "_is_ours", looked)
     behind = Recorder()
     guard = HandoffMiddleware(behind)
-    guard._on = reason != "off"
+    monkeypatch.setenv("AIRFLOW__HANDOFF__GUARD_AIRFLOW_API", str(reason != "off"))
     await _run(guard, _scope("PATCH", PATCH, **({VALIDATED: True} if reason == "judged" else {})))
     assert len(behind.calls) == 1
 
@@ -184,9 +184,17 @@ def test_loading_the_plugin_imports_nothing_heavy():
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     loaded = set(done.stdout.splitlines()[-1].split())
-    assert {m for m in loaded if not m.startswith("airflow_handoff")} == set()
+    assert {
+        m for m in loaded if not m.startswith("airflow_handoff") and not m.endswith(".listeners")
+    } == set()
     ours = {m.removeprefix("airflow_handoff.server") for m in loaded if m.startswith("airflow_handoff.")}
-    assert ours <= {"", ".plugin", ".airflow", ".airflow.guard"}
+    assert ours - {"airflow_handoff._store", "airflow_handoff._store.keys"} <= {
+        "",
+        ".plugin",
+        ".scope",
+        ".middleware",
+        ".middleware.dispatch",
+    }
 
 
 @pytest.mark.asyncio

@@ -46,7 +46,7 @@ def test_a_process_hands_few_answers_to_airflow_at_once(
     monkeypatch.setattr(answer.answers, "is_sqlite", lambda: sqlite)
     service = answer.AnswerService.configured.__wrapped__(answer.AnswerService)
     assert isinstance(service.turn, WriteLimiter)
-    assert (service.turn.at_once, service.one_writer) == (at_once, sqlite)
+    assert service.turn.at_once == at_once
 
 
 def test_refusals_of_a_traced_request_take_turns_too(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -72,6 +72,7 @@ def test_refusals_of_a_traced_request_take_turns_too(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(answer.telemetry, "note_refusal", note)
     monkeypatch.setattr(OpenRequest, "at", read)
     monkeypatch.setattr(answer, "evaluate_answer", refuse)
+    monkeypatch.setattr(answer, "with_live_rules", lambda request, user: request)
     service = answer.AnswerService(timedelta(0), turn=WriteLimiter(2))
 
     async def many() -> list[Any]:

@@ -20,7 +20,7 @@ from dev import rows
 from tests.unit.server.conftest import ROOT_PATH, Api
 from tests.unit.server.test_pages import form_of, send
 
-from airflow_handoff._store.records import read_audit
+from airflow_handoff._store.audit_log import read_audit
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Excluded, Rules
 from airflow_handoff.hitl.question import FormField, Respondent, Vote

@@ -12,8 +12,8 @@ from airflow_handoff._store import records
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.hitl import links
 from airflow_handoff.hitl.policy import Rules
-from airflow_handoff.server.middleware import worker_calls
 from airflow_handoff.server.pages import batch
+from airflow_handoff.server.services import recovery
 from airflow_handoff.server.services.request import OpenRequest, Place
 
 pytestmark = pytest.mark.asyncio
@@ -101,6 +101,5 @@ async def test_a_pass_that_is_tried_again_gets_its_own_answers_only(api, dag_id)
     first, *later = [records.read_request(dag_id, "run", "gate", 0, one) for one in passes]
     taken = await api.patch(dag_id, "gate", ["Approve"], map_index=0, region=passes[0])
     assert taken.status_code == 200, taken.text
-    path = f"/execution/xcoms/{dag_id}/run/gate/handoff_votes_after_try_0"
-    assert [one["chosen_options"] for one in worker_calls.votes(path, first.ti_id)] == [["Approve"]]
-    assert all(worker_calls.votes(path, record.ti_id) == [] for record in later)
+    assert [one["chosen_options"] for one in recovery.answers(first, 0)] == [["Approve"]]
+    assert all(recovery.answers(record, 0) == [] for record in later)

@@ -12,8 +12,8 @@ from dev import rows
 
 from airflow_handoff._store import notes, records
 from airflow_handoff.compat.versions import HAS_REGIONS
-from airflow_handoff.server.middleware import worker_calls
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
+from airflow_handoff.server.services import recovery
 
 pytestmark = pytest.mark.asyncio
 
@@ -61,11 +61,8 @@ async def test_what_a_function_did_once_is_known_to_later_attempts(api, dag_id):
     rows.add_task(dag_id, "run", "gate")
     receipt = {"name": "charge", "value": {"paid": 9}}
     await push(dag_id, receipt, key="once")
-    attempt = records.read_request(dag_id, "run", "gate", -1).ti_id
-    assert [worker_calls.done(f"handoff_done_after_try_{number}", attempt) for number in (0, 1)] == [
-        [receipt],
-        [],
-    ]
+    attempt = records.read_request(dag_id, "run", "gate", -1)
+    assert [recovery.once_results(attempt, number) for number in (0, 1)] == [[receipt], []]
 
 
 async def test_messages_after_a_clear_go_on_with_the_conversation(api, dag_id):
@@ -75,14 +72,14 @@ async def test_messages_after_a_clear_go_on_with_the_conversation(api, dag_id):
     from sqlalchemy import select
 
     rows.add_task(dag_id, "run", "gate", threads={"U1": "chat|D1 1.5"})
-    attempt = records.read_request(dag_id, "run", "gate", -1).ti_id
-    assert worker_calls.threads(attempt) == []
+    attempt = records.read_request(dag_id, "run", "gate", -1)
+    assert recovery.threads(attempt) == []
     with create_session() as session:
         clear_task_instances(list(session.scalars(select(TaskInstance).filter_by(dag_id=dag_id))), session)
     if not HAS_REGIONS:  # where the scheduler counts tries, not the clear
         rows.change_task(dag_id, "run", "gate", try_number=2)
-    attempt = records.read_request(dag_id, "run", "gate", -1).ti_id
-    assert worker_calls.threads(attempt) == [("U1", "chat|D1 1.5")]
+    attempt = records.read_request(dag_id, "run", "gate", -1)
+    assert recovery.threads(attempt) == [("U1", "chat|D1 1.5")]
 
 
 async def test_tasks_that_end_at_the_same_time_are_all_noted(api, dag_id):

@@ -367,7 +367,7 @@ async def test_case_late_is_told(api: Api, dag_id: str) -> None:
 async def test_a_link_tells_a_voter_that_they_have_voted(api: Api, dag_id: str) -> None:
     """What they said, when, and what is still needed; the other option can still be chosen."""
     asked = rows.question(form={})
-    rules = Rules(required_approvals=2, required_rejections=2)
+    rules = Rules(required_approvals=2, required_rejections=2, first=(MONA, "bob", "carol"))
     ti_id, digest = linked(dag_id, asked=asked, policy=rules)
     link = f"/handoff/link?token={token_of(ti_id, digest)}"
     first = await api.call("GET", link, user=None)

@@ -7,6 +7,7 @@ import json
 import pytest
 from dev import rows
 
+from airflow_handoff._store import audit_log, keys
 from airflow_handoff.server.middleware import refresh
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
@@ -143,9 +144,8 @@ async def test_a_row_that_this_upsert_has_made_keeps_its_age(api, dag_id):
 
 
 def _noted(dag_id):
-    from airflow_handoff._store import records
 
-    lines = records.read_audit((refresh.UNKNOWN_ASSIGNEE,), dag_ids=[dag_id], limit=10)
+    lines = audit_log.read_audit((keys.Event.UNKNOWN_ASSIGNEE,), dag_ids=[dag_id], limit=10)
     return [json.loads(line.extra)["detail"] for line in lines]
 
 

@@ -11,7 +11,7 @@ from airflow_handoff.hitl.people import was_admitted
 from airflow_handoff.hitl.policy import Excluded, Rules
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.server.services.respondents import asked_about, may_answer
+from airflow_handoff.server.services.respondents import may_answer
 
 pytestmark = pytest.mark.asyncio
 
@@ -96,7 +96,6 @@ class User:
 async def test_case_respondent_ids_are_asked_about_as_the_auth_manager_has_them(api, person, found):
     """Named by text or name, a user is asked about under their own id."""
     people = [Respondent.of(person)]
-    assert [one["id"] for one in asked_about(User(), people)] == ([person, 7] if found else [person])
     assert may_answer(User(), people) is found
 
 
@@ -124,13 +123,13 @@ async def test_a_question_that_changes_meanwhile_is_not_answered(api, dag_id, ma
     rows.add_task(dag_id, "run", "gate", asked=asked, row_people=({"id": "carol", "name": "Carol"},))
     from airflow_handoff._store import answers
 
-    real = answers.replace_kwargs
+    real = answers.write
 
-    def asked_again(ti_id, judged, changed):
+    def asked_again(*arguments):
         rows.change_task(dag_id, "run", "gate", state=None, next_kwargs=None)
-        return real(ti_id, judged, changed)
+        return real(*arguments)
 
-    monkeypatch.setattr(answers, "replace_kwargs", asked_again)
+    monkeypatch.setattr(answers, "write", asked_again)
     monkeypatch.setattr(
         "airflow_handoff.server.services.approval_keys.of_dag", lambda dag, version: {"gate": "gate"}
     )

@@ -10,11 +10,12 @@ from dev import rows
 from dev.harness import supervised
 from tests.rules import play
 
+from airflow_handoff.hitl.delegation import Delegated, written
 from airflow_handoff.hitl.verdict import Refused
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answer import AnswerService
+from airflow_handoff.server.services.identity import SignedUser
 from airflow_handoff.server.services.request import Place
-from airflow_handoff.server.services.respondents import SignedUser
 from airflow_handoff.server.services.validation import STATUS, Submission
 
 SERVICE = AnswerService(timedelta())
@@ -22,7 +23,7 @@ SERVICE = AnswerService(timedelta())
 
 @pytest.mark.asyncio
 @pytest.mark.parametrize("case", [one for one in play.cases() if "then" in one.values[0]])
-async def test_rule(api: Any, dag_id: str, case: dict[str, Any]) -> None:
+async def test_rule(api: Any, dag_id: str, monkeypatch: Any, case: dict[str, Any]) -> None:
     """What the judge refuses gets its status and stays open; all else gets a 200."""
     with supervised() as driver:
         state = play.parked_with(play.start(driver, case, play.operator(case)))
@@ -30,6 +31,10 @@ async def test_rule(api: Any, dag_id: str, case: dict[str, Any]) -> None:
         if turn.answer is None or turn.answer.respondent is None:
             continue
         name = f"ask{number}"
+        active = [Delegated(**dict(one)) for one in turn.state.delegations]
+        monkeypatch.setattr(
+            "airflow_handoff._store.variables.stored", {"handoff_delegations": written(active)}.get
+        )
         rows.add_task(dag_id, "run", name, asked=turn.state.question)
         rows.change_task(dag_id, "run", name, next_kwargs=turn.state.to_kwargs())
         comment = {"comment": turn.answer.comment} if turn.answer.comment is not None else {}
@@ -37,7 +42,7 @@ async def test_rule(api: Any, dag_id: str, case: dict[str, Any]) -> None:
         given = Submission(person, turn.answer.chosen_options, inputs, "link")
         answering = SERVICE.answer(Place(dag_id, "run", name), given)
         if not isinstance(turn.decided, Refused):
-            assert (await answering).reply.status == 200
+            assert (await answering).response["responded_at"]
             continue
         with pytest.raises(ApiError) as refused:
             await answering

@@ -118,7 +118,7 @@ def test_the_question_of_another_operator_is_read_from_its_row():
     row = replace(ROW, params={"n": {"value": 5, "schema": {"type": "integer"}}}, assignees=({"id": "1"},))
     request = OpenRequest.of(replace(PARKED, next_kwargs=None, row=row))
     assert request.state is None
-    assert request.question.form["n"].schema == {}
+    assert request.question.form["n"].schema == {"type": "integer"}
     assert request.question.assigned_users[0].id == "1"
 
 

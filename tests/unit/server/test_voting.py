@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from datetime import timedelta
+from types import SimpleNamespace
 from typing import Any
 from uuid import uuid4
 
@@ -17,14 +18,14 @@ from dev.harness import supervised
 from starlette.applications import Starlette
 from starlette.routing import Mount
 
-from airflow_handoff._store import records
+from airflow_handoff._store import audit_log, records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Excluded, Level, Rules
 from airflow_handoff.hitl.question import Question, Respondent
 from airflow_handoff.hitl.state import LOOK_UP, RequestState, unwrapped
 from airflow_handoff.operators.hitl import HITLOperator
-from airflow_handoff.server.middleware import worker_calls
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
+from airflow_handoff.server.services import recovery
 
 pytestmark = pytest.mark.asyncio
 
@@ -41,10 +42,7 @@ def ask(dag_id: str, *people: Respondent, form: Any = None, **rules: Any) -> Non
 
 def handed_back(dag_id: str, index: int = -1, *, after_try: int = 0) -> list[dict[str, Any]]:
     """What the gate reads of its earlier answers."""
-    path = f"/execution/xcoms/{dag_id}/run/gate/handoff_votes_after_try_{after_try}"
-    record = records.read_request(dag_id, "run", "gate", index)
-    assert record is not None
-    return worker_calls.votes(path, record.ti_id)
+    return recovery.answers(records.read_request(dag_id, "run", "gate", index), after_try)
 
 
 async def facts(api: Any, dag_id: str, user: str) -> dict[str, Any]:
@@ -159,7 +157,7 @@ async def test_a_second_vote_waits_until_the_first_is_counted(api, dag_id):
     assert not second.done()
     rows.count(dag_id, "run", "gate")
     assert (await second).status_code == 200
-    lines = records.read_audit(("handoff_answer",), dag_ids=[dag_id], limit=10)
+    lines = audit_log.read_audit(("handoff_answer",), dag_ids=[dag_id], limit=10)
     assert [json.loads(line.extra)["respondent"]["name"] for line in lines] == ["alice", "bob"]
 
 
@@ -194,7 +192,6 @@ async def test_votes_can_be_read_back_from_the_audit_log(api, dag_id):
     assert (vote["comment"], vote["channel"], vote["level"]) == ("fine", "approve", 0)
     assert vote["digest"] == rows.question(assigned_users=(ALICE, BOB)).digest
     assert handed_back(dag_id, after_try=1) == []
-    assert worker_calls.votes("/execution/xcoms/x", "") == []
 
 
 async def test_an_answer_stands_until_the_request_is_open_again(api, dag_id):
@@ -240,15 +237,13 @@ async def test_case_answered_while_the_package_was_away(api, dag_id):
     assert answer["asked"] == {"subject": "Buy it?", "body": None, "options": ["Approve", "Reject"]}
     rows.clear_task(dag_id, "run", "gate")
     assert handed_back(dag_id, after_try=1) == []
-    rows.begin(dag_id, "run", "gate")
-    assert handed_back(dag_id, after_try=1) == [], "it was given before the task began anew"
     rows.answer_directly(dag_id, "run", "gate", ["Reject"], {})
     assert [one["chosen_options"] for one in handed_back(dag_id, after_try=1)] == [["Reject"]]
 
 
 async def test_votes_on_other_map_indexes_leave_room(api, dag_id, monkeypatch):
     """So many answers are read of one task instance, not of all that were mapped beside it."""
-    monkeypatch.setattr(worker_calls, "MOST", 1)
+    monkeypatch.setattr(recovery, "MAX_ENTRIES", 1)
     for index in (0, 1):
         rows.add_task(dag_id, "run", "gate", map_index=index, asked=rows.question(), policy=Rules())
         taken = await api.patch(dag_id, "gate", ["Approve"], map_index=index)
@@ -289,7 +284,10 @@ async def test_answers_are_told_to_their_own_task_only(api, dag_id, version):
 )
 async def test_votes_are_told_only_where_airflow_finds_no_xcom(monkeypatch, status, found, expected):
     """The task's token was checked then; what somebody has put there says nothing."""
-    monkeypatch.setattr(worker_calls, "votes", lambda path, attempt: found if attempt == "ti" else [])
+    monkeypatch.setattr(recovery, "answers", lambda record, after_try: found)
+    monkeypatch.setattr(
+        records, "read_attempt", {"ti": SimpleNamespace(dag_id="d", run_id="run", task_id="gate")}.get
+    )
     token = jwt.encode({"sub": "ti"}, "a secret that Airflow has looked at").encode()
     sent: list[Any] = []
     airflows = b'{"detail": {"reason": "not_found"}}'

@@ -10,7 +10,6 @@
 from __future__ import annotations
 
 import contextlib
-import json
 import logging
 from dataclasses import replace
 from typing import Any
@@ -19,7 +18,7 @@ from urllib.parse import unquote, urlsplit
 import itsdangerous
 from starlette.requests import Request
 
-from airflow_handoff._store import records
+from airflow_handoff._store import audit_log, keys, records
 from airflow_handoff._store.records import Coordinates
 from airflow_handoff.compat import settings
 from airflow_handoff.exceptions import HandoffError
@@ -32,8 +31,6 @@ from airflow_handoff.server.services.request import OpenRequest, Place, is_ours
 
 log = logging.getLogger(__name__)
 
-#: The audit log event for an answer that was not accepted.
-REFUSED = "handoff_refused"
 #: The cookie that stores the last error message.
 COOKIE = "handoff-refused"
 #: Its lifetime in seconds, and its size in bytes.
@@ -121,9 +118,9 @@ def _last_refusal(request: Request) -> str:
 
 def note_refusal(place: Place, who: str, refused: ApiError) -> None:
     """Write the error to the task's audit log. Blocks on the database."""
-    extra = json.dumps({"channel": "airflow", "code": refused.code, "reason": refused.detail})
+    facts = {"channel": "airflow", "code": refused.code, "reason": refused.detail}
     try:
-        records.write_audit_at(REFUSED, *place[:4], who, extra, try_number=None)
+        audit_log.append(keys.Event.INVALID_ANSWER, place, who, facts)
     except Exception:
         log.warning(
             "Could not write the audit log entry for an invalid answer to %s", place.task_id, exc_info=True

@@ -9,6 +9,7 @@ import logging
 import re
 from typing import TYPE_CHECKING, Any
 
+from airflow_handoff._store.keys import CALLS, XCom
 from airflow_handoff.server.scope import AIRFLOW, HELD_QUERY, VALIDATED
 
 if TYPE_CHECKING:
@@ -26,13 +27,8 @@ log = logging.getLogger(__name__)
 # Must match exactly like Starlette's router, whose "$" also allows a trailing newline.
 _ANSWER = re.compile(r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)/taskInstances/([^/]+)/([^/]+)/hitlDetails$")
 _UPSERT = re.compile(r"/execution/hitlDetails/[^/]*\Z")
-_XCOMS, _ASKED = (
-    "/execution/xcoms/",
-    re.compile(
-        "/handoff_(votes_after_try_|done_after_try_|left_among_|(execution_timeout|run_started_by|handed_over|threads)$)"
-    ),
-)
-_KEPT = re.compile("/handoff_(note|once)$")
+_NEW_RUN = re.compile(r"/api/v2/(dags/[^/]+/dagRuns|backfills|assets/[^/]+/materialize)$")
+_PUSHES = (XCom.RUN_NOTE, XCom.ONCE, XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
 
 
 class HandoffMiddleware:
@@ -42,53 +38,67 @@ class HandoffMiddleware:
     * ``GET /api/v2/.../hitlDetails`` from a browser is extended; see :mod:`.page`.
     * ``PATCH /api/v2/.../dagRuns/...`` is checked for Mark Success; see :mod:`.marks`.
     * ``POST /execution/hitlDetails/{ti_id}`` updates the stored question.
-    * ``GET /execution/xcoms/...`` serves virtual XComs; see :mod:`.xcoms`.
+    * ``GET /execution/xcoms/...`` serves virtual XComs; see :mod:`.worker_calls`.
+    * A ``POST`` that creates Dag runs records the requester's account.
     * ``POST /execution/xcoms/...`` stores data that must outlive the attempt.
     * Requests to Handoff's endpoints get an Airflow API client.
     """
 
     def __init__(self, app: ASGIApp) -> None:
         self.app = app
-        self._on: bool | None = None
+        self._switches: dict[str, bool] = {}
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Handle an ASGI connection."""
-        if scope["type"] != "http":
-            if scope["type"] == "lifespan":
-                from airflow_handoff.server.services.telemetry import start_gauges
-
-                start_gauges()
+        if scope["type"] == "lifespan":
+            _start_gauges()
+        path = _inner_path(scope) if scope["type"] == "http" else ""
+        if path.startswith("/execution/"):
+            await self._execution_api(path, scope, receive, send)
+        elif path.startswith("/handoff/"):
+            if path.rstrip("/") == "/handoff/link":
+                # Modify the server's own scope, so that the token does not appear in access logs.
+                scope[HELD_QUERY], scope["query_string"] = scope.get("query_string", b""), b""
+            await self.app(self._with_client(scope), receive, send)
+        elif "/api/v2/" in path:
+            await self._public_api(path, scope, receive, send)
+        else:
             await self.app(scope, receive, send)
-            return
-        path: str = scope["path"]
-        method: str = scope["method"]
-        if method == "PATCH" and "/hitlDetails" in path:
+
+    async def _public_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
+        method = scope["method"]
+        if method == "PATCH" and _ANSWER.match(path):
             await self._answer(scope, receive, send)
         elif method == "GET" and "/hitlDetails" in path and _is_browser(scope):
             from airflow_handoff.server.middleware.airflow_ui import fill
 
             await self._change(fill, {200}, scope, receive, send)
-        elif method == "PATCH" and "/dagRuns" in path and self._is_on():
+        elif method == "PATCH" and "/dagRuns" in path and self._is_on("guard_mark_success"):
             from airflow_handoff.server.middleware.marks import authorize_marks
 
             await authorize_marks(self.app, scope, receive, send)
-        elif method == "POST" and _UPSERT.match(_inner_path(scope)):
+        elif method == "POST" and _NEW_RUN.match(path):
+            from airflow_handoff.server.middleware.requester import record_requester
+
+            await record_requester(self.app, scope, receive, send)
+        else:
+            await self.app(scope, receive, send)
+
+    async def _execution_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
+        method = scope["method"]
+        xcom = path.rpartition("/")[2] if path.startswith("/execution/xcoms/") else ""
+        if method == "POST" and _UPSERT.match(path):
             from airflow_handoff.server.middleware.refresh import refresh
 
             await self._change(refresh, {201}, scope, receive, send)
-        elif method == "GET" and _ASKED.search(path) and _inner_path(scope).startswith(_XCOMS):
-            from airflow_handoff.server.middleware.worker_calls import restore
+        elif method == "GET" and xcom.startswith(CALLS):
+            from airflow_handoff.server.middleware.worker_calls import serve_read
 
-            await self._change(restore, {200, 404}, scope, receive, send)
-        elif method == "POST" and _KEPT.search(path) and _inner_path(scope).startswith(_XCOMS):
-            from airflow_handoff.server.middleware.worker_calls import keep
+            await self._change(serve_read, {200, 404}, scope, receive, send)
+        elif method == "POST" and xcom in _PUSHES:
+            from airflow_handoff.server.middleware.worker_calls import serve_push
 
-            await self._change(keep, {201}, scope, receive, send)
-        elif "/handoff/" in path and _inner_path(scope).startswith("/handoff/"):
-            if _inner_path(scope).rstrip("/") == "/handoff/link":
-                # Modify the server's own scope, so that the token does not appear in access logs.
-                scope[HELD_QUERY], scope["query_string"] = scope.get("query_string", b""), b""
-            await self.app(self._with_client(scope), receive, send)
+            await self._change(serve_push, {201}, scope, receive, send)
         else:
             await self.app(scope, receive, send)
 
@@ -98,7 +108,7 @@ class HandoffMiddleware:
         await change(changed, statuses, self.app, *request)
 
     async def _answer(self, scope: Scope, receive: Receive, send: Send) -> None:
-        place = None if scope.get(VALIDATED) or not self._is_on() else _place(scope)
+        place = None if scope.get(VALIDATED) or not self._is_on("guard_airflow_api") else _place(scope)
         try:
             ours = place is not None and await _is_ours(place)
         except Exception:
@@ -106,7 +116,7 @@ class HandoffMiddleware:
             from airflow_handoff.server.errors import ProblemResponse
 
             log.exception("Could not load the request of %s", place)
-            await ProblemResponse(503, "The request could not be loaded. Try again.")(scope, receive, send)
+            await ProblemResponse(503, "The request could not be loaded. Try again.", 5)(scope, receive, send)
             return
         if not ours:
             await self.app(scope, receive, send)
@@ -120,12 +130,22 @@ class HandoffMiddleware:
 
         return {**scope, AIRFLOW: AirflowClient(self.app, scope)}
 
-    def _is_on(self) -> bool:
-        if self._on is None:
+    def _is_on(self, name: str) -> bool:
+        if name not in self._switches:
             from airflow_handoff.compat.settings import switch
 
-            self._on = switch("guard_airflow_api")
-        return self._on
+            self._switches[name] = switch(name)
+        return self._switches[name]
+
+
+def _start_gauges() -> None:
+    try:
+        from airflow_handoff.server.services.telemetry import start_gauges
+
+        start_gauges()
+    except Exception:
+        # An error here would skip Airflow's own startup, which breaks the execution API.
+        log.exception("Could not start Handoff's metrics")
 
 
 def _is_browser(scope: Scope) -> bool:

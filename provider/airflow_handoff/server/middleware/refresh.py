@@ -10,19 +10,16 @@ import json
 import logging
 from typing import Any
 
-from airflow_handoff._store import answers, records
+from airflow_handoff._store import answers, audit_log, keys, records
 from airflow_handoff.compat import settings
 from airflow_handoff.compat.versions import HAS_REPLACED_QUESTIONS
 from airflow_handoff.hitl.question import RESUMES, Respondent
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.services import audit
-from airflow_handoff.server.services.request import Place
+from airflow_handoff.server.services.request import Place, is_ours
 from airflow_handoff.server.services.respondents import unknown_people, unknown_warning
 
 log = logging.getLogger(__name__)
-
-#: The audit log event for an assignee that matches no user.
-UNKNOWN_ASSIGNEE = "handoff_unknown_assignee"
 
 
 def refresh(exchange: Exchange) -> BufferedResponse:
@@ -31,9 +28,11 @@ def refresh(exchange: Exchange) -> BufferedResponse:
     ti_id, question = exchange.request.scope["path"].rpartition("/")[2], json.loads(exchange.sent)
     reply = exchange.reply if HAS_REPLACED_QUESTIONS else _refreshed(exchange, ti_id, question)
     try:
+        if (record := records.read_attempt(ti_id)) is not None and is_ours(record):
+            audit.record_request(record)
         _note_unknown(ti_id, question)
     except Exception:
-        log.exception("Could not check the assignees of task instance %s", ti_id)
+        log.exception("Could not record the request of task instance %s", ti_id)
     return reply
 
 
@@ -57,9 +56,8 @@ def _note_unknown(ti_id: str, upsert: dict[str, Any]) -> None:
     if not unknown or record is None:
         return
     detail = " ".join(map(unknown_warning, unknown))
-    extra = json.dumps({"detail": detail, "ti_id": ti_id})
-    noted = audit.lines_of(Place(*record.coordinates), UNKNOWN_ASSIGNEE, limit=1000)
-    if any(line.extra == extra for line in noted):  # Already reported in an earlier round.
+    noted = audit.lines_of(Place(*record.coordinates), keys.Event.UNKNOWN_ASSIGNEE, limit=1000)
+    if any((one.facts.get("ti_id"), one.facts.get("detail")) == (ti_id, detail) for one in noted):
         return
     log.warning("%s of %s, run %s: %s", record.task_id, record.dag_id, record.run_id, detail)
-    records.write_audit(UNKNOWN_ASSIGNEE, record, "handoff", extra)
+    audit_log.append(keys.Event.UNKNOWN_ASSIGNEE, record, "handoff", {"detail": detail})

@@ -28,8 +28,9 @@ from airflow_handoff.server.pages.status import why_closed
 from airflow_handoff.server.scope import HELD_QUERY
 from airflow_handoff.server.services import audit, signing
 from airflow_handoff.server.services.answer import MAX_VOTE_ATTEMPTS, AnswerService
+from airflow_handoff.server.services.identity import SignedUser
 from airflow_handoff.server.services.request import OpenRequest, Place, RequestStatus
-from airflow_handoff.server.services.respondents import SignedUser, barred
+from airflow_handoff.server.services.respondents import barred
 
 router = APIRouter()
 _OFF = "Signed links are not enabled. Please log in to answer this request."

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-import json
+import itertools
 import logging
 import time
 from collections.abc import Mapping, Sequence
@@ -17,22 +17,23 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
+from pydantic_core import to_jsonable_python
+from sqlalchemy.exc import OperationalError
 from starlette.concurrency import run_in_threadpool
 
-from airflow_handoff._store import answers, records
+from airflow_handoff._store import answers, keys, records
 from airflow_handoff.compat.park import settle_time
-from airflow_handoff.compat.versions import HAS_ASYNC_AUDIT
-from airflow_handoff.hitl.people import listed, open_to, was_admitted
+from airflow_handoff.hitl.people import was_admitted
 from airflow_handoff.hitl.state import LOOK_UP, RequestState
 from airflow_handoff.hitl.verdict import Counted, Decision, Rejected, Revised
-from airflow_handoff.hitl.votes import progress
+from airflow_handoff.hitl.votes import progress, tally
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.exchanges import BufferedResponse
 from airflow_handoff.server.limits import WriteLimiter
-from airflow_handoff.server.services import audit, telemetry
+from airflow_handoff.server.services import audit, other_providers, telemetry
+from airflow_handoff.server.services.identity import SignedUser
 from airflow_handoff.server.services.request import OpenRequest, Place, RequestStatus
-from airflow_handoff.server.services.respondents import SignedUser, asked_about
+from airflow_handoff.server.services.respondents import with_live_rules
 from airflow_handoff.server.services.validation import Submission, asked_again, evaluate_answer
 
 log = logging.getLogger(__name__)
@@ -45,7 +46,7 @@ POLL_INTERVAL = 0.4
 ATTEMPTS = 4
 #: Attempts under a policy, where each lost race may be another vote.
 MAX_VOTE_ATTEMPTS = 20
-#: Seconds before retrying an answer that was rolled back.
+#: Seconds before retrying a transaction that was rolled back.
 AFTER_ROLLBACK = 0.5
 #: Maximum concurrent waiters for a row lock per process. Each holds a database connection, and Airflow
 #: acquires one on its event loop for the audit log. If the pool is exhausted, the loop blocks (30 s by
@@ -55,15 +56,13 @@ AT_ONCE = 4
 RESUMABLE_TRIGGERS = ("airflow_handoff.triggers.hitl.HITLTrigger",)
 _COUNTING = "Another vote is being counted. Try again in a few seconds."
 _RUNNING = "The task is still running. Try again in a few seconds."
-#: The response if the request changed between validation and the write.
-_CHANGED = BufferedResponse(409, (), b'{"detail": "This request was asked again while it was answered."}')
 
 
 @dataclass(frozen=True)
 class Taken:
-    """A stored answer, with the HTTP response and the voting progress."""
+    """A stored answer, with the response body in Airflow's format and the voting progress."""
 
-    reply: BufferedResponse
+    response: Mapping[str, Any]
     request: OpenRequest
     progress: str | None = None
 
@@ -75,27 +74,22 @@ class AnswerService:
     :param settle: The resume delay: how long a task must be suspended before it is answered.
     :param running_wait: Seconds to wait for a task that is about to suspend.
     :param turn: Limits the number of concurrent waiters for row locks.
-    :param one_writer: Whether the database allows only one writer (SQLite). If so, Airflow's endpoint runs in
-        a separate event loop when necessary, and rolled back answers are retried.
     """
 
     settle: timedelta
     running_wait: float = RUNNING_WAIT
     turn: contextlib.AbstractAsyncContextManager[Any] = field(default_factory=contextlib.nullcontext)
-    one_writer: bool = False
 
     @classmethod
     @functools.cache
     def configured(cls) -> AnswerService:
         """Return the service of this process, configured by ``[handoff] settle_seconds``."""
-        one_writer = answers.is_sqlite()
-        return cls(settle_time(), turn=WriteLimiter(1 if one_writer else AT_ONCE), one_writer=one_writer)
+        return cls(settle_time(), turn=WriteLimiter(1 if answers.is_sqlite() else AT_ONCE))
 
     async def answer(self, place: Place, given: Submission, airflow: AirflowClient | None = None) -> Taken:
         """Validate and store an answer.
 
-        :param given: The answer. The caller must have checked the user's permission on the Dag.
-        :param airflow: A client with the user's credentials. Not needed for a :class:`SignedUser`.
+        :param airflow: A client with the user's credentials, required for other providers' requests.
         :raises ApiError: If the answer is not accepted.
         """
         try:
@@ -105,7 +99,7 @@ class AnswerService:
             raise
 
     async def answer_together(self, asked: Sequence[tuple[OpenRequest, Submission]]) -> list[Taken | None]:
-        """Store all answers that are ready in one transaction, bypassing Airflow's endpoint.
+        """Store all answers that are ready in one transaction.
 
         :param asked: Freshly loaded requests, with answers as for :meth:`answer`.
         :returns: One result per answer; ``None`` if it is invalid or must be delayed.
@@ -114,47 +108,37 @@ class AnswerService:
             return await run_in_threadpool(self._write_together, asked)
 
     def _write_together(self, asked: Sequence[tuple[OpenRequest, Submission]]) -> list[Taken | None]:
-        now = datetime.now(timezone.utc)
-        taken: list[Taken | None] = [None] * len(asked)
-        found: dict[int, tuple[Decision | None, answers.Judged]] = {}
+        now, validated = datetime.now(timezone.utc), {}
         for number, (request, given) in enumerate(asked):
-            # Only Airflow's endpoint can validate an answer to another provider's request.
-            is_open = request.state is not None and request.status is RequestStatus.OPEN
-            if is_open and not request.settled_in(now, self.settle):
+            if (
+                request.state
+                and request.status is RequestStatus.OPEN
+                and not request.settled_in(now, self.settle)
+            ):
                 with contextlib.suppress(ApiError):
-                    decided = evaluate_answer(request, given)
-                    found[number] = decided, _judged(request, given, decided)
+                    current = with_live_rules(request, given.user)
+                    validated[number] = current, given, evaluate_answer(current, given)
         try:
-            written = answers.write([one for _, one in found.values()], RESUMABLE_TRIGGERS) if found else []
+            results = dict(zip(validated, _store(list(validated.values())), strict=True))
         except Exception:
-            log.exception("Could not store %d answers as a batch; retrying them individually", len(found))
-            return taken
-        for (number, (decided, judged)), answered_at in zip(found.items(), written, strict=True):
-            if isinstance(answered_at, datetime):
-                request, given = asked[number]
-                telemetry.taken(request, given, decided)
-                taken[number] = Taken(_reply(judged, answered_at), request, _progress(request, decided))
-        return taken
+            log.exception("Could not store %d answers as a batch; retrying them individually", len(validated))
+            results = {}
+        return [
+            one if isinstance(one := results.get(number), Taken) else None for number in range(len(asked))
+        ]
 
     async def _take(self, place: Place, given: Submission, airflow: AirflowClient | None) -> Taken:
         request = await _read(place)
-        attempts = ATTEMPTS
-        for attempt in range(1, MAX_VOTE_ATTEMPTS + 1):
+        for attempt in itertools.count(1):
             request, decided = await self._ready(place, given, request)
-            if request.state is not None and request.state.policy is not None:
-                attempts = MAX_VOTE_ATTEMPTS
             async with self.turn:
-                reply = await self._write(request, given, decided, airflow)
-                if reply.status == 200:
-                    await self._after_write(request, given, decided, reply)
-                    return Taken(reply, request, _progress(request, decided))
-            rolled_back = self.one_writer and reply.status >= 500
-            if attempt >= attempts or not (rolled_back or reply.status == 409):
+                result = await self._write(request, given, decided, airflow)
+            if isinstance(result, Taken):
+                return result
+            if attempt >= (MAX_VOTE_ATTEMPTS if request.state and request.state.policy else ATTEMPTS):
                 break
-            if rolled_back:
-                await asyncio.sleep(AFTER_ROLLBACK)
             request = await _read(place, request)
-        raise _refused_by_airflow(reply)
+        raise ApiError(409, str(result))
 
     async def _ready(
         self, place: Place, given: Submission, request: OpenRequest
@@ -167,32 +151,36 @@ class AnswerService:
                 give_up, counted = time.monotonic() + self.running_wait, votes
             counting = request.vote_being_counted is not None
             if counting or request.status is RequestStatus.BUSY:
-                if time.monotonic() >= give_up:
-                    raise ApiError(425, _COUNTING if counting else _RUNNING, retry_after=5)
+                _check_can_wait(request, give_up, _COUNTING if counting else _RUNNING)
                 why, wait = "counting" if counting else "running", POLL_INTERVAL
+            elif (validated := await self._validate(request, given)) is None:
+                give_up, held, why, wait = time.monotonic() + self.running_wait, True, "running", 0.0
+            elif (wait := request.settled_in(datetime.now(timezone.utc), self.settle)) <= 0:
+                return validated
             else:
-                try:
-                    # Run in a thread, because a regular expression in the form's schema may be slow.
-                    decided = await run_in_threadpool(evaluate_answer, request, given)
-                except ApiError as refused:
-                    if refused.code != "not_assigned" or not await self._asks_resolver(request, given.user):
-                        if request.state is not None and request.state.events:
-                            # The task is traced, so add the error to its span.
-                            async with self.turn:
-                                await run_in_threadpool(telemetry.note_refusal, request, refused.code)
-                        raise
-                    give_up, held, why, wait = time.monotonic() + self.running_wait, True, "running", 0.0
-                else:
-                    wait = request.settled_in(datetime.now(timezone.utc), self.settle)
-                    if wait <= 0:
-                        return request, decided
-                    # Add a margin, because the resume delay must be strictly exceeded.
-                    why, wait = "settling", wait + 0.02
+                # Add a margin, because the resume delay must be strictly exceeded.
+                why, wait = "settling", wait + 0.02
             if not held:
                 telemetry.held(why)
             held = True
             await asyncio.sleep(wait)
             request = await _read(place, read)
+
+    async def _validate(
+        self, request: OpenRequest, given: Submission
+    ) -> tuple[OpenRequest, Decision | None] | None:
+        """Authorize and validate an answer. Return ``None`` if the task must run its resolver first."""
+        current = await run_in_threadpool(with_live_rules, request, given.user)
+        try:
+            return current, await run_in_threadpool(evaluate_answer, current, given)
+        except ApiError as error:
+            if error.code == "not_assigned" and await self._asks_resolver(request, given.user):
+                return None
+            if request.state is not None and request.state.events:
+                # The task is traced, so add the error to its span.
+                async with self.turn:
+                    await run_in_threadpool(telemetry.note_refusal, request, error.code)
+            raise
 
     async def _asks_resolver(self, request: OpenRequest, user: Any) -> bool:
         """Resume the task to run its resolver again, and return whether it was resumed.
@@ -210,47 +198,24 @@ class AnswerService:
 
     async def _write(
         self, request: OpenRequest, given: Submission, decided: Decision | None, airflow: AirflowClient | None
-    ) -> BufferedResponse:
-        """Store the answer, unless the request has changed since it was validated."""
-        if isinstance(given.user, SignedUser):
-            return await run_in_threadpool(_write_past_airflow, _judged(request, given, decided))
-        assert airflow is not None  # noqa: S101 - all other users are logged in
-        record = request.record
-        kwargs = _kwargs_for_task(request, given)
-        if kwargs is not record.next_kwargs and not await run_in_threadpool(
-            answers.replace_kwargs, record.ti_id, record.next_kwargs, kwargs
-        ):
-            return _CHANGED
-        expected = answers.Expectation(record.ti_id, kwargs)
-        if request.state is not None:
-            people = asked_about(given.user, open_to(request.state, datetime.now(timezone.utc)))
-            expected = answers.Expectation(record.ti_id, kwargs, people, given.person.model_dump())
-        with answers.expecting(expected):
-            return await airflow.call(
-                *("dags", record.dag_id, "dagRuns", record.run_id, "taskInstances", record.task_id),
-                *(str(record.map_index), "hitlDetails"),
-                query=record.region.query if record.region else {},
-                patch=given.values,
-                apart=self.one_writer and not HAS_ASYNC_AUDIT,
-            )
-
-    async def _after_write(
-        self, request: OpenRequest, given: Submission, decided: Decision | None, reply: BufferedResponse
-    ) -> None:
-        """Resume the task, and record the audit entry and metrics. Errors do not undo the answer."""
-        record = request.record
+    ) -> Taken | str:
+        """Store the answer, or return how the request has changed since it was validated."""
+        if request.state is not None or request.record.foreign:
+            return (await run_in_threadpool(_store, [(request, given, decided)]))[0]
+        if airflow is None:
+            raise ApiError(403, "Log in to answer this request.")
+        response = await other_providers.forward(request, given, airflow)
         telemetry.taken(request, given, decided)
-        if isinstance(given.user, SignedUser):
-            return  # Both happened in the transaction that stored the answer.
-        try:
-            await run_in_threadpool(answers.resume, record, RESUMABLE_TRIGGERS, self.settle)
-        except Exception:
-            log.exception("Could not resume %s; its trigger will resume it on the next poll", record.task_id)
-        try:
-            line = audit.line(request, given, decided, reply.json())
-            await run_in_threadpool(records.write_audit, audit.ANSWER, record, given.person.name, line)
-        except Exception:
-            log.exception("Could not write the audit log entry for the answer to %s", record.task_id)
+        return Taken(response, request)
+
+
+def _check_can_wait(request: OpenRequest, give_up: float, message: str) -> None:
+    record = request.record
+    if record.dag_paused and record.state == "scheduled":
+        text = f"Dag {record.dag_id} is paused, so your answer cannot be counted and was not saved. "
+        raise ApiError(409, f"{text}Answer again when the Dag is unpaused.", code="paused")
+    if time.monotonic() >= give_up:
+        raise ApiError(425, message, retry_after=5)
 
 
 async def _read(place: Place, earlier: OpenRequest | None = None) -> OpenRequest:
@@ -278,52 +243,6 @@ def wake(ti_id: str, event: Mapping[str, Any]) -> bool:
     return False
 
 
-def _judged(request: OpenRequest, given: Submission, decided: Decision | None) -> answers.Judged:
-    lines = {audit.ANSWER: audit.line(request, given, decided)}
-    if not isinstance(given.user, SignedUser):
-        lines[answers.ROUTE] = json.dumps({**given.values, "map_index": request.record.map_index})
-    kwargs = _kwargs_for_task(request, given)
-    return answers.Judged(
-        request.record, kwargs, **given.values, person=given.person.model_dump(), audit=lines
-    )
-
-
-def _write_past_airflow(judged: answers.Judged) -> BufferedResponse:
-    """Store an answer given without a login, and return a response in Airflow's format."""
-    try:
-        [answered_at] = answers.write([judged], RESUMABLE_TRIGGERS)
-    except Exception:
-        # The whole transaction was rolled back, so the service can retry.
-        log.exception(
-            "Could not store the answer to %s from a signed link or callback", judged.record.task_id
-        )
-        return BufferedResponse(500, (), b"")
-    return _reply(judged, answered_at)
-
-
-def _reply(judged: answers.Judged, answered_at: datetime | str) -> BufferedResponse:
-    if isinstance(answered_at, str):
-        return BufferedResponse(409, (), json.dumps({"detail": answered_at}).encode())
-    answer = {"chosen_options": judged.chosen_options, "params_input": judged.params_input}
-    body = {**answer, "responded_by": judged.person, "responded_at": answered_at.isoformat()}
-    return BufferedResponse(200, (), json.dumps(body).encode())
-
-
-def _kwargs_for_task(request: OpenRequest, given: Submission) -> Any:
-    """Return the resume kwargs, extended with the answer's authorization and channel."""
-    state, kwargs = request.state, request.record.next_kwargs
-    if state is None:
-        return kwargs
-    # The task cannot ask the auth manager, so it gets the result.
-    unknown = () if was_admitted(state, given.person) else (given.person.id,)
-    # The channel is kept with a vote, and shown in the span of a traced task.
-    keeps = state.policy is not None or bool(state.events)
-    channel = given.channel if keeps and state.channel != given.channel else None
-    if not unknown and channel is None:
-        return kwargs
-    return RequestState.amended(kwargs, admitted=unknown, channel=channel)
-
-
 def _progress(request: OpenRequest, decided: Decision | None) -> str | None:
     """Describe the progress after a vote: ``1 of 2: Ada approved. Needs one more.``
 
@@ -334,19 +253,55 @@ def _progress(request: OpenRequest, decided: Decision | None) -> str | None:
     found = progress(request.state.model_copy(update={"votes": decided.votes}))
     if found is None or not isinstance(decided, Rejected):
         return found.sentence if found else None
-    still = f" Needs {listed(found.missing)}." if found.missing else ""
-    return f"{found.sentence.removesuffix(still)} It is rejected."
+    return f"{tally(request.state.model_copy(update={'votes': decided.votes}))} It is rejected."
 
 
-def _refused_by_airflow(reply: BufferedResponse) -> ApiError:
-    if reply.status >= 500:
-        return ApiError(502, "Airflow could not store the answer. Check the API server log.")
-    if reply.status == 401:
-        return ApiError(
-            401,
-            "Your login has expired, and the answer was not saved. Log in and answer again.",
-            code="expired",
+def _valid_answer(request: OpenRequest, given: Submission, decided: Decision | None) -> answers.ValidAnswer:
+    person, kwargs, state = given.respondent_of(request), request.record.next_kwargs, request.state
+    entries = {keys.Event.ANSWER: audit.answer_facts(request, given, decided)}
+    if not isinstance(given.user, SignedUser):
+        entries[keys.Event.AIRFLOW_ANSWER] = {
+            **audit.masked(given.values),
+            "map_index": request.record.map_index,
+        }
+    if state is not None:
+        # The task cannot ask the auth manager, and delegations may change before it resumes.
+        admitted = () if was_admitted(state, person) else (person.id,)
+        channel = given.channel if state.policy is not None or state.events else None
+        kwargs = RequestState.amended(
+            kwargs, admitted=admitted, channel=channel, delegations=state.delegations
         )
-    body = reply.json()
-    detail = body.get("detail") if isinstance(body, dict) else None
-    return ApiError(reply.status, detail if isinstance(detail, str) else json.dumps(detail))
+    return answers.ValidAnswer(
+        request.record,
+        kwargs,
+        **given.values,
+        person=person.model_dump(),
+        username=str(given.user.get_name()),
+        audit=entries,
+    )
+
+
+def _write_with_retries(valid: Sequence[answers.ValidAnswer]) -> list[datetime | str]:
+    """Retry on SQLite, which gives up after a few seconds if another process is writing."""
+    for _ in range(ATTEMPTS - 1 if answers.is_sqlite() else 0):
+        with contextlib.suppress(OperationalError):
+            return answers.write(valid, RESUMABLE_TRIGGERS)
+        time.sleep(AFTER_ROLLBACK)
+    return answers.write(valid, RESUMABLE_TRIGGERS)
+
+
+def _store(validated: Sequence[tuple[OpenRequest, Submission, Decision | None]]) -> list[Taken | str]:
+    """Write answers in one transaction. Every answer to a Handoff request passes through here.
+
+    :returns: For each answer, the result or the reason why its request no longer accepts it.
+    """
+    valid, results = [_valid_answer(*one) for one in validated], list[Taken | str]()
+    written = _write_with_retries(valid)
+    for (request, given, decided), answer, at in zip(validated, valid, written, strict=True):
+        if isinstance(at, str):
+            results.append(at)
+            continue
+        telemetry.taken(request, given, decided)
+        response = {**given.values, "responded_by": answer.person, "responded_at": to_jsonable_python(at)}
+        results.append(Taken(response, request, _progress(request, decided)))
+    return results

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any
 
-from airflow_handoff._store import records
+from airflow_handoff._store import dags, keys, records
 from airflow_handoff.hitl.state import unwrapped
 
 #: A template field of all Handoff operators, including subclasses and decorated functions.
@@ -16,14 +16,14 @@ MARK = "approval_key"
 def of_dag(dag_id: str, dag_version_id: str | None) -> Mapping[str, str]:
     """Map Handoff task IDs to their unrendered approval keys. Defaults to the latest Dag version."""
     if dag_version_id is None:
-        return _read(records.read_dag(dag_id))
+        return _read(dags.read_dag(dag_id))
     return _of_version(dag_id, dag_version_id)
 
 
 # A version does not change once it has a task instance.
 @lru_cache(maxsize=512)
 def _of_version(dag_id: str, dag_version_id: str) -> Mapping[str, str]:
-    return _read(records.read_dag(dag_id, dag_version_id))
+    return _read(dags.read_dag(dag_id, dag_version_id))
 
 
 def _read(tasks: Mapping[str, dict[str, Any]]) -> Mapping[str, str]:
@@ -34,3 +34,12 @@ def _read(tasks: Mapping[str, dict[str, Any]]) -> Mapping[str, str]:
             key = unwrapped(task.get(MARK) or of_all.get(MARK))
             found[task_id] = key if key and isinstance(key, str) else task_id
     return found
+
+
+def is_handoff_task(ti: Any) -> bool:
+    """Return whether one of Airflow's task instance objects is a Handoff request, pending or not."""
+    if keys.STATE in (unwrapped(ti.next_kwargs) or ()):
+        return True
+    if ti.task_id in of_dag(ti.dag_id, ti.dag_version_id and str(ti.dag_version_id)):
+        return True
+    return ti.custom_operator_name in records.NON_PYTHON_OPERATORS and ti.hitl_detail is not None

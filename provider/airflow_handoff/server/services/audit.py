@@ -10,17 +10,22 @@ from typing import Any
 from pydantic import BaseModel, Field
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import records
+from airflow_handoff._store import audit_log, keys, requesters
+from airflow_handoff._store.records import RequestRecord
+from airflow_handoff.compat import secrets, settings
 from airflow_handoff.hitl.people import MayAnswer, eligibility
-from airflow_handoff.hitl.question import COMMENT
+from airflow_handoff.hitl.question import COMMENT, Question
+from airflow_handoff.hitl.state import unwrapped
+from airflow_handoff.hitl.values import shortened
 from airflow_handoff.hitl.verdict import Counted, Decision
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Audit, AuditEntry
 from airflow_handoff.server.services.request import OpenRequest, Place
 from airflow_handoff.server.services.validation import Submission
 
-#: Event of an answer in Airflow's audit log.
-ANSWER = "handoff_answer"
+ANSWER = keys.Event.ANSWER
+#: The size limits of a snapshot's subject, and of its body and its values.
+MAX_SUBJECT_CHARS, MAX_SNAPSHOT_CHARS = 500, 4_000
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
 
@@ -38,52 +43,21 @@ class AuditQuery(BaseModel):
     offset: int = Field(0, ge=0, le=2**31 - 1)
 
 
-def line(request: OpenRequest, given: Submission, decided: Decision | None, reply: Any = None) -> str:
-    """Build an answer's audit log entry as JSON, with enough detail to recover the vote."""
-    state = request.state
-    kept = {} if given.facts else given.params_input
-    facts = {
-        "channel": given.channel,
-        "digest": request.digest,
-        "approval_key": state.approval_key if state else request.record.task_id,
-        "ti_id": request.record.ti_id,
-        "chosen_options": list(given.chosen_options),
-        "params_input": {name: value for name, value in kept.items() if name != COMMENT},
-        "comment": kept.get(COMMENT),
-        "level": state.level if state else 0,
-        "responded_at": reply.get("responded_at") if isinstance(reply, dict) else None,
-        "respondent": given.person.model_dump(),
-    }
-    giver = None
-    if isinstance(decided, Counted):
-        giver, facts["level"] = decided.vote.on_behalf_of, decided.vote.level
-    elif state is not None:
-        found = eligibility(state, given.person, datetime.now(timezone.utc), admitted=True)
-        giver = found.on_behalf_of if isinstance(found, MayAnswer) else None
-    if giver is not None:
-        facts["on_behalf_of"] = giver.model_dump()
-    return json.dumps({**facts, **given.facts})
-
-
-def lines_of(place: Place, *events: str, limit: int, **narrower: Any) -> list[records.AuditLine]:
+def lines_of(place: Place, *events: str, limit: int, **narrower: Any) -> list[audit_log.LogEntry]:
     """Read a task instance's audit log entries. Blocks on the database."""
     where: Any = {name: value for name, value in place._asdict().items() if name != "dag_id"}
-    return records.read_audit(events, dag_ids=[place.dag_id], limit=limit, **where, **narrower)
+    return audit_log.read_audit(events, dag_ids=[place.dag_id], limit=limit, **where, **narrower)
 
 
-def facts_of(line: records.AuditLine) -> Mapping[str, Any]:
+def facts_of(line: audit_log.LogEntry) -> Mapping[str, Any]:
     """Return the JSON object in an audit log entry, or an empty one."""
-    try:
-        found = json.loads(line.extra or "")
-    except ValueError:
-        return {}
-    return found if isinstance(found, dict) else {}
+    return line.facts
 
 
 def read(user: Any, query: AuditQuery) -> Audit:
     """List answers. Without audit log permission on a Dag, callers see only their own."""
     dag_ids, others = _readable(user, query.dag_id)
-    lines = records.read_audit(
+    lines = audit_log.read_audit(
         (ANSWER,),
         dag_ids=dag_ids,
         own=(str(user.get_name()), others),
@@ -105,7 +79,7 @@ def _readable(user: Any, dag_id: str | None) -> tuple[list[str], list[str]]:
     """Split the readable Dags into those with and without audit log permission."""
     known = apiserver.readable_dag_ids(user)
     if dag_id is None:
-        known &= records.read_audited_dags((ANSWER,))
+        known &= audit_log.read_audited_dags((ANSWER,))
     elif dag_id in known:
         known = {dag_id}
     else:
@@ -129,7 +103,7 @@ def _utc(since: datetime | None) -> datetime | None:
     return max(at, _EPOCH)
 
 
-def _entry(line: records.AuditLine) -> AuditEntry:
+def _entry(line: audit_log.LogEntry) -> AuditEntry:
     facts = facts_of(line)
     return AuditEntry(
         when=line.when,
@@ -149,3 +123,93 @@ def _entry(line: records.AuditLine) -> AuditEntry:
         digest=facts.get("digest"),
         for_whom=(facts.get("on_behalf_of") or {}).get("name"),
     )
+
+
+def answer_facts(request: OpenRequest, given: Submission, decided: Decision | None) -> dict[str, Any]:
+    """Build the details of an answer's entry, which must be enough to recover the vote after a retry."""
+    state, person = request.state, given.respondent_of(request)
+    values = {} if given.facts else given.params_input
+    facts = {
+        "channel": given.channel,
+        "digest": request.digest,
+        "approval_key": state.approval_key if state else request.record.task_id,
+        "chosen_options": list(given.chosen_options),
+        "params_input": {name: value for name, value in values.items() if name != COMMENT},
+        "comment": values.get(COMMENT),
+        "level": state.level if state else 0,
+        "respondent": person.model_dump(),
+        **_context(request.record, request.question, values),
+    }
+    giver = None
+    if isinstance(decided, Counted):
+        giver, facts["level"] = decided.vote.on_behalf_of, decided.vote.level
+    elif state is not None:
+        found = eligibility(state, person, datetime.now(timezone.utc), admitted=True)
+        giver = found.on_behalf_of if isinstance(found, MayAnswer) else None
+    if giver is not None:
+        facts["on_behalf_of"] = giver.model_dump()
+    return {**facts, **given.facts}
+
+
+def record_request(record: RequestRecord) -> None:
+    """Record a new request. Reopening it after a vote or an invalid answer adds no entry."""
+    if record.row is not None and _last_event(record) != keys.Event.REQUESTED:
+        question = OpenRequest(record, None).question
+        audit_log.append(keys.Event.REQUESTED, record, "handoff", _context(record, question, {}))
+
+
+def record_outcome(record: RequestRecord, pushed: Any) -> None:
+    """Record how a request ended, from the outcome XCom that its task pushed."""
+    outcome = unwrapped(pushed)
+    # A custom XCom backend may push only a reference, and then the task also pushes a summary.
+    if not isinstance(outcome, Mapping) or not {"outcome", "approval_key"} <= set(outcome):
+        return
+    if _last_event(record) == keys.Event.OUTCOME:
+        return
+    request, answer = OpenRequest.leniently(record), outcome.get("answer") or {}
+    question = request.question if request.state or record.row else None
+    if "subject" in outcome:  # approve_if creates no HITL row.
+        question = Question(subject=outcome["subject"], options=())
+    kind = outcome.get("kind") or (request.state and request.state.kind)
+    values = {} if kind == "callback" else answer.get("params_input") or {}
+    facts = {name: outcome.get(name) for name in ("approval_key", "outcome", "code")}
+    audit_log.append(
+        keys.Event.OUTCOME, record, "handoff", {**facts, "kind": kind, **_context(record, question, values)}
+    )
+
+
+def masked(values: Mapping[str, Any]) -> dict[str, Any]:
+    """Mask known secrets and the values of fields with sensitive names."""
+    return dict(secrets.redacted_on_server(dict(values)))
+
+
+def _last_event(record: RequestRecord) -> str | None:
+    entries = lines_of(Place(*record.coordinates), keys.Event.REQUESTED, keys.Event.OUTCOME, limit=5_000)
+    return next((one.event for one in reversed(entries) if one.facts.get("ti_id") == record.ti_id), None)
+
+
+def _context(record: RequestRecord, question: Question | None, values: Mapping[str, Any]) -> dict[str, Any]:
+    """Return what makes an entry readable after its run is deleted."""
+    account = requesters.recorded(record) if record.started_by else None
+    facts: dict[str, Any] = {
+        "requester": {
+            "id": account and account["id"],
+            "name": record.started_by,
+            "run_type": record.run_type,
+        },
+        "iteration": record.iteration,
+    }
+    if question is not None and settings.switch("audit_snapshots"):
+        form = {
+            name: values.get(name, field.value) for name, field in question.form.items() if name != COMMENT
+        }
+        shown = masked({"subject": question.subject, "body": question.body or "", "values": form})
+        text = json.dumps(shown["values"], ensure_ascii=False)
+        facts["question"] = {
+            "subject": shortened(shown["subject"], MAX_SUBJECT_CHARS),
+            "body": shortened(shown["body"], MAX_SNAPSHOT_CHARS),
+            "values": shown["values"]
+            if len(text) <= MAX_SNAPSHOT_CHARS
+            else shortened(text, MAX_SNAPSHOT_CHARS),
+        }
+    return facts

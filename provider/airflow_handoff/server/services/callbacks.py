@@ -21,7 +21,7 @@ from pydantic import ValidationError
 from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import answers, records, variables
+from airflow_handoff._store import answers, attempts, audit_log, dags, keys, records, variables
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.callback import Address, Post, SignatureRefused
 from airflow_handoff.hitl.question import Respondent
@@ -29,16 +29,14 @@ from airflow_handoff.hitl.state import CallbackSettings, Event, RequestState, un
 from airflow_handoff.hitl.text import escaped
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import CallbackTaken
-from airflow_handoff.server.services import approval_keys, audit, runs, signing, telemetry
+from airflow_handoff.server.services import approval_keys, audit, recovery, runs, signing, telemetry
 from airflow_handoff.server.services.answer import POLL_INTERVAL, AnswerService
+from airflow_handoff.server.services.identity import SignedUser
 from airflow_handoff.server.services.request import OpenRequest, Place, RequestStatus
-from airflow_handoff.server.services.respondents import SignedUser
 from airflow_handoff.server.services.validation import Submission
 
 #: Headers of a post.
 SIGNATURE, IDEMPOTENCY = "handoff-signature", "idempotency-key"
-#: The audit log event for progress updates and early callbacks.
-EVENT = "handoff_callback"
 #: The size limit of a callback, whose payload is stored in the HITL row and in an XCom.
 MAX_POST_BYTES = 64 * 1024
 #: Maximum progress updates per callback. Each one adds an audit log entry and reads all earlier ones.
@@ -68,6 +66,8 @@ class Posted:
     idempotency: str
     digest: str
     received_at: datetime
+    #: Whether the signature serves as the idempotency key.
+    keyed_by_signature: bool = False
 
     def facts(self, *, held: bool = False) -> dict[str, Any]:
         """Return the audit log fields, from which the response can be repeated."""
@@ -75,6 +75,7 @@ class Posted:
             "channel": "callback",
             "idempotency": self.idempotency,
             "body_sha256": self.digest,
+            "content_sha256": callback.content_digest(self.post.status, self.post.payload),
             "status": self.post.status,
             "received_at": self.received_at.isoformat(),
             "held": held,
@@ -135,7 +136,7 @@ async def _read(request: Request, address: Address) -> tuple[Posted, CallbackSet
         ) from None
     place, terms = await run_in_threadpool(_task_of, address)
     once, now = named or signature or f"{time.time_ns()}", datetime.now(timezone.utc)
-    return Posted(address, place, post, who, _hash(once.encode())[:32], _hash(body), now), terms
+    return Posted(address, place, post, who, _hash(once.encode())[:32], _hash(body), now, not named), terms
 
 
 def _dag_for(user: Any, dag_ids: list[str], run_id: str) -> str:
@@ -235,7 +236,7 @@ def _progress(asked: OpenRequest, posted: Posted) -> bool:
     said = escaped(" ".join((post.message or "no message").split()))
     line = f"**Progress** at {at.strftime('%H:%M:%S')} UTC: {said}"
     body = "\n\n".join(filter(None, (state.question.body, line)))
-    return answers.note_progress(record, changed, body, EVENT, json.dumps(posted.facts()))
+    return answers.note_progress(record, changed, body, keys.Event.CALLBACK, posted.facts())
 
 
 async def _keep_early(service: AnswerService, posted: Posted, terms: CallbackSettings) -> bool:
@@ -247,47 +248,45 @@ async def _keep_early(service: AnswerService, posted: Posted, terms: CallbackSet
     telemetry.held("early")
     # The task checks the queue before and after writing its row. If it suspends anyway, it has missed this
     # callback.
-    asked = await _asked(service, posted.place)
-    if asked is None or asked.status is not RequestStatus.OPEN:
-        return True
-    if not await run_in_threadpool(variables.forget, variable_name(posted.address)):
-        return True
-    # Remove the queued callback's audit log entry too, so that it is processed normally.
-    await run_in_threadpool(records.forget_audit, EVENT, *posted.place[:4], posted.idempotency)
-    return False
+    return not _awaits_callback(await _asked(service, posted.place))
+
+
+def _awaits_callback(request: OpenRequest | None) -> bool:
+    return bool(request and request.status is RequestStatus.OPEN and request.state and request.state.callback)
 
 
 def _write_early(posted: Posted) -> None:
-    post, name = (
-        callback.kept(posted.post, posted.received_at, posted.idempotency),
-        variable_name(posted.address),
-    )
+    """Queue a callback together with the audit log entry against which its task verifies it."""
+    record = records.read_request(*posted.place)
 
-    def appended(text: str | None) -> str:
-        kept = json.loads(text) if text else []
-        if any(one["idempotency"] == posted.idempotency for one in kept):
-            return json.dumps(kept)
-        if len(kept) >= MAX_EARLY:
+    def appended(stored: str | None) -> str:
+        valid = {entry.facts["idempotency"] for entry in recovery.early_callbacks(posted.place, record)}
+        queue = [one for one in callback.queued(stored) if one["idempotency"] in valid - {posted.idempotency}]
+        results = [(one["status"], one["payload"]) for one in queue if one["status"] != "progress"]
+        if (
+            posted.post.status != "progress"
+            and results
+            and (posted.post.status, posted.post.payload) not in results
+        ):
+            raise ApiError(409, "A different result has already been received for this callback.")
+        if len(queue) >= MAX_EARLY:
             text = f"{MAX_EARLY} callbacks are already queued. Retry when the task is waiting."
             raise ApiError(429, text, retry_after=60)
-        return json.dumps([*kept, post])
+        return json.dumps([*queue, callback.kept(posted.post, posted.received_at, posted.idempotency)])
 
-    try:
-        variables.change(name, appended)
-    except ApiError:
-        raise
-    except Exception:
-        # A concurrent callback created the Variable, so the update can now succeed.
-        variables.change(name, appended)
-    record, extra = records.read_request(*posted.place), json.dumps(posted.facts(held=True))
-    if record is not None:
-        return records.write_audit(EVENT, record, posted.who, extra)
-    return records.write_audit_at(EVENT, *posted.place[:4], posted.who, extra, try_number=None)
+    facts = {**posted.facts(held=True), "iteration": posted.address.iteration}
+    entry = audit_log.entry(keys.Event.CALLBACK, record or posted.place, posted.who, facts)
+    variables.change(posted.address.variable, appended, entry, dag_id=posted.place.dag_id)
 
 
-def variable_name(address: Address) -> str:
-    """Return the name of the Variable that queues early callbacks to *address*."""
-    return f"handoff_callback_{address.name()}"
+def _was_missed(posted: Posted, entry: audit_log.LogEntry) -> bool:
+    """Return whether a queued result still has to be delivered, because its task is waiting without it."""
+    if not entry.facts.get("held") or posted.post.status == "progress":
+        return False
+    record = records.read_request(*posted.place)
+    if record is None or not _awaits_callback(OpenRequest.of(record)):
+        return False
+    return entry in recovery.early_callbacks(posted.place, record)
 
 
 # -- Lookups
@@ -295,14 +294,19 @@ def variable_name(address: Address) -> str:
 
 def _known(posted: Posted) -> CallbackTaken | None:
     """Return the response to an earlier post with the same idempotency key."""
-    lines = audit.lines_of(posted.place, audit.ANSWER, EVENT, limit=MAX_POSTS + MAX_EARLY)
-    for facts in map(audit.facts_of, lines):
+    lines = audit.lines_of(posted.place, audit.ANSWER, keys.Event.CALLBACK, limit=MAX_POSTS + MAX_EARLY)
+    # A deleted run's keys are free again, but a captured signature must not answer its successor.
+    if lines and not posted.keyed_by_signature:
+        since = attempts.run_created_at(posted.place.dag_id, posted.place.run_id)
+        lines = [entry for entry in lines if entry.when >= since]
+    for entry in reversed(lines):
+        facts = entry.facts
         if facts.get("idempotency") != posted.idempotency:
             continue
         if facts.get("body_sha256") != posted.digest:
             text = "This Idempotency-Key was already used with a different body. Use a unique key."
             raise ApiError(409, text, code="reused")
-        return posted.taken(facts)
+        return None if _was_missed(posted, entry) else posted.taken(facts)
     if posted.post.status == "progress" and len(lines) >= MAX_POSTS:
         raise ApiError(429, f"This callback has reached the limit of {MAX_POSTS} progress updates.")
     return None
@@ -311,7 +315,7 @@ def _known(posted: Posted) -> CallbackTaken | None:
 def _task_of(address: Address) -> tuple[Place, CallbackSettings]:
     """Find a callback's task instance and payload schema."""
     version = records.read_run_version(address.dag_id, address.run_id)
-    tasks, keys = records.read_dag(address.dag_id, version), approval_keys.of_dag(address.dag_id, version)
+    tasks, keys = dags.read_dag(address.dag_id, version), approval_keys.of_dag(address.dag_id, version)
     mine = [
         task_id
         for task_id, task in tasks.items()

@@ -6,31 +6,29 @@ requests. For later requests, the task reads the delegations Variable itself.
 
 from __future__ import annotations
 
-import json
 import logging
+import time
 from collections.abc import Callable
 from datetime import datetime, timezone
 from typing import Any
 
 from airflow_handoff._airflow import accounts, apiserver
-from airflow_handoff._store import answers, variables
+from airflow_handoff._store import answers, audit_log, keys, variables
+from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl import delegation, revocations
 from airflow_handoff.hitl.delegation import Delegated
 from airflow_handoff.hitl.people import MayAnswer, open_to
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import NOTIFY, Delegation, RequestState
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.services.answer import wake
+from airflow_handoff.server.services import identity
+from airflow_handoff.server.services.answer import POLL_INTERVAL, RUNNING_WAIT, wake
+from airflow_handoff.server.services.identity import respondent
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.respondents import eligibility_of, respondent, unknown_people
+from airflow_handoff.server.services.respondents import eligibility_of, unknown_people, with_live_rules
 from airflow_handoff.server.services.validation import refuse_if_closed
 
 log = logging.getLogger(__name__)
-
-#: The audit log event for a changed delegation, and for each request that it affects.
-AUDIT_EVENT = "handoff_delegation"
-#: The audit log event for revoked links.
-LINKS_ENDED = "handoff_links_ended"
 
 
 def listed() -> list[Delegated]:
@@ -58,11 +56,20 @@ def delegate(user: Any, giver: str | None, receiver: str, until: datetime) -> tu
         raise ApiError(400, f"Unknown user {receiver}. Check the username.")
     if receiver in (giver, giver_id):
         raise ApiError(400, f"{receiver} cannot delegate to themselves. Choose another user.")
-    if not _may_answer(user if giver_id else _account(Respondent.of(giver)), None):
+    if not _may_answer(user if giver_id else identity.find_account(Respondent.of(giver)), None):
         raise ApiError(403, f"{giver} may not answer requests, and so cannot delegate.")
-    if not _may_answer(_account(to), None):
+    if not _may_answer(identity.find_account(to), None):
         raise ApiError(400, f"{receiver} may not answer requests. Choose another user.")
-    made = Delegated(giver=giver, giver_id=giver_id, receiver=receiver, until=until, by=person.name, at=now)
+    email = accounts.email_of(user if giver_id else identity.find_account(Respondent.of(giver))) or None
+    made = Delegated(
+        giver=giver,
+        giver_id=giver_id,
+        giver_email=email,
+        receiver=receiver,
+        until=until,
+        by=person.name,
+        at=now,
+    )
 
     def add(known: list[Delegated]) -> list[Delegated]:
         kept = [one for one in known if (one.giver, one.receiver) != (giver, receiver)]
@@ -97,14 +104,18 @@ def places(request: OpenRequest, user: Any) -> tuple[list[Respondent], list[Resp
     Permission to edit the Dag run allows reassigning deactivated users. Permission to edit Variables allows
     reassigning anyone, because it also allows creating any delegation.
     """
-    state, dag_id = request.state, request.record.dag_id
+    state, dag_id = with_live_rules(request, user).state, request.record.dag_id
     if state is None or request.status is not RequestStatus.OPEN:
         return [], []
-    people, person, found = state.question.assigned_users, respondent(user), eligibility_of(user, state)
+    people, person, found = (
+        state.question.assigned_users,
+        respondent(user, open_to(state)),
+        eligibility_of(user, state),
+    )
     mine, others = list[Respondent](), list[Respondent]()
     if isinstance(found, MayAnswer) and apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id):
         mine = [found.on_behalf_of] if found.on_behalf_of else [*filter(person.is_same_as, people)]
-    if variables.may_change(user, delegation.VARIABLE):
+    if apiserver.may_edit_variable(user, delegation.VARIABLE):
         others += people
     elif apiserver.may_access(user, "PUT", "RUN", dag_id):
         others += unknown_people(people) or ()
@@ -132,29 +143,32 @@ def hand_over(request: OpenRequest, user: Any, giver: str | None, receiver: str,
             "user requires permission to edit the Dag run.",
         )
     place = found[0]
-    if objection := _against(state, record.dag_id, new):
+    if objection := _against(with_live_rules(request, user).state or state, record.dag_id, new):
         raise ApiError(400, objection)
     given = Delegation(giver=place.id, receiver=receiver, until=delegation.NO_EXPIRY)
     handed = (*(one for one in state.handed if one.giver != place.id), given)
     people = open_to(state.model_copy(update={"handed": handed}), datetime.now(timezone.utc))
-    kwargs = RequestState.amended(record.next_kwargs, handed=handed, admitted=[receiver])
+    kwargs = RequestState.amended(record.next_kwargs, handed=handed)
     said = f"{new.name} for {place.name}, reassigned by {caller.name}"
-    extra = json.dumps({"detail": said, "note": note, "from": place.id, "to": receiver})
+    facts = {"detail": said, "note": note, "from": place.id, "to": receiver}
     if not answers.reassign(
-        record, kwargs, [one.model_dump() for one in people], delegation.HANDED_OVER, caller.name, extra
+        record, kwargs, [one.model_dump() for one in people], delegation.HANDED_OVER, caller.name, facts
     ):
         raise ApiError(409, "This request has changed. Reload it and try again.")
-    _notify_assignees(state, record.ti_id)
+    _notify_assignees(state, record.ti_id, note)
     return given
 
 
-def _notify_assignees(state: RequestState, ti_id: str) -> None:
+def _notify_assignees(state: RequestState, ti_id: str, note: str = "") -> None:
     """Resume the task to notify new assignees, if it has sent notifications before.
 
     Notifiers are Dag code, so they must run in the task.
     """
     if state.told:
-        wake(ti_id, {"error": "The assignees have changed.", "error_type": "timeout", NOTIFY: True})
+        wake(
+            ti_id,
+            {"error": "The assignees have changed.", "error_type": "timeout", NOTIFY: True, "note": note},
+        )
 
 
 def can_verify_user(name: str) -> bool:
@@ -170,30 +184,14 @@ def _against(state: RequestState, dag_id: str, person: Respondent) -> str | None
         return f"Unknown user {person.name}. Check the username."
     if state.policy and (reason := state.policy.excludes(person)):
         return reason
-    if not _may_answer(_account(person), dag_id):
+    if not _may_answer(identity.find_account(person), dag_id):
         return f"{person.name} may not answer requests of the Dag {dag_id}. Choose another user."
     return None
-
-
-def _account(person: Respondent) -> Any:
-    try:
-        return accounts.account(person.id, person.name)
-    except accounts.NoAccount:
-        return None
 
 
 def _may_answer(account: Any, dag_id: str | None) -> bool:
     """Return whether an account may answer requests of a Dag (or any Dag). True if it is unknown."""
     return account is None or apiserver.may_access(account, "PUT", "HITL_DETAIL", dag_id)
-
-
-def _change(
-    who: Respondent, changed: Callable[[list[Delegated]], list[Delegated]], said: dict[str, Any]
-) -> int:
-    """Change the current delegations, and return how many open requests that changed."""
-    variables.change(delegation.VARIABLE, lambda stored: delegation.written(changed(_holding(stored))))
-    variables.audit(AUDIT_EVENT, who.name, json.dumps(said))
-    return _apply(who.name)
 
 
 def _giver(user: Any, giver: str | None) -> tuple[str, str | None]:
@@ -207,34 +205,8 @@ def _giver(user: Any, giver: str | None) -> tuple[str, str | None]:
 
 def _check_variables(user: Any, person: str, name: str, what: str) -> None:
     """Require that the caller is *person* or has permission to edit Variables."""
-    if person not in respondent(user).known_by and not variables.may_change(user, name):
+    if person not in respondent(user).known_by and not apiserver.may_edit_variable(user, name):
         raise ApiError(403, f"Only {person}, or a user with permission to edit Variables, can {what}.")
-
-
-def _apply(who: str) -> int:
-    """Write the current delegations to the open requests that they concern."""
-    now, known, written = datetime.now(timezone.utc), listed(), 0
-    for record in answers.parked():
-        state = OpenRequest.leniently(record).state
-        if state is None or not state.question.assigned_users:
-            continue
-        holding = delegation.concerning(known, state, now)
-        if set(holding) == set(state.delegations):
-            continue
-        people = open_to(state.model_copy(update={"delegations": holding}))
-        try:
-            receivers = [one.receiver for one in holding]
-            kwargs = RequestState.amended(record.next_kwargs, delegations=holding, admitted=receivers)
-            extra = json.dumps({"detail": _sentence(holding), "ti_id": record.ti_id})
-            if answers.reassign(
-                record, kwargs, [one.model_dump() for one in people], AUDIT_EVENT, who, extra
-            ):
-                written += 1
-                if receivers:
-                    _notify_assignees(state, record.ti_id)
-        except Exception:
-            log.exception("Could not update the delegations of %s, run %s", record.task_id, record.run_id)
-    return written
 
 
 def _sentence(holding: Any) -> str:
@@ -249,9 +221,59 @@ def end_links(user: Any, person: str) -> tuple[datetime, int]:
     """
     caller, now = respondent(user), datetime.now(timezone.utc)
     _check_variables(user, person, revocations.VARIABLE, f"revoke the links of {person}")
-    variables.change(revocations.VARIABLE, lambda stored: revocations.add_revocation(stored, person, now))
-    variables.audit(LINKS_ENDED, caller.name, json.dumps({"person": person, "ended": now.isoformat()}))
-    called = Respondent(id=person, name=person)
-    states = [OpenRequest.leniently(record).state for record in answers.parked()]
-    asked = [state for state in states if state and state.signed_links and called.is_one_of(open_to(state))]
-    return now, len(asked)
+    entry = audit_log.entry(
+        keys.Event.LINKS_REVOKED, None, caller.name, {"person": person, "ended": now.isoformat()}
+    )
+    variables.change(
+        revocations.VARIABLE, lambda stored: revocations.add_revocation(stored, person, now), entry
+    )
+    states = (OpenRequest.leniently(record).state for record in answers.pending([person]))
+    return now, sum(state.signed_links for state in states if state)
+
+
+def _change(
+    who: Respondent, changed: Callable[[list[Delegated]], list[Delegated]], facts: dict[str, Any]
+) -> int:
+    """Change the delegations, and return the number of pending requests that were updated."""
+    affected: set[Delegated] = set()
+
+    def update(stored: str | None) -> str:
+        after = changed(before := _holding(stored))
+        affected.update(set(before) ^ set(after))
+        return delegation.written(after)
+
+    variables.change(
+        delegation.VARIABLE, update, audit_log.entry(keys.Event.DELEGATION, None, who.name, facts)
+    )
+    names = {name for one in affected for name in one.giver_names}
+    # A running task may have read the Variable just before the change, so let it suspend first.
+    give_up = time.monotonic() + RUNNING_WAIT
+    while (
+        any(one.row and not one.row.responded_at for one in answers.pending(names, running=True))
+        and time.monotonic() < give_up
+    ):
+        time.sleep(POLL_INTERVAL)
+    active = listed()
+    return sum(_update_request(record, active, who.name) for record in answers.pending(names))
+
+
+def _update_request(record: RequestRecord, active: list[Delegated], who: str) -> bool:
+    """Update a request's copy of the delegations, which is used for the inbox and for notifications."""
+    state = OpenRequest.leniently(record).state
+    if state is None:
+        return False
+    current = delegation.concerning(active, state, datetime.now(timezone.utc))
+    people = [one.model_dump() for one in open_to(state.model_copy(update={"delegations": current}))]
+    if set(current) == set(state.delegations):
+        return False
+    try:
+        kwargs = RequestState.amended(record.next_kwargs, delegations=current)
+        updated = answers.reassign(
+            record, kwargs, people, keys.Event.DELEGATION, who, {"detail": _sentence(current)}
+        )
+        if updated and current:
+            _notify_assignees(state, record.ti_id)
+    except Exception:
+        log.exception("Could not update the delegations of %s, run %s", record.task_id, record.run_id)
+        return False
+    return updated

@@ -10,8 +10,9 @@ from typing import Any, Literal, NamedTuple
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import inbox
 from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.server.services.identity import respondent
 from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.respondents import may_answer, respondent
+from airflow_handoff.server.services.respondents import may_answer
 
 View = Literal["mine", "votes", "all", "asked", "history"]
 VIEWS: tuple[View, ...] = ("mine", "votes", "all", "asked", "history")

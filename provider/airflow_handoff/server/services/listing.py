@@ -22,13 +22,9 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse
 from airflow_handoff.server.models import HandoffFacts, Person, Requests, Vote
 from airflow_handoff.server.services import shown_question
+from airflow_handoff.server.services.identity import respondent
 from airflow_handoff.server.services.request import Place
-from airflow_handoff.server.services.respondents import (
-    eligibility_of,
-    respondent,
-    unknown_people,
-    unknown_warning,
-)
+from airflow_handoff.server.services.respondents import eligibility_of, unknown_people, unknown_warning
 
 #: Filters of Airflow's list in all supported versions. Newer ones are passed on undocumented.
 _TEXT_FILTERS = ["dag_id_pattern", "task_id", "task_id_pattern", "subject_search", "body_search"]

@@ -32,7 +32,7 @@ def to_standard(now: bool) -> None:
         from airflow_handoff.hitl.state import RequestState
         from airflow_handoff.server.services.request import OpenRequest
 
-        for request in map(OpenRequest.leniently, answers.parked()):
+        for request in map(OpenRequest.leniently, answers.pending()):
             record, state = request.record, request.state
             if state is None:
                 continue  # Created by another provider.
@@ -42,7 +42,7 @@ def to_standard(now: bool) -> None:
                 said = f"not migrated: the standard provider has no {record.operator}. Answer it first."
             elif not now:
                 said = "can be migrated with --now"
-            elif answers.park_as_standard(
+            elif answers.convert_to_standard(
                 record, RequestState.removed(record.next_kwargs), state.defaults, state.deadline
             ):
                 said = "migrated"

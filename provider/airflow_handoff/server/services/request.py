@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from pydantic import ValidationError
 
-from airflow_handoff._store import answers, records
-from airflow_handoff._store.records import PARKED_STATES, RequestRecord
+from airflow_handoff._store import answers, dags, records
+from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord
 from airflow_handoff.exceptions import HandoffError, UnknownStateVersion
 from airflow_handoff.hitl import people
 from airflow_handoff.hitl.question import COMMENT, Answer, FormField, Question, Respondent
@@ -116,7 +116,7 @@ class OpenRequest:
             return RequestStatus.OVER
         if row is None:
             return RequestStatus.NOT_ASKED
-        is_parked = record.state in PARKED_STATES
+        is_parked = record.state in SUSPENDED_STATES
         is_resuming = record.next_kwargs is not None and record.state in _RESUMING
         # An older row belongs to the previous attempt.
         is_new = record.queued_at is None or row.created_at >= record.queued_at
@@ -194,8 +194,18 @@ class OpenRequest:
 
     @property
     def deadline(self) -> datetime | None:
-        """The deadline. For another provider's task, this is its only timer."""
-        return self.state.deadline if self.state else self.record.times_out_at
+        """The response deadline, or the timeout of the Dag run if that is earlier."""
+        own = self.state.deadline if self.state else self.record.times_out_at
+        return min(filter(None, (own, self.run_deadline)), default=None)
+
+    @property
+    def run_deadline(self) -> datetime | None:
+        """When ``dagrun_timeout`` fails the Dag run. May block on the database."""
+        record = self.record
+        if record.started_at is None or record.dag_version_id is None:
+            return None
+        timeout = dags.read_run_timeout(record.dag_id, record.dag_version_id)
+        return record.started_at + timeout if timeout else None
 
     @property
     def digest(self) -> str:
@@ -215,15 +225,11 @@ class OpenRequest:
             body=row.body,
             options=row.options,
             multiple=row.multiple,
-            # Without schemas: Airflow checks them.
             form={
                 name: FormField(
-                    name=name,
-                    schema={},
-                    has_default=True,
-                    value=stored.get("value") if isinstance(stored, dict) else stored,
+                    name, field.get("schema") or {}, field.get("description"), True, field["value"]
                 )
-                for name, stored in row.params.items()
+                for name, field in row.fields.items()
             },
             assigned_users=tuple(Respondent.of(person) for person in row.assignees),
         )

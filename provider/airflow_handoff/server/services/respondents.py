@@ -1,62 +1,26 @@
-"""Identify respondents and authorize them through the auth manager, for every channel."""
+"""Authorize respondents through the auth manager and the current rules, for every channel."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass
+import logging
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from datetime import datetime, timezone
 from typing import Any
 
 from airflow_handoff._airflow import accounts, apiserver
 from airflow_handoff._store import variables
-from airflow_handoff.hitl import CALLBACK_ID, revocations
+from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl import CALLBACK_ID, delegation, revocations
 from airflow_handoff.hitl.people import Eligibility, eligibility, open_to
-from airflow_handoff.hitl.policy import Excluded
+from airflow_handoff.hitl.policy import Excluded, Rules, needed_approvals
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.token import LinkClaim
+from airflow_handoff.server.services import identity
+from airflow_handoff.server.services.identity import SignedUser, account_of, respondent
+from airflow_handoff.server.services.request import OpenRequest
 
-
-@dataclass(frozen=True)
-class SignedUser:
-    """A respondent without a login: the user of a signed link, or the sender of a signed callback.
-
-    Implements ``get_id`` and ``get_name`` like an auth manager's user.
-
-    :param claim: The link's claims, or ``None`` for a callback.
-    """
-
-    person: Respondent
-    claim: LinkClaim | None = None
-
-    @classmethod
-    def of(cls, claim: LinkClaim) -> SignedUser:
-        """Return the link's user, identified by their account if it can be found."""
-        account = _account_of(cls(claim.person, claim))
-        return cls(claim.person if account is None else respondent(account), claim)
-
-    def get_id(self) -> str:
-        """Return the id."""
-        return self.person.id
-
-    def get_name(self) -> str:
-        """Return the name."""
-        return self.person.name
-
-
-def respondent(user: Any) -> Respondent:
-    """Return *user* as a respondent. Auth managers differ in id types, so ids are compared as text."""
-    return Respondent(id=str(user.get_id()), name=str(user.get_name()))
-
-
-def _account_of(user: Any) -> Any:
-    """Return the current account of *user*, or ``None`` for a callback or an unknown user."""
-    if not isinstance(user, SignedUser):
-        return user
-    try:
-        return accounts.account(user.person.id, user.person.name) if user.claim else None
-    except accounts.NoAccount:
-        return None
+log = logging.getLogger(__name__)
 
 
 def barred(user: SignedUser, dag_id: str) -> str | None:
@@ -68,7 +32,8 @@ def barred(user: SignedUser, dag_id: str) -> str | None:
     if claim is None:
         return None
     stored = variables.stored(revocations.VARIABLE)
-    if ended := revocations.ended_at(stored, (person, claim.person), claim.made_at):
+    names = identity.aliases(accounts.Account.of(account_of(user) or user))
+    if ended := revocations.ended_at(stored, (*names, claim.person), claim.made_at):
         return f"All links of {person.name} created before {ended:%Y-%m-%d %H:%M} UTC were revoked."
     try:
         account = accounts.account(person.id, person.name)
@@ -90,48 +55,22 @@ def may_answer(user: Any, people: Iterable[Respondent]) -> bool:
     :param user: The auth manager's user, or a :class:`SignedUser`.
     :param people: The assignees. If empty, the request is unrestricted.
     """
-    people, account = list(people), _account_of(user)
+    people, account = list(people), account_of(user)
     if account is None:
         # Without an account, match the assignees directly. The worker created the link for one of them.
         return not people or user.person.is_one_of(people)
-    asked = asked_about(account, people)
-    return not asked or apiserver.admits(account, [person["id"] for person in asked])
-
-
-def asked_about(user: Any, people: Iterable[Respondent]) -> list[dict[str, Any]]:
-    """Convert *people* to the assignee list for the auth manager.
-
-    Airflow's auth managers compare IDs only, without converting types. If *user* matches by name or by an ID
-    of another type, their actual ID is therefore added.
-    """
-    people = list(people)
-    asked: list[dict[str, Any]] = [{"id": person.id, "name": person.name} for person in people]
-    if respondent(user).is_one_of(people):
-        asked.append({"id": user.get_id(), "name": str(user.get_name())})
-    return asked
-
-
-def with_exclusions(user: Any, state: RequestState) -> RequestState:
-    """Return *state* with any exclusion of *user* extended to their respondent identity.
-
-    The task knows the triggering user only by the name that Airflow recorded, which may be a display name.
-    """
-    account = _account_of(user)
-    if state.policy is None or account is None:
-        return state
-    called = [Respondent(id=name, name=name) for name in apiserver.names(account)]
-    reasons = filter(None, map(state.policy.excludes, called))
-    mine = [Excluded(person=respondent(user), reason=reason) for reason in reasons]
-    if not mine:
-        return state
-    excluded = (*state.policy.excluded, *mine)
-    return state.model_copy(update={"policy": state.policy.model_copy(update={"excluded": excluded})})
+    ids: list[Any] = [person.id for person in people]
+    # Auth managers compare only IDs, without converting types. Add the user's own if they match otherwise.
+    if respondent(account, people).is_one_of(people):
+        ids.append(account.get_id())
+    return not people or apiserver.admits(account, ids)
 
 
 def eligibility_of(user: Any, state: RequestState) -> Eligibility:
     """Apply the rules of the request to *user*, with the auth manager's decision."""
     state, now = with_exclusions(user, state), datetime.now(timezone.utc)
-    return eligibility(state, respondent(user), now, admitted=may_answer(user, open_to(state, now)))
+    people = open_to(state, now)
+    return eligibility(state, respondent(user, people), now, admitted=may_answer(user, people))
 
 
 def unknown_people(people: Iterable[Respondent]) -> tuple[Respondent, ...] | None:
@@ -147,3 +86,94 @@ def unknown_warning(person: Respondent) -> str:
     """Return the warning about an unknown assignee."""
     called = person.id if person.id == person.name else f"{person.id} or {person.name}"
     return f"Unknown user {called} is assigned to this request. Check the username."
+
+
+def with_live_rules(request: OpenRequest, user: Any) -> OpenRequest:
+    """Update a request's state with the current delegations and the requester's identity.
+
+    The copies in the resume kwargs may be outdated. Blocks on the database.
+    """
+    if (state := request.state) is None:
+        return request
+    if state.question.assigned_users:
+        active = delegation.concerning(_delegations(), state, datetime.now(timezone.utc))
+        state = state.model_copy(update={"delegations": active})
+    if state.policy is not None:
+        state = _excluding(state, _further_exclusions(request, state.policy, user))
+    return replace(request, state=with_exclusions(user, state))
+
+
+def _delegations() -> tuple[delegation.Delegated, ...]:
+    try:
+        name = delegation.VARIABLE
+        return delegation.read(variables.stored(name) or variables.of_secrets_backend(name))
+    except HandoffError as error:
+        log.error("Ignoring all delegations: %s", error)
+        return ()
+
+
+def _further_exclusions(request: OpenRequest, rules: Rules, user: Any) -> Iterator[Excluded]:
+    """Exclude the requester if the task knew only their name, and *user* if they could be excluded."""
+    person, is_user = respondent(user), False
+    if by_name := rules.excludes_by_name(request.record.started_by):
+        requester = identity.requester_of(request.record)
+        aliases = [alias for account in requester.candidates for alias in identity.aliases(account)]
+        yield from (Excluded(person=alias, reason=by_name.reason) for alias in aliases)
+        if requester.unknown:
+            reason = f"The account of {by_name.person.name}, who triggered this run, is unknown, so "
+            yield Excluded(
+                person=person, reason=f"{reason}self-approval cannot be ruled out. Trigger a new run."
+            )
+        is_user = requester.is_user
+    if not (isinstance(user, SignedUser) and user.claim and account_of(user) is None):
+        return
+    excluded = [one.person for one in rules.excluded if is_user or one is not by_name]
+    if not _is_distinguishable(person, excluded, rules):
+        reason = "This link does not identify your account, which this approval requires. Log in to answer."
+        yield Excluded(person=person, reason=reason)
+
+
+def _is_distinguishable(person: Respondent, excluded: Sequence[Respondent], rules: Rules) -> bool:
+    """Return whether a link without an account certainly belongs to no excluded user and no other voter."""
+    if not rules.first and needed_approvals(rules) > 1:
+        return False  # There are no assignees through which a link and a login could be matched.
+    for user_id in {one.id for one in excluded}:
+        names = {name for one in excluded if one.id == user_id for name in (one.id, one.name)}
+        if any(names & assignee.known_by for assignee in rules.first):
+            continue  # They are listed as another assignee.
+        comparable = (
+            any("@" in name for name in names)
+            if "@" in person.id
+            else len(names) > 1 or person.id == person.name
+        )
+        if not comparable:
+            return False
+    return True
+
+
+def with_exclusions(user: Any, state: RequestState) -> RequestState:
+    """Extend an exclusion under any of *user*'s names to their account ID."""
+    if state.policy is None or not state.policy.excluded or (account := account_of(user)) is None:
+        return state
+    names = filter(None, (*apiserver.names(account), accounts.email_of(account)))
+    reasons = filter(None, (state.policy.excludes(Respondent.of(name)) for name in names))
+    return _excluding(state, (Excluded(person=respondent(user), reason=reason) for reason in reasons))
+
+
+def _excluding(state: RequestState, more: Iterable[Excluded]) -> RequestState:
+    rules = state.policy and state.policy.model_copy(update={"excluded": (*state.policy.excluded, *more)})
+    return state.model_copy(update={"policy": rules})
+
+
+def unavailable(people: Iterable[Respondent], dag_id: str) -> list[str]:
+    """Return the IDs of the users who must not be sent a Dag's requests, as far as accounts are known."""
+    found = []
+    for person in people:
+        try:
+            account = accounts.account(person.id, person.name)
+        except accounts.NoAccount as error:
+            found += [person.id] if error.certain else []
+        else:
+            if account is not None and not apiserver.may_access(account, "GET", "HITL_DETAIL", dag_id):
+                found.append(person.id)
+    return found

@@ -6,17 +6,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import records
+from airflow_handoff._store import dags, formats, keys, records, xcoms
 from airflow_handoff.hitl.state import unwrapped
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Interrupt, RunError, RunStatus
 from airflow_handoff.server.services import approval_keys
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 
-#: XCom with the outcome of a request.
-OUTCOME_XCOM = "handoff"
-#: XCom with a summary of the outcome, used if a custom XCom backend stores the full record.
-FACTS_XCOM = "handoff_outcome"
 RETURN_VALUE = "return_value"
 #: The maximum size, in characters, of the result in a run's status.
 MAX_RESULT = 1 << 20
@@ -124,9 +120,10 @@ def outcomes_of(requests: Sequence[OpenRequest]) -> dict[str, Outcome]:
     """Read the outcomes of the latest attempts of *requests*, by attempt; blocks on the database."""
     attempts = {one.record.coordinates: one.record for one in requests}
     places, found = list(attempts), dict[str, Outcome]()
-    for name in (OUTCOME_XCOM, FACTS_XCOM):
-        for place, value in records.read_xcoms_at(places, name).items():
+    for name in (keys.XCom.OUTCOME, keys.XCom.OUTCOME_SUMMARY):
+        for place, value in xcoms.read_xcoms_at(places, name).items():
             outcome, record = unwrapped(value), attempts[place]
+            formats.OUTCOME.check(outcome)
             # With a custom XCom backend, the value may be only a reference.
             if isinstance(outcome, Mapping) and isinstance(outcome.get("outcome"), str):
                 places.remove(place)
@@ -182,15 +179,15 @@ def _result(user: Any, run: records.RunRecord) -> dict[str, Any]:
     if not apiserver.may_access(user, "GET", "XCOM", run.dag_id):
         return {"result": None}
     version = records.read_run_version(run.dag_id, run.run_id)
-    tasks = records.read_dag(run.dag_id, version)
+    tasks = dags.read_dag(run.dag_id, version)
     leaves = sorted(task_id for task_id, task in tasks.items() if not task.get("downstream_task_ids"))
-    size = records.xcom_size(run.dag_id, run.run_id, RETURN_VALUE, leaves)
+    size = xcoms.xcom_size(run.dag_id, run.run_id, RETURN_VALUE, leaves)
     if size > MAX_RESULT:
         # Each client that polls would make an API server worker load it.
         text = f"The result has {size} characters, more than {MAX_RESULT}: read the XComs of "
         text += f"{', '.join(leaves[:5])} individually through Airflow's REST API."
         return {"result": None, "result_omitted": text}
-    values = records.read_xcoms(run.dag_id, run.run_id, RETURN_VALUE, task_ids=leaves)
+    values = xcoms.read_xcoms(run.dag_id, run.run_id, RETURN_VALUE, task_ids=leaves)
     result: dict[str, Any] = {}
     for task_id in leaves:
         mine = {place[3]: unwrapped(value) for place, value in values.items() if place[2] == task_id}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
+from itertools import islice
 from typing import Any
 from uuid import uuid4
 
@@ -13,18 +14,14 @@ from airflow_handoff.hitl.links import required_actions_url
 from airflow_handoff.hitl.people import open_to
 from airflow_handoff.hitl.question import Answer, FormField, Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import Decision, Refused, allowed, decide
+from airflow_handoff.hitl.values import value_reasons
+from airflow_handoff.hitl.verdict import MAX_REASONS, Decision, Refused, allowed, decide, validate_answer
 from airflow_handoff.hitl.votes import describe_vote
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import shown_question
+from airflow_handoff.server.services.identity import SignedUser, respondent
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.respondents import (
-    SignedUser,
-    barred,
-    may_answer,
-    respondent,
-    with_exclusions,
-)
+from airflow_handoff.server.services.respondents import barred, may_answer, with_live_rules
 
 #: The HTTP status for each validation failure.
 STATUS = {"answer": 400, "voted": 409, "excluded": 403, "not_assigned": 403, "person": 403}
@@ -50,10 +47,9 @@ class Submission:
     expected: Mapping[str, Any] = field(default_factory=dict)
     facts: Mapping[str, Any] = field(default_factory=dict)
 
-    @property
-    def person(self) -> Respondent:
-        """The user as a respondent."""
-        return respondent(self.user)
+    def respondent_of(self, request: OpenRequest) -> Respondent:
+        """Return the user as a respondent of *request*."""
+        return respondent(self.user, open_to(request.state) if request.state else ())
 
     @property
     def values(self) -> dict[str, Any]:
@@ -64,10 +60,12 @@ class Submission:
 def evaluate_answer(request: OpenRequest, given: Submission) -> Decision | None:
     """Validate an answer and return the decision. Blocks on the database.
 
-    :returns: ``None`` for another provider's request, which Airflow validates on write.
+    :param request: The result of :func:`~.respondents.with_live_rules`.
+    :returns: ``None`` for a request without Handoff state, which is validated against its HITL row.
     :raises ApiError: If the answer is not accepted. The request is unchanged.
     """
     user = given.user
+    _require_permission(user, request.record.dag_id)
     refuse_if_closed(request)
     if request.record.dag_gone and request.status is RequestStatus.OPEN:
         raise ApiError(
@@ -78,16 +76,14 @@ def evaluate_answer(request: OpenRequest, given: Submission) -> Decision | None:
         )
     if not _was_read(request, given.expected):
         raise asked_again(request)
-    # For logged-in users, Airflow's endpoint checks permissions on write.
-    if isinstance(user, SignedUser) and (reason := barred(user, request.record.dag_id)):
-        raise ApiError(403, reason, code="barred")
     if request.state is None:
+        _validate_against_row(request, given)
         return None
-    state, now = with_exclusions(user, request.state), datetime.now(timezone.utc)
+    state, now = request.state, datetime.now(timezone.utc)
     answer = Answer(
         chosen_options=given.chosen_options,
         params_input=dict(given.params_input),
-        respondent=given.person,
+        respondent=given.respondent_of(request),
         channel=given.channel,
     )
     decided = decide(state, answer, now, admitted=may_answer(user, open_to(state, now)))
@@ -97,6 +93,38 @@ def evaluate_answer(request: OpenRequest, given: Submission) -> Decision | None:
     if status == 400:
         raise ApiError(400, text, reasons=list(decided.reasons), allowed=allowed(request.state.question))
     raise ApiError(status, sentence(text) if decided.because == "voted" else text, code=decided.because)
+
+
+def _require_permission(user: Any, dag_id: str) -> None:
+    if isinstance(user, SignedUser):
+        if reason := barred(user, dag_id):
+            raise ApiError(403, reason, code="barred")
+    elif not apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id):
+        raise ApiError(403, f"You may not answer requests of the Dag {dag_id}.")
+
+
+def row_values(request: OpenRequest, given: Submission) -> dict[str, Any]:
+    """Return a value for exactly the fields of the HITL row, as the standard provider requires."""
+    return {name: given.params_input.get(name, field.value) for name, field in request.question.form.items()}
+
+
+def _validate_against_row(request: OpenRequest, given: Submission) -> None:
+    """Validate an answer to another provider or to a program, whose task would fail on an invalid one."""
+    question, user, row = request.question, given.user, request.record.row
+    assigned = [one["id"] for one in row.assignees] if row else []
+    if isinstance(user, SignedUser) or (assigned and not apiserver.admits(user, assigned)):
+        raise ApiError(403, f"{user.get_name()} is not assigned to this request.", code="not_assigned")
+    # A program receives whatever was sent, so its form does not restrict the field names.
+    values = given.params_input if request.record.foreign else row_values(request, given)
+    untyped = {name: FormField(name, has_default=True) for name in values}
+    state = RequestState(approval_key="", kind="hitl", question=question.model_copy(update={"form": untyped}))
+    verdict = validate_answer(state, Answer(**given.values))
+    fields = [field for name, field in question.form.items() if name in values]
+    schema_errors = (text for field in fields for text in value_reasons(field, values[field.name]))
+    if reasons := list(
+        verdict.reasons if isinstance(verdict, Refused) else islice(schema_errors, MAX_REASONS)
+    ):
+        raise ApiError(400, " ".join(reasons), reasons=reasons, allowed=allowed(question))
 
 
 def sentence(text: str) -> str:
@@ -199,8 +227,12 @@ class Obstacle:
 def obstacle(request: OpenRequest, user: Any) -> Obstacle:
     """Find the options that *user* cannot choose with any form values. Blocks on the database."""
     question, dag_id = request.question, request.record.dag_id
-    state = request.state and with_exclusions(user, request.state)
-    by_link, person, now = isinstance(user, SignedUser), respondent(user), datetime.now(timezone.utc)
+    state = with_live_rules(request, user).state
+    by_link, person, now = (
+        isinstance(user, SignedUser),
+        respondent(user, open_to(state) if state else ()),
+        datetime.now(timezone.utc),
+    )
     if not by_link and not apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id):
         text = f"You can view this request, but do not have permission to answer requests of Dag {dag_id}."
         return Obstacle(text, question.options)

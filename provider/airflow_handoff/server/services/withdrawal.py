@@ -2,29 +2,26 @@
 
 from __future__ import annotations
 
-import json
 from typing import Any
 
 from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import records
+from airflow_handoff._store import audit_log, keys
 from airflow_handoff.hitl.state import WITHDRAWN
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.services import audit
+from airflow_handoff.server.services import audit, identity
 from airflow_handoff.server.services.answer import wake
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.validation import asked_again, refuse_if_closed
-
-#: Event in Airflow's audit log.
-AUDIT_EVENT = "handoff_withdrawn"
 
 
 def may_withdraw(request: OpenRequest, user: Any) -> bool:
     """Return whether *user* triggered the pending request's Dag run and may edit its tasks."""
     record = request.record
-    mine = record.started_by is not None and record.started_by in apiserver.names(user)
+    requester = identity.requester_of(record)
+    mine = requester.may_be(user) if requester.candidates else record.started_by == user.get_name()
     return (
         mine
         and request.status is RequestStatus.OPEN
@@ -61,13 +58,12 @@ async def withdraw(request: OpenRequest, ti_id: str, note: str, user: Any, airfl
         )
         if reply.status != 200:
             raise ApiError(502, "Airflow could not stop the task. Check the API server log.")
-    said = json.dumps({"note": note, "ti_id": record.ti_id})
-    await run_in_threadpool(records.write_audit, AUDIT_EVENT, record, name, said)
+    await run_in_threadpool(audit_log.append, keys.Event.WITHDRAWN, record, name, {"note": note})
 
 
 def withdrawn(request: OpenRequest) -> str | None:
     """Describe who withdrew a request and why, if it was withdrawn. Blocks on the database."""
-    for line in audit.lines_of(request.place, AUDIT_EVENT, limit=100):
+    for line in audit.lines_of(request.place, keys.Event.WITHDRAWN, limit=100):
         facts = audit.facts_of(line)
         if facts.get("ti_id") == request.record.ti_id:
             note = f" Note: {facts['note']}" if facts.get("note") else ""

@@ -1,0 +1,107 @@
+"""Every call from a worker to the API server plugin.
+
+Workers can reach only the execution API, so a call reads or pushes a reserved XCom key that the plugin
+intercepts; see ``server/middleware/worker_calls.py``. Without the plugin, as under ``--apps execution``,
+reads return nothing and pushes store an ordinary XCom.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any, TypedDict
+
+from airflow_handoff._store.keys import Call, XCom
+from airflow_handoff.compat import comms
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.revocations import key_of
+
+
+class AttemptsInfo(TypedDict):
+    """The attempts of a task instance since its last clear."""
+
+    ids: list[str]
+    #: Whether the audit log reaches back to the first of them.
+    log_complete: bool
+    #: The content digest of each early callback that they may use, by idempotency key. Old ones have none.
+    callbacks: dict[str, str | None]
+
+
+class RequesterInfo(TypedDict):
+    """The accounts that may have triggered a Dag run."""
+
+    users: list[dict[str, str]]
+    #: Whether a user triggered the run whose account cannot be determined.
+    unknown: bool
+
+
+def attempts(ti: Any) -> AttemptsInfo | None:
+    """Describe the task's attempts, or return ``None`` without the plugin."""
+    found: AttemptsInfo | None = comms.pull_plainly(ti, Call.ATTEMPTS)
+    return found
+
+
+def requester(ti: Any) -> RequesterInfo | None:
+    """Identify the requester, or return ``None`` without the plugin."""
+    found: RequesterInfo | None = comms.pull_plainly(ti, Call.REQUESTER)
+    return found
+
+
+def requester_contacts(ti: Any) -> list[dict[str, str]]:
+    """Return the ``id``, ``name`` and ``mail`` of each possible requester, or nothing after an error."""
+    try:
+        return _list(ti, Call.REQUESTER_CONTACTS)
+    except Exception:
+        return []
+
+
+def unavailable_users(ti: Any, users: Iterable[Respondent]) -> list[str]:
+    """Return the IDs of the users who are deactivated or may not read this Dag's requests."""
+    return _list(ti, key_of(users))
+
+
+def answers(context: Mapping[str, Any], retries: int | None) -> list[Any]:
+    """Return the answers that were accepted since the last clear, oldest first."""
+    return _since_clear(context, Call.ANSWERS, retries)
+
+
+def once_results(context: Mapping[str, Any], retries: int | None) -> list[Any]:
+    """Return the results of ``once()`` that the audit log has since the last clear."""
+    return _since_clear(context, Call.ONCE_RESULTS, retries)
+
+
+def record_once(ti: Any, name: str, value: Any) -> None:
+    """Store a result of ``once()`` in the audit log. This also succeeds without the plugin."""
+    comms.push_plainly(ti, XCom.ONCE, {"name": name, "value": value})
+
+
+def reassignments(ti: Any) -> list[Any]:
+    """Return the task's reassignments as ``[from, to]`` pairs, oldest first."""
+    return _list(ti, Call.REASSIGNMENTS)
+
+
+def threads(ti: Any) -> dict[str, str]:
+    """Return the notification threads of the previous attempt."""
+    return dict(_list(ti, Call.THREADS))
+
+
+def add_run_note(ti: Any, text: str) -> None:
+    """Append Markdown to the note of the Dag run."""
+    comms.push_plainly(ti, XCom.RUN_NOTE, text)
+
+
+def last_cleared_try(ti: Any, retries: int | None) -> int:
+    """Return the last try number before a clear, assuming that ``retries`` has not changed since."""
+    return max(int(getattr(ti, "max_tries", 0) or 0) - (retries or 0), 0)
+
+
+def _since_clear(context: Mapping[str, Any], prefix: str, retries: int | None) -> list[Any]:
+    ti = context["ti"]
+    cleared = last_cleared_try(ti, retries)
+    if ti.try_number <= cleared + 1 and not context.get("task_reschedule_count"):
+        return []
+    return _list(ti, f"{prefix}{cleared}")
+
+
+def _list(ti: Any, key: str) -> list[Any]:
+    found = comms.pull_plainly(ti, key)
+    return found if isinstance(found, list) else []

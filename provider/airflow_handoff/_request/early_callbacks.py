@@ -1,0 +1,65 @@
+"""Read the callbacks that arrived before their task was waiting."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import logging
+from collections.abc import Mapping
+from typing import Any
+
+from airflow.sdk.timezone import utcnow
+
+from airflow_handoff._airflow import plugin_calls
+from airflow_handoff._store import variables
+from airflow_handoff.hitl import callback
+
+log = logging.getLogger(__name__)
+
+
+class EarlyCallbacks:
+    """A task instance's queue, which stays in its Variable until the task has finished."""
+
+    def __init__(self, ti: Any, address: callback.Address) -> None:
+        self.ti, self.address = ti, address
+        # A callback to a loop may omit the iteration.
+        self._names = {address.variable, dataclasses.replace(address, iteration=None).variable}
+        self._seen: list[Mapping[str, Any]] = []
+
+    def read_new(self) -> list[Mapping[str, Any]]:
+        """Return the valid callbacks that this process has not read yet."""
+        queued = [post for name in sorted(self._names) for post in callback.queued(variables.of_task(name))]
+        new = [post for post in queued if post not in self._seen]
+        if not new:
+            return []
+        self._seen += new
+        attempts = plugin_calls.attempts(self.ti)
+        if attempts is None:
+            # A later attempt could not tell a retry from a clear, so it must not find these.
+            self.discard()
+            return [post for post in new if post.get("attempt") in (None, str(self.ti.id))]
+        return [post for post in new if _is_valid(post, attempts)]
+
+    def keep_fatal(self, post: callback.Post) -> None:
+        """Queue an escalated callback again, or a retried task would wait for it forever."""
+        entry = callback.kept(post, utcnow(), "", str(self.ti.id))
+        variables.set_in_task(self.address.variable, json.dumps([entry]))
+
+    def discard(self, _context: Any = None) -> None:
+        """Delete the queue."""
+        for name in self._names:
+            if variables.of_task(name) is not None:
+                variables.delete_in_task(name)
+
+
+def _is_valid(post: Mapping[str, Any], attempts: plugin_calls.AttemptsInfo) -> bool:
+    """Check a callback against the audit log, because Variables can be edited and outlive their run."""
+    if post.get("attempt") is not None:
+        return post["attempt"] in attempts["ids"] and post["status"] == "fatal"
+    digest = callback.content_digest(post["status"], post["payload"])
+    if attempts["callbacks"].get(post["idempotency"], "") in (None, digest):
+        return True
+    log.warning(
+        "Ignoring the callback queued at %s: it is outdated or differs from the audit log.", post["at"]
+    )
+    return False

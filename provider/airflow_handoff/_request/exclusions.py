@@ -1,0 +1,107 @@
+"""Find the users whom ``allow_self_approval`` and ``distinct_from`` exclude from a request."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from airflow_handoff._airflow import accounts, plugin_calls
+from airflow_handoff._request.policy import earlier_gates
+from airflow_handoff._store.keys import XCom
+from airflow_handoff.compat import comms
+from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.policy import Excluded, unique_users
+from airflow_handoff.hitl.question import Answer, Respondent
+from airflow_handoff.hitl.state import RequestState
+
+if TYPE_CHECKING:
+    from airflow.sdk import Context
+
+    from airflow_handoff.operators.hitl import HITLOperator
+
+_DECIDED_BY_USERS = ("answered", "approved", "rejected", "branched")
+
+
+def excluded(task: HITLOperator, context: Context) -> Iterator[Excluded]:
+    """Yield the excluded users.
+
+    :raises InvalidQuestion: If one of them cannot be identified.
+    """
+    if task.policy.get("allow_self_approval") is False:
+        yield from _requesters(task, context)
+    for task_id in earlier_gates(task):
+        for user in _respondents(task, context["ti"], task_id):
+            reason = f"{user.name} has decided {task_id}, so another user must decide this request."
+            yield Excluded(person=user, reason=reason)
+
+
+def unverifiable(state: RequestState, answer: Answer, context: Context) -> str | None:
+    """Return an error if only an editable name separates the respondent from the requester."""
+    user, rules = answer.respondent, state.policy
+    if (
+        answer.channel
+        or user is None
+        or rules is None
+        or not rules.excludes_by_name(_requester_name(context))
+    ):
+        return None
+    if not (user.id.isdecimal() and accounts.records_editable_names()):
+        return None
+    return (
+        "allow_self_approval=False requires the Handoff plugin on the API server to identify the requester."
+    )
+
+
+def _requester_name(context: Context) -> str | None:
+    return getattr(context.get("dag_run"), "triggering_user_name", None)
+
+
+def _requesters(task: HITLOperator, context: Context) -> Iterator[Excluded]:
+    if not (name := _requester_name(context)):
+        task.log.info("This Dag run has no triggering user, so allow_self_approval has no effect.")
+        return
+    found = plugin_calls.requester(context["ti"])
+    if found and found["unknown"]:
+        raise InvalidQuestion(
+            f"allow_self_approval=False cannot be enforced because the account of {name}, who triggered "
+            "this run, is unknown. Trigger a new run."
+        )
+    # If the account is not known here, the API server looks it up when an answer arrives.
+    users: list[Any] = found["users"] if found else []
+    for user in users or [name]:
+        yield Excluded(person=user, reason=f"{name} has triggered this run, so another user must decide.")
+
+
+def _respondents(task: HITLOperator, ti: Any, task_id: str) -> tuple[Respondent, ...]:
+    """Return the users who answered another HITL task, of any provider."""
+    records = comms.pull_of_all_indexes(ti, XCom.OUTCOME, task_id) or [
+        {**result, "answer": {"respondent": result["responded_by_user"]}}
+        for result in comms.pull_of_all_indexes(ti, "return_value", task_id)
+        if "responded_by_user" in result
+    ]
+    succeeded = comms.count_instances(ti, [task_id], states=["success"])
+    # In a loop, the XComs are those of one iteration, but the count may cover all of them.
+    expected = succeeded if comms.iteration(ti) is None else min(succeeded, 1)
+    anonymous = any(
+        record.get("outcome") in _DECIDED_BY_USERS and not record.get("timedout") and not _users_in(record)
+        for record in records
+    )
+    if anonymous or len(records) < expected:
+        raise InvalidQuestion(
+            f"distinct_from: the respondents of {task_id!r} are unknown. Its XComs were deleted, it was "
+            f"marked as successful, or it has do_xcom_push=False. Clear {task_id!r} to ask again."
+        )
+    users = unique_users(user for record in records for user in _users_in(record))
+    if not users:
+        task.log.info("No user answered %s, so distinct_from has no effect for it.", task_id)
+    return users
+
+
+def _users_in(record: Mapping[str, Any]) -> list[Respondent]:
+    votes = [record.get("answer") or {}, *(record.get("votes") or ()), *(record.get("earlier") or ())]
+    return [
+        Respondent.of(vote[role])
+        for vote in votes
+        for role in ("respondent", "on_behalf_of")
+        if vote.get(role)
+    ]

@@ -1,0 +1,158 @@
+"""Call a request's notifiers and track their deliveries."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from airflow.sdk.timezone import utcnow
+
+from airflow_handoff._airflow import metrics
+from airflow_handoff._request import policy, suspend, telemetry
+from airflow_handoff.compat import standard
+from airflow_handoff.compat.park import (
+    TookTooLong,
+    at_most,
+    execution_timeout_paused,
+    notifier_timeout,
+)
+from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl import transitions
+from airflow_handoff.hitl.people import turns
+from airflow_handoff.hitl.state import (
+    THREADS,
+    RequestState,
+)
+
+if TYPE_CHECKING:
+    from airflow.sdk import Context
+
+    from airflow_handoff.operators.hitl import HITLOperator
+
+#: The context key under which notifiers receive the event.
+EVENT = "handoff"
+
+
+#: The policy's notifier field for each final event.
+_NOTIFIERS = {
+    "answered": "answered_notifiers",
+    "timed_out": "timeout_notifiers",
+    "cancelled": "cancelled_notifiers",
+}
+
+
+class Notifications:
+    """Sends the notifications of one request."""
+
+    def __init__(self, task: HITLOperator, context: Context, written: policy.Written) -> None:
+        self.task, self.context, self.log, self.policy = task, context, task.log, written
+        #: The note of the reassignment that resumed the task, if any.
+        self.note = ""
+
+    def for_reminders(self) -> Sequence[Any]:
+        """Return the notifiers for reminders."""
+        return self.policy.called.get("reminder_notifiers") or self.task.notifiers
+
+    def for_steps(self, steps: Sequence[int]) -> Sequence[Any]:
+        """Return the notifiers for these escalation steps, or the request's if *steps* is empty."""
+        if not steps:
+            return self.task.notifiers
+        own, found = self.policy.step_notifiers, list(self.policy.called.get("escalated_notifiers", ()))
+        for step in steps:
+            written = own[step] if step < len(own) else None
+            found += self.task.notifiers if written is None else written
+        # Compare by equality, because each access to a bound method creates a new object.
+        return [one for number, one in enumerate(found) if one not in found[:number]]
+
+    def send(
+        self, state: RequestState, event: str, notifiers: Sequence[Any] | None = None, **facts: Any
+    ) -> RequestState:
+        """Call notifiers with the event and *facts* under the ``handoff`` context key.
+
+        :param event: The event name. For ``asked``, the context key is not set.
+        :param notifiers: Defaults to the policy's notifiers for the event.
+        :returns: The state, updated with delivered and undelivered notifications.
+        """
+        if notifiers is None:
+            notifiers = self.policy.called.get(_NOTIFIERS[event], ())
+        if not notifiers:
+            return state
+        from airflow_handoff.notifications.base import HEARD, NotSent, RequestNotifier, reason
+
+        suspend.show(self.task, state)
+        able, heard, failed = turns(state, utcnow()), dict[str, str | None](), False
+        threads = dict(state.threads)
+        told: Any = {**self.context, HEARD: heard, THREADS: threads, "handoff_note": self.note}
+        if event != "asked":
+            told[EVENT] = {"event": event, **facts}
+        for notifier, error in self._call_notifiers(told, notifiers):
+            if isinstance(notifier, RequestNotifier) and isinstance(error, NotSent | None):
+                pass  # It has recorded its own deliveries.
+            elif error is None:
+                heard.update(dict.fromkeys(("", *(one.id for one in able)), None))
+            else:
+                why = reason(error)
+                if not able:
+                    heard.setdefault("", why)
+                heard.update({one.id: f"{one.name} ({why})" for one in able if one.id not in heard})
+            failed = failed or error is not None
+        if event in _NOTIFIERS:
+            return state
+        return self._record_deliveries(state.model_copy(update={"threads": threads}), heard, failed=failed)
+
+    def _record_deliveries(
+        self, state: RequestState, heard: Mapping[str, str | None], *, failed: bool
+    ) -> RequestState:
+        """Record deliveries and schedule a retry for the failed ones.
+
+        :param failed: Whether a notifier raised. Other failures, such as a missing address, are not retried.
+        """
+        state = transitions.notified(state, heard, utcnow(), retry=failed)
+        if state.untold is not None:
+            self.log.error("%s", state.untold)
+        if state.digest not in state.told.values():
+            metrics.incr(telemetry.UNDELIVERED, {"kind": state.kind})
+        return state
+
+    def _call_notifiers(
+        self, context: Context, notifiers: Iterable[Any]
+    ) -> Iterator[tuple[Any, BaseException | None]]:
+        """Call each notifier and yield it with its exception, if any."""
+        standard.register_virtual_subclasses(load=True)
+        limit = notifier_timeout()
+        with execution_timeout_paused():
+            for notifier in notifiers:
+                failure: BaseException | None = None
+                # Airflow's notifiers render templates in place. Restore them for the next question.
+                templates = {
+                    name: getattr(notifier, name) for name in getattr(notifier, "template_fields", ())
+                }
+                try:
+                    with at_most(limit):
+                        notifier(context)
+                except TookTooLong as error:
+                    failure = error
+                    self.log.error(
+                        "Notifier %s timed out after %g s ([handoff] notifier_timeout). Continuing "
+                        "without it.",
+                        _name(notifier),
+                        limit,
+                    )
+                except (Exception, SystemExit) as error:
+                    failure = error
+                    said = f": {error}" if isinstance(error, HandoffError) else ""
+                    self.log.error(
+                        "Notifier %s failed; continuing without it%s",
+                        _name(notifier),
+                        said or ".",
+                        exc_info=not said,
+                    )
+                finally:
+                    for name, value in templates.items():
+                        setattr(notifier, name, value)
+                yield notifier, failure
+
+
+def _name(notifier: Any) -> str:
+    named = notifier if hasattr(notifier, "__qualname__") else type(notifier)
+    return f"{named.__module__}.{named.__qualname__}"

@@ -1,0 +1,96 @@
+"""Store the results of ``once()`` so that a retry never repeats a side effect silently.
+
+Airflow 3.3+ has a task state store. Older versions use the audit log, through the plugin.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import logging
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from airflow_handoff._airflow import plugin_calls
+from airflow_handoff._store import formats, keys
+from airflow_handoff.compat import comms
+from airflow_handoff.compat.errors import AirflowFailException
+from airflow_handoff.exceptions import HandoffError
+
+log = logging.getLogger(__name__)
+
+
+class OnceUncertain(HandoffError, AirflowFailException):
+    """Raised when ``once()`` cannot rule out running a function twice. The task is not retried."""
+
+    def __init__(self, name: str, reason: str) -> None:
+        super().__init__(
+            f"once({name!r}) may already have run, and its result is unavailable because {reason}. "
+            "Check whether it took effect. Clearing the task runs it again."
+        )
+
+
+def run_once(context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], Any]) -> Any:
+    """Return the result that an attempt since the last clear stored, or else call and store it."""
+    # On Airflow 3.3+, only earlier releases of Handoff wrote these.
+    for entry in plugin_calls.once_results(context, retries):
+        if entry["name"] == name:
+            if "value" not in entry:
+                raise OnceUncertain(name, "it was too large for the audit log or cannot be decrypted")
+            return entry["value"]
+    run = _with_audit_log if context.get("task_state_store") is None else _with_state_store
+    return run(context, retries, name, call)
+
+
+def _with_state_store(
+    context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], Any]
+) -> Any:
+    ti, store = context["ti"], context["task_state_store"]
+    key = keys.ONCE_RESULT + hashlib.sha256(name.encode()).hexdigest()[:32]
+    # The store survives a clear, which changes max_tries. A custom backend may even outlive the run.
+    scope = f"{context['dag_run'].run_after.timestamp():.0f}/{ti.max_tries}"
+    stored = store.get(key)
+    formats.ONCE_RESULT.check(stored)
+    if stored is not None and stored["scope"] == scope:
+        if stored["try_number"] <= plugin_calls.last_cleared_try(ti, retries) < ti.try_number:
+            raise OnceUncertain(name, "retries was lowered, so a clear cannot be told from a retry")
+        if "json" in stored:
+            return json.loads(stored["json"])
+        log.warning("Running once(%r) again because it did not finish in try %d.", name, stored["try_number"])
+    entry = {
+        "version": formats.ONCE_RESULT.version,
+        "name": name,
+        "scope": scope,
+        "try_number": ti.try_number,
+    }
+    comms.set_task_state(store, key, entry)
+    value = call()
+    _save(name, lambda: comms.set_task_state(store, key, {**entry, "json": json.dumps(value)}))
+    return value
+
+
+def _with_audit_log(
+    context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], Any]
+) -> Any:
+    ti = context["ti"]
+    attempts = plugin_calls.attempts(ti)
+    tries = ti.try_number - plugin_calls.last_cleared_try(ti, retries)
+    if attempts is None:
+        if ti.try_number > 1 and tries != 1:
+            raise OnceUncertain(name, "the execution API does not load the Handoff plugin")
+        log.warning("A retry will fail at once(%r) because the execution API does not load the plugin.", name)
+    elif len(attempts["ids"]) > max(tries, 1):
+        raise OnceUncertain(name, "retries was lowered, so a clear cannot be told from a retry")
+    elif len(attempts["ids"]) > 1 and not attempts["log_complete"]:
+        raise OnceUncertain(name, "the audit log was cleaned")
+    value = call()
+    if attempts is not None:
+        _save(name, lambda: plugin_calls.record_once(ti, name, value))
+    return value
+
+
+def _save(name: str, save: Callable[[], None]) -> None:
+    try:
+        save()
+    except Exception as error:
+        raise OnceUncertain(name, f"storing it failed with {type(error).__name__}") from error

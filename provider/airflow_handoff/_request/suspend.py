@@ -1,0 +1,138 @@
+"""Publish a request in Airflow's HITL row, and suspend its task."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from airflow.sdk.timezone import utcnow
+
+from airflow_handoff.compat import comms
+from airflow_handoff.compat.park import (
+    park,
+    settle_time,
+)
+from airflow_handoff.hitl import text, transitions
+from airflow_handoff.hitl.people import open_to
+from airflow_handoff.hitl.question import RESUMES, Respondent
+from airflow_handoff.hitl.state import (
+    RequestState,
+)
+from airflow_handoff.hitl.verdict import (
+    Accepted,
+    validate_defaults,
+)
+from airflow_handoff.hitl.votes import progress
+
+if TYPE_CHECKING:
+    from airflow.sdk import Context
+
+    from airflow_handoff.operators.hitl import HITLOperator
+
+
+def show(task: HITLOperator, state: RequestState) -> None:
+    """Copy the current question to the task's attributes, for notifiers and listeners."""
+    asked = state.question
+    task.current_request = state
+    task.subject, task.body = asked.subject, asked.body
+    task.options = list(asked.options)
+    task.defaults = None if state.defaults is None else list(state.defaults)
+    task.assigned_users = [person.model_dump() for person in asked.assigned_users] or None
+    task.form = asked.form
+    task.hitl_summary_extra["timeout_datetime"] = state.deadline.isoformat() if state.deadline else None
+
+
+def write_row(task: HITLOperator, context: Context, state: RequestState) -> tuple[RequestState, bool]:
+    """Write the HITL row, which opens the request.
+
+    :returns: The state with the row's actual assignees (Airflow may keep those of an earlier round), and
+        whether the API server will resume the task when it is answered.
+    """
+    asked = state.question
+    people = open_to(state) if asked.assigned_users else ()
+    task.log.info("Asking %s: %s", state.approval_key, asked.subject)
+    row = comms.upsert_hitl_detail(
+        ti_id=context["ti"].id,
+        subject=asked.subject,
+        body=asked.body if state.policy is None else _with_progress(state),
+        options=asked.options,
+        defaults=_row_defaults(state) if state.defaults else None,
+        multiple=asked.multiple,
+        params=task.serialized_params,
+        assigned_users=[person.model_dump() for person in people],
+    )
+    subject, options = (
+        getattr(row, "subject", asked.subject),
+        list(getattr(row, "options", asked.options)),
+    )
+    if (subject, options) != (asked.subject, list(asked.options)):
+        task.log.warning(
+            "Users will see the question of an earlier round (%r, options %s) because the API "
+            "server has not loaded the airflow-provider-handoff plugin.",
+            subject,
+            options,
+        )
+    named = getattr(row, "assigned_users", None) or ()
+    row_people = tuple(Respondent(id=user.id, name=user.name) for user in named)
+    state = state.model_copy(update={"row_people": row_people, "admitted": ()})
+    return state, RESUMES in (getattr(row, "params", None) or {})
+
+
+def _trigger(
+    task: HITLOperator, context: Context, state: RequestState, ends: datetime | None, resumes: bool
+) -> Any:
+    from airflow_handoff.triggers.hitl import HITLTrigger
+
+    return HITLTrigger(
+        ti_id=context["ti"].id,
+        options=list(state.question.options),
+        params=task.serialized_params,
+        defaults=list(_row_defaults(state) or ()) or None,
+        multiple=state.question.multiple,
+        timeout_datetime=ends,
+        resumed_by_server=resumes,
+    )
+
+
+def _with_progress(state: RequestState) -> str | None:
+    """Append the voting progress to the body, the only place where the Airflow UI can show it."""
+    found = progress(state)
+    if found is None or (not state.votes and len(found.missing) == 1 and found.required_approvals == 1):
+        return state.question.body
+    return "\n\n".join(filter(None, (state.question.body, f"**{text.escaped(found.sentence)}**")))
+
+
+def _row_defaults(state: RequestState) -> tuple[str, ...] | None:
+    """Return the defaults that Airflow itself may apply on timeout."""
+    # With several timers, Airflow cannot distinguish the deadline from the others.
+    alone = state.policy is None and state.untold is None
+    stand_in = alone and isinstance(validate_defaults(state), Accepted)
+    return state.defaults if stand_in else None
+
+
+def wait(
+    task: HITLOperator,
+    context: Context,
+    state: RequestState,
+    kept: Mapping[str, Any],
+    *,
+    reopened: bool,
+    resumes: bool,
+) -> NoReturn:
+    """Suspend the task until an answer arrives or the next timer is due.
+
+    :param reopened: Whether this process has written the HITL row.
+    :param resumes: Whether the API server resumes the task when it is answered.
+    """
+    now = utcnow()
+    # Like an answer, a timer must not resume the task before the resume delay has passed. After a timer,
+    # wait longer, so that a delayed answer can be delivered before the next one.
+    state = transitions.suspended(state, now, settle_time() * (1 if reopened else 3))
+    park(
+        task,
+        trigger=lambda: _trigger(task, context, state, state.wakes_at, resumes),
+        method_name="execute_complete",
+        kwargs={**state.to_kwargs(), **kept},
+        timeout=None if state.wakes_at is None else state.wakes_at - now,
+    )

@@ -1,0 +1,141 @@
+"""The attempts of a task instance, and which of them follow its last clear.
+
+A stored record counts only if it belongs to one of these attempts. Names cannot decide that: a deleted run's
+ID can be reused, SQLite also reuses ``dag_run.id``, and Airflow 3.4 labels a clear as a retry.
+"""
+
+from __future__ import annotations
+
+import importlib
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from datetime import datetime, timezone
+from typing import Any
+from uuid import UUID
+
+from airflow_handoff._store import dags
+from airflow_handoff._store.records import RequestRecord, RequestRow, as_row, native
+from airflow_handoff.compat.versions import HAS_REGIONS
+
+_EPOCH = datetime.fromtimestamp(0, timezone.utc)
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """One try of a task instance."""
+
+    id: str
+    try_number: int
+    max_tries: int
+    state: str | None
+    end_date: datetime | None
+    dag_version_id: Any
+    next_kwargs: Any
+
+    @property
+    def was_suspended(self) -> bool:
+        """Whether it ended while waiting, which only a user can cause. Resuming adds an event or error."""
+        kwargs = self.next_kwargs
+        if not isinstance(kwargs, Mapping) or not kwargs:
+            return False
+        return not {"event", "error"} & set(kwargs.get("__var", kwargs))
+
+
+@dataclass(frozen=True)
+class Attempts:
+    """All attempts of a task instance, oldest first, split at its last clear."""
+
+    cleared: tuple[Attempt, ...]
+    current: tuple[Attempt, ...]
+
+    @property
+    def all(self) -> tuple[Attempt, ...]:
+        """Every attempt."""
+        return (*self.cleared, *self.current)
+
+
+def created_at(ids: Iterable[Any]) -> datetime:
+    """Return when the first of these attempts was created. Their IDs are UUIDv7, which contain the time."""
+    found = [uuid.int >> 80 for one in ids if (uuid := UUID(str(one))).version == 7]
+    return datetime.fromtimestamp(min(found) / 1000, timezone.utc) if found else _EPOCH
+
+
+def read(record: RequestRecord) -> Attempts:
+    """Read the attempts of a task instance."""
+    from airflow.models.taskinstance import TaskInstance as TI
+    from airflow.utils.session import create_session
+    from sqlalchemy import JSON, select, type_coerce
+
+    names = [
+        "dag_id",
+        "run_id",
+        "task_id",
+        *(["region_id", "region_index"] if HAS_REGIONS else ["map_index"]),
+    ]
+    live, found = TI.__table__.c, list[Attempt]()
+    with create_session(scoped=False) as session:
+        key = session.execute(
+            select(*(live[name] for name in names)).where(live.id == native(TI.id, record.ti_id))
+        ).one_or_none()
+        for id_column in _id_columns() if key else ():
+            columns = id_column.table.c
+            details = [
+                columns[name] for name in ("try_number", "max_tries", "state", "end_date", "dag_version_id")
+            ]
+            query = select(id_column, *details, type_coerce(columns.next_kwargs, JSON))
+            query = query.where(*(columns[name] == getattr(key, name) for name in names))
+            found += [Attempt(str(ti_id), *rest) for ti_id, *rest in session.execute(query)]
+    found.sort(key=lambda attempt: (attempt.try_number, attempt.id == record.ti_id))
+    first = max(len(found) - 1, 0)
+    while first and _is_retry(record, found[first - 1], found[first]):
+        first -= 1
+    return Attempts(tuple(found[:first]), tuple(found[first:]))
+
+
+def _is_retry(record: RequestRecord, previous: Attempt, attempt: Attempt) -> bool:
+    """Return whether *attempt* is an automatic retry of *previous*. If in doubt, it is not."""
+    if attempt.max_tries != previous.max_tries or attempt.try_number != previous.try_number + 1:
+        return False
+    if previous.state in ("success", "skipped") or previous.was_suspended:
+        return False
+    if attempt.dag_version_id in (None, previous.dag_version_id):
+        return True
+    # A clear sets max_tries to try_number + retries, which is the old value if retries was lowered to match.
+    retries = dags.read_retries(record.dag_id, str(attempt.dag_version_id), record.task_id)
+    return previous.try_number + retries != attempt.max_tries
+
+
+def run_created_at(dag_id: str, run_id: str) -> datetime:
+    """Return when a Dag run was created. Airflow 3.1 has no column for it."""
+    from airflow.utils.session import create_session
+    from sqlalchemy import select
+
+    ids: list[Any] = []
+    with create_session(scoped=False) as session:
+        for column in _id_columns():
+            ids += session.scalars(select(column).filter_by(dag_id=dag_id, run_id=run_id))
+    return created_at(ids)
+
+
+def latest_row(record: RequestRecord, attempts: Iterable[Attempt]) -> RequestRow | None:
+    """Return the latest HITL row. Before Airflow 3.4 it moves to each new attempt, even after a clear."""
+    from airflow.models.hitl import HITLDetail
+    from airflow.utils.session import create_session
+    from sqlalchemy import select
+
+    if record.row is not None or not HAS_REGIONS:
+        return record.row
+    table = HITLDetail.__table__
+    with create_session(scoped=False) as session:
+        rows = session.execute(select(table).where(table.c.ti_id.in_([UUID(one.id) for one in attempts])))
+        return max(map(as_row, rows), key=lambda row: row.created_at, default=None)
+
+
+def _id_columns() -> list[Any]:
+    """Return the attempt ID column of each table that holds attempts."""
+    from airflow.models.taskinstance import TaskInstance as TI
+
+    if HAS_REGIONS:
+        return [TI.__table__.c.id]
+    history = importlib.import_module("airflow.models.taskinstancehistory").TaskInstanceHistory
+    return [TI.__table__.c.id, history.__table__.c.task_instance_id]

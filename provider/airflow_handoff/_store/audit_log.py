@@ -1,0 +1,207 @@
+"""Handoff's entries in Airflow's audit log. They are only ever appended."""
+
+from __future__ import annotations
+
+import functools
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timezone
+from typing import Any
+
+from airflow_handoff._store.formats import AUDIT_ENTRY
+from airflow_handoff._store.records import (
+    Coordinates,
+    RequestRecord,
+    iteration_column,
+    native,
+)
+from airflow_handoff.compat.versions import HAS_REGIONS
+
+#: The size of ``log.extra`` on MySQL.
+MYSQL_MAX_BYTES = 65_535
+#: The fields that are dropped from an oversized entry, in this order. They are listed in ``omitted``.
+_OPTIONAL = ("question", "params_input", "encrypted", "value", "votes", "note", "comment")
+
+
+@dataclass(frozen=True)
+class LogEntry:
+    """An entry of Airflow's audit log."""
+
+    when: datetime
+    event: str
+    who: str | None
+    dag_id: str | None
+    run_id: str | None
+    task_id: str | None
+    map_index: int | None
+    try_number: int | None
+    extra: str | None = field(default=None, repr=False)
+    iteration: int | None = None
+
+    @functools.cached_property
+    def facts(self) -> Mapping[str, Any]:
+        """The JSON object in ``extra``, or an empty one.
+
+        :raises FormatTooNew: If a later release wrote it.
+        """
+        try:
+            found = json.loads(self.extra or "")
+        except ValueError:
+            return {}
+        AUDIT_ENTRY.check(found)
+        return found if isinstance(found, dict) else {}
+
+
+def encode(facts: Mapping[str, Any]) -> str:
+    """Serialize the details of an entry so that they fit the column."""
+    from airflow import settings
+
+    stored = {"version": AUDIT_ENTRY.version, **facts}
+    if settings.engine is None or settings.engine.dialect.name != "mysql":
+        return json.dumps(stored)
+    for name in _OPTIONAL:
+        if name in stored and len(json.dumps(stored, ensure_ascii=False).encode()) > MYSQL_MAX_BYTES:
+            del stored[name]
+            stored["omitted"] = [*stored.get("omitted", ()), name]
+    return json.dumps(stored, ensure_ascii=False)
+
+
+def entry(event: str, about: RequestRecord | Coordinates | None, who: str, facts: Mapping[str, Any]) -> Any:
+    """Build an entry for the caller's transaction.
+
+    :param about: An attempt, the key of a task instance that may not exist yet, or ``None``.
+    """
+    from airflow.models.log import Log
+    from airflow.models.taskinstance import TaskInstance as TI
+
+    columns: dict[str, Any] = {}
+    if isinstance(about, RequestRecord):
+        facts, columns["try_number"] = {"ti_id": about.ti_id, **facts}, about.try_number
+        if HAS_REGIONS:
+            columns["task_instance_id"] = native(TI.id, about.ti_id)
+        about = about.coordinates
+    columns.update(zip(("dag_id", "run_id", "task_id", "map_index"), about or (), strict=False))
+    return Log(event=event, owner=who, owner_display_name=who, extra=encode(facts), **columns)
+
+
+def append(event: str, about: RequestRecord | Coordinates | None, who: str, facts: Mapping[str, Any]) -> None:
+    """Add an :func:`entry` in a separate transaction."""
+    from airflow.utils.session import create_session
+
+    with create_session(scoped=False) as session:
+        session.add(entry(event, about, who, facts))
+
+
+def reaches_back_to(at: datetime) -> bool:
+    """Return whether the log is complete from *at*. ``airflow db clean`` deletes the oldest entries."""
+    from airflow.models.log import Log
+    from airflow.utils.session import create_session
+    from sqlalchemy import select
+
+    with create_session(scoped=False) as session:
+        return session.scalar(select(Log.id).where(Log.dttm <= at).limit(1)) is not None
+
+
+def encrypt(value: Any) -> str:
+    """Encrypt a JSON value with Airflow's Fernet key, to hide it from readers of the audit log."""
+    from airflow.models.crypto import get_fernet
+
+    return str(get_fernet().encrypt(json.dumps(value).encode()).decode())
+
+
+def decrypt(text: str) -> Any:
+    """Reverse :func:`encrypt`.
+
+    :raises ValueError: If the key has changed.
+    """
+    from airflow.models.crypto import get_fernet
+    from cryptography.fernet import InvalidToken
+
+    try:
+        return json.loads(get_fernet().decrypt(text.encode()))
+    except InvalidToken:
+        raise ValueError("The value was encrypted with another Fernet key.") from None
+
+
+def read_audited_dags(events: Sequence[str]) -> set[str]:
+    """Return the IDs of the Dags that have entries of *events*."""
+    from airflow.models.log import Log
+    from airflow.utils.session import create_session
+    from sqlalchemy import select
+
+    query = select(Log.dag_id).where(Log.event.in_(events), Log.dag_id.is_not(None)).distinct()
+    with create_session(scoped=False) as session:
+        return set(session.scalars(query))
+
+
+def read_audit(
+    events: Sequence[str],
+    *,
+    dag_ids: Sequence[str],
+    own: tuple[str, Sequence[str]] | None = None,
+    run_id: str | None = None,
+    task_id: str | None = None,
+    map_index: int | None = None,
+    iteration: int | None = None,
+    after_try: int | None = None,
+    since: datetime | None = None,
+    limit: int,
+    offset: int = 0,
+) -> list[LogEntry]:
+    """Read the entries of *events* for the given Dags, oldest first.
+
+    :param own: A username, and further Dags for which only that user's entries are read.
+    :param map_index: -1 for an unmapped task.
+    :param iteration: The loop iteration. Defaults to all.
+    :param after_try: Read only the entries of later attempts.
+    """
+    from airflow.models.log import Log
+    from airflow.utils.session import create_session
+    from sqlalchemy import and_, func, or_, select
+
+    readable: Any = Log.dag_id.in_(dag_ids)
+    if own is not None:
+        readable = or_(readable, and_(Log.owner == own[0], Log.dag_id.in_(own[1])))
+    number = _audited_iteration()
+    query = select(Log, number.label("iteration")).where(Log.event.in_(events), readable)
+    for column, value in ((Log.run_id, run_id), (Log.task_id, task_id), (number, iteration)):
+        if value is not None:
+            query = query.where(column == value)
+    if map_index is not None:
+        query = query.where(func.coalesce(Log.map_index, -1) == map_index)
+    if after_try is not None:
+        query = query.where(Log.try_number > after_try)
+    if since is not None:
+        query = query.where(Log.dttm >= since)
+    query = query.order_by(Log.dttm, Log.id).limit(limit).offset(offset)
+    with create_session(scoped=False) as session:
+        return [
+            LogEntry(
+                line.dttm or datetime.now(timezone.utc),
+                line.event,
+                line.owner,
+                line.dag_id,
+                line.run_id,
+                line.task_id,
+                line.map_index,
+                line.try_number,
+                line.extra,
+                found,
+            )
+            for line, found in session.execute(query.execution_options(include_all_attempts=True))
+        ]
+
+
+def _audited_iteration() -> Any:
+    """Select the loop iteration of an entry, whose attempt may have finished."""
+    from airflow.models.log import Log
+    from airflow.models.taskinstance import TaskInstance as TI
+    from sqlalchemy import null, select
+
+    if not HAS_REGIONS:
+        return null()
+    attempts: Any = Log
+    return (
+        select(iteration_column()).where(TI.id == attempts.task_instance_id).correlate(Log).scalar_subquery()
+    )

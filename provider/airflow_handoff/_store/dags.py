@@ -1,0 +1,49 @@
+"""Read serialized Dags."""
+
+from __future__ import annotations
+
+import functools
+from datetime import timedelta
+from typing import Any
+
+from airflow_handoff._store.records import (
+    native,
+)
+
+
+def read_dag(dag_id: str, dag_version_id: str | None = None) -> dict[str, dict[str, Any]]:
+    """Return a Dag's serialized tasks by ID, without running Dag code. Defaults to the latest version."""
+    tasks = [task.get("__var", task) for task in _serialized(dag_id, dag_version_id).get("tasks") or ()]
+    return {task["task_id"]: task for task in tasks if "task_id" in task}
+
+
+def _serialized(dag_id: str, dag_version_id: str | None) -> dict[str, Any]:
+    from airflow.models.serialized_dag import SerializedDagModel
+    from airflow.utils.session import create_session
+    from sqlalchemy import select
+
+    query = select(SerializedDagModel).where(SerializedDagModel.dag_id == dag_id)
+    if dag_version_id is not None:
+        column = SerializedDagModel.dag_version_id
+        query = query.where(column == native(column, dag_version_id))
+    with create_session(scoped=False) as session:
+        model = session.scalar(query.order_by(SerializedDagModel.created_at.desc()).limit(1))
+        data = None if model is None else model.data
+    return (data or {}).get("dag") or {}
+
+
+def read_retries(dag_id: str, dag_version_id: str, task_id: str) -> int:
+    """Return a task's ``retries`` in one Dag version."""
+    from airflow.configuration import conf
+
+    task = read_dag(dag_id, dag_version_id).get(task_id, {})
+    retries = task.get("partial_kwargs", task).get("retries")
+    return retries if isinstance(retries, int) else int(conf.getint("core", "default_task_retries"))
+
+
+# A version does not change once it has a task instance.
+@functools.lru_cache(maxsize=512)
+def read_run_timeout(dag_id: str, dag_version_id: str) -> timedelta | None:
+    """Return ``dagrun_timeout`` in one Dag version."""
+    seconds = _serialized(dag_id, dag_version_id).get("dagrun_timeout")
+    return timedelta(seconds=seconds) if isinstance(seconds, (int, float)) else None

@@ -1,0 +1,40 @@
+"""The version of each stored format. Data without a version number is version 1."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from airflow_handoff.exceptions import HandoffError
+
+
+class FormatTooNew(HandoffError):
+    """Raised when stored data was written by a later release of Handoff."""
+
+
+class Format(NamedTuple):
+    """A stored format and the latest version of it that this release reads."""
+
+    name: str
+    version: int
+
+    def check(self, stored: object) -> None:
+        """Raise :class:`FormatTooNew` if *stored* is a mapping with a later ``version``."""
+        found = stored.get("version") if isinstance(stored, Mapping) else None
+        if isinstance(found, int) and found > self.version:
+            raise FormatTooNew(
+                f"The {self.name} has format version {found}, but this release of Handoff supports up to "
+                f"version {self.version}. Upgrade airflow-provider-handoff on all Airflow components."
+            )
+
+
+REQUEST_STATE = Format("request state", 1)
+#: Version 2 adds the attempt ID to every entry, and the requester and the question to answers.
+AUDIT_ENTRY = Format("audit log entry", 2)
+#: Version 1 has six claims and version 2 has seven. Later versions must be objects with a ``version``.
+LINK_TOKEN = Format("signed link", 2)
+DELEGATIONS = Format("list of delegations", 1)
+REVOKED_LINKS = Format("list of revoked links", 1)
+EARLY_CALLBACKS = Format("queue of early callbacks", 1)
+ONCE_RESULT = Format("result of once()", 1)
+OUTCOME = Format("outcome XCom", 1)

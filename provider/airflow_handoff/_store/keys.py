@@ -1,0 +1,69 @@
+"""The names under which Handoff stores data. They never change, and this module imports nothing."""
+
+#: The key of the request state in a task's resume kwargs.
+STATE = "handoff"
+#: The prefix of ``once()`` results in the task state store.
+ONCE_RESULT = "handoff_once_"
+
+
+class Event:
+    """Events in Airflow's audit log."""
+
+    RUN_TRIGGERED = "handoff_run_triggered"
+    REQUESTED = "handoff_requested"
+    ANSWER = "handoff_answer"
+    #: Airflow's own event for an answer.
+    AIRFLOW_ANSWER = "update_hitl_detail"
+    OUTCOME = "handoff_outcome"
+    #: A progress update or an early callback.
+    CALLBACK = "handoff_callback"
+    REASSIGNED = "handoff_handed_over"
+    WITHDRAWN = "handoff_withdrawn"
+    DELEGATION = "handoff_delegation"
+    LINKS_REVOKED = "handoff_links_ended"
+    INVALID_ANSWER = "handoff_refused"
+    UNKNOWN_ASSIGNEE = "handoff_unknown_assignee"
+    ONCE = "handoff_once"
+
+
+class Variable:
+    """Airflow Variables."""
+
+    DELEGATIONS = "handoff_delegations"
+    REVOKED_LINKS = "handoff_ended_links"
+    #: A prefix, followed by a hash of the callback's address.
+    EARLY_CALLBACKS = "handoff_callback_"
+
+
+class XCom:
+    """XComs that tasks push."""
+
+    OUTCOME = "handoff"
+    #: Pushed in addition if a custom XCom backend stores the outcome where the API server cannot read it.
+    OUTCOME_SUMMARY = "handoff_outcome"
+    PENDING_RESULT = "handoff_result"
+    VOTES = "votes"
+    INVALID_ANSWERS = "handoff_refused"
+    #: The shared downstream tasks that one map index votes to skip.
+    SKIP_VOTES = "handoff_skip"
+    #: The plugin appends this to the note of the Dag run.
+    RUN_NOTE = "handoff_note"
+    #: The plugin copies this to the audit log.
+    ONCE = "handoff_once"
+
+
+class Call:
+    """Virtual XComs that workers read to call the plugin. An argument follows a trailing underscore."""
+
+    ANSWERS = "handoff_votes_after_try_"
+    ONCE_RESULTS = "handoff_done_after_try_"
+    UNAVAILABLE_USERS = "handoff_left_among_"
+    TASK_OPTIONS = "handoff_execution_timeout"
+    REQUESTER_CONTACTS = "handoff_run_started_by"
+    REASSIGNMENTS = "handoff_handed_over"
+    THREADS = "handoff_threads"
+    REQUESTER = "handoff_requester"
+    ATTEMPTS = "handoff_attempts"
+
+
+CALLS = tuple(key for name, key in vars(Call).items() if name.isupper())

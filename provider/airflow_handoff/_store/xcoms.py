@@ -1,0 +1,104 @@
+"""Read XComs from the database without deserializing them."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from airflow_handoff._store.records import (
+    Coordinates,
+    iteration_column,
+    map_index_column,
+)
+from airflow_handoff.compat.versions import HAS_REGIONS
+
+
+def read_xcoms(
+    dag_id: str,
+    run_id: str,
+    key: str,
+    task_ids: Sequence[str] | None = None,
+    read: Callable[[Any], Any] | None = None,
+) -> dict[Coordinates, Any]:
+    """Read the serialized XComs named *key* of a run.
+
+    :param task_ids: The tasks to include. Defaults to all.
+    :param read: Converts each stored value. By default, strings are parsed as JSON.
+    """
+    from airflow.models.xcom import XComModel
+
+    query = _xcoms(key).where(XComModel.dag_id == dag_id, XComModel.run_id == run_id)
+    if task_ids is not None:
+        query = query.where(XComModel.task_id.in_(task_ids))
+    return _by_task_instance(query, read or _decoded)
+
+
+def read_xcoms_at(keys: Sequence[Coordinates], key: str) -> dict[Coordinates, Any]:
+    """Read the serialized XComs named *key* of several task instances."""
+    from airflow.models.xcom import XComModel
+    from sqlalchemy import tuple_
+
+    tasks = tuple_(XComModel.dag_id, XComModel.run_id, XComModel.task_id, _xcom_index())
+    found = (
+        _by_task_instance(_xcoms(key).where(tasks.in_([place[:4] for place in keys])), _decoded)
+        if keys
+        else {}
+    )
+    return {place: found[place] for place in keys if place in found}
+
+
+def _by_task_instance(xcoms: Any, read: Callable[[Any], Any]) -> dict[Coordinates, Any]:
+    from airflow.utils.session import create_session
+
+    with create_session(scoped=False) as session:
+        return {
+            (row.dag_id, row.run_id, row.task_id, row.map_index, row.iteration): read(row.value)
+            for row in session.execute(xcoms)
+        }
+
+
+def _xcom_index() -> Any:
+    from airflow.models.xcom import XComModel
+
+    return map_index_column() if HAS_REGIONS else XComModel.map_index
+
+
+def _xcoms(key: str) -> Any:
+    """Select the XComs named *key*, with the latest loop iteration last."""
+    from airflow.models.taskinstance import TaskInstance as TI
+    from airflow.models.xcom import XComModel
+    from sqlalchemy import select
+
+    of_task = (XComModel.dag_id, XComModel.run_id, XComModel.task_id, _xcom_index().label("map_index"))
+    query = select(*of_task, iteration_column().label("iteration"), XComModel.value).where(
+        XComModel.key == key
+    )
+    if not HAS_REGIONS:
+        return query
+    stored: Any = XComModel
+    return query.select_from(XComModel).join(TI, TI.id == stored.task_instance_id).order_by(TI.id)
+
+
+def _decoded(value: Any) -> Any:
+    if isinstance(value, str):
+        with contextlib.suppress(ValueError):
+            return json.loads(value)
+    return value
+
+
+def xcom_size(dag_id: str, run_id: str, key: str, task_ids: Sequence[str]) -> int:
+    """Return the total size of XComs in characters, without loading them."""
+    from airflow.models.xcom import XComModel
+    from airflow.utils.session import create_session
+    from sqlalchemy import Text, cast, func, select
+
+    query = select(func.sum(func.length(cast(XComModel.value, Text)))).where(
+        XComModel.dag_id == dag_id,
+        XComModel.run_id == run_id,
+        XComModel.key == key,
+        XComModel.task_id.in_(task_ids),
+    )
+    with create_session(scoped=False) as session:
+        return int(session.scalar(query) or 0)

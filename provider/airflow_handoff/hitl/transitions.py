@@ -1,0 +1,58 @@
+"""Changes to a request's state that follow from side effects. Decisions are applied in ``verdict.py``."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+
+from airflow_handoff.hitl.people import turns
+from airflow_handoff.hitl.policy import Rules
+from airflow_handoff.hitl.state import RequestState, Undelivered
+from airflow_handoff.hitl.verdict import Counted, after, next_timer
+
+#: Retry delays for undelivered notifications.
+NOTIFY_RETRY_DELAYS = tuple(timedelta(minutes=minutes) for minutes in (1, 5, 30, 120, 480))
+
+
+def suspended(state: RequestState, now: datetime, at_least: timedelta) -> RequestState:
+    """Start the timers if necessary, and schedule the next one no sooner than *at_least* from now."""
+    if state.policy is not None and state.asked_at is None:
+        state = state.model_copy(update={"asked_at": now})
+    due = next_timer(state)
+    return state.model_copy(update={"wakes_at": due and max(due, now + at_least), "channel": None})
+
+
+def extended(state: RequestState, by: timedelta) -> RequestState:
+    """Move the deadline, if there is one."""
+    return state.model_copy(update={"deadline": state.deadline and state.deadline + by})
+
+
+def with_recovered_vote(state: RequestState, counted: Counted, now: datetime) -> RequestState:
+    """Count a vote from an earlier attempt, whose recipients must also be sent the outcome."""
+    vote = counted.vote
+    notified_before = {one.id: "" for one in (*turns(state, now), *state.slots_of(vote.counts_for))}
+    changed = {"level": max(state.level, vote.level), "told": {**notified_before, **state.told}}
+    return after(state, counted, now).model_copy(update=changed)
+
+
+def with_rules(state: RequestState, rules: Rules) -> RequestState:
+    """Replace the resolved policy and the assignees that follow from it."""
+    question = state.question.model_copy(update={"assigned_users": rules.everyone})
+    return state.model_copy(update={"policy": rules, "question": question})
+
+
+def notified(
+    state: RequestState, errors: Mapping[str, str | None], now: datetime, *, retry: bool
+) -> RequestState:
+    """Record deliveries.
+
+    :param errors: The error for each recipient, or ``None`` if they were notified.
+    :param retry: Whether to schedule another attempt for the failed deliveries.
+    """
+    delivered = {**state.told, **{who: state.digest for who, error in errors.items() if error is None}}
+    nobody = state.digest not in delivered.values()
+    reasons = tuple(dict.fromkeys(error for who, error in errors.items() if error and (who or nobody)))
+    tries = state.untold.tries if state.untold else 0
+    again_at = now + NOTIFY_RETRY_DELAYS[tries] if retry and tries < len(NOTIFY_RETRY_DELAYS) else None
+    undelivered = Undelivered(reasons=reasons, nobody=nobody, tries=tries + 1, again_at=again_at)
+    return state.model_copy(update={"told": delivered, "untold": undelivered if reasons else None})

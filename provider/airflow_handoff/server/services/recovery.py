@@ -1,0 +1,159 @@
+"""What a task needs from its earlier attempts, because Airflow clears the resume kwargs on a retry."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Sequence
+from datetime import timedelta
+from typing import Any
+
+from airflow_handoff._airflow.plugin_calls import AttemptsInfo
+from airflow_handoff._store import attempts, audit_log
+from airflow_handoff._store.attempts import Attempt
+from airflow_handoff._store.audit_log import LogEntry
+from airflow_handoff._store.keys import Event
+from airflow_handoff._store.records import RequestRecord, RequestRow
+from airflow_handoff.hitl.question import COMMENT, SEEN, Respondent
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.server.services import audit
+from airflow_handoff.server.services.request import Place
+
+MAX_ENTRIES = 5_000
+#: The entry for a new run can be this much younger than the run's task instances.
+_CLOCK_SLACK = timedelta(seconds=1)
+
+
+def entries_of(record: RequestRecord, *events: str, of: Sequence[Attempt] | None = None) -> list[LogEntry]:
+    """Read the audit log entries of some attempts, by default all of this task instance."""
+    of = attempts.read(record).all if of is None else of
+    ids, tries = {one.id for one in of}, {one.try_number for one in of}
+    since = attempts.created_at(ids)
+
+    def belongs(entry: LogEntry) -> bool:
+        if "ti_id" in entry.facts:
+            return entry.facts["ti_id"] in ids
+        return entry.try_number in tries and entry.when >= since  # Format version 1
+
+    return list(filter(belongs, audit.lines_of(Place(*record.coordinates), *events, limit=MAX_ENTRIES)))
+
+
+def describe_attempts(record: RequestRecord) -> AttemptsInfo:
+    """Describe the attempts since the last clear."""
+    ids = [one.id for one in attempts.read(record).current]
+    queued = early_callbacks(Place(*record.coordinates), record)
+    return AttemptsInfo(
+        ids=ids,
+        log_complete=audit_log.reaches_back_to(attempts.created_at(ids) + _CLOCK_SLACK),
+        callbacks={entry.facts["idempotency"]: entry.facts.get("content_sha256") for entry in queued},
+    )
+
+
+def early_callbacks(place: Place, record: RequestRecord | None) -> list[LogEntry]:
+    """Read the early callbacks of this run that no attempt before the last clear has used."""
+    entries = audit.lines_of(place._replace(iteration=None), Event.CALLBACK, limit=MAX_ENTRIES)
+    entries = [
+        one
+        for one in entries
+        if one.facts.get("held") and one.facts.get("iteration") in (None, place.iteration)
+    ]
+    if not entries:
+        return []
+    cleared = attempts.read(record).cleared if record else ()
+    ends = [
+        one.end_date for one in cleared if one.end_date and one.try_number and one.state != "upstream_failed"
+    ]
+    since = max([attempts.run_created_at(place.dag_id, place.run_id), *ends])
+    return [entry for entry in entries if entry.when >= since]
+
+
+def threads(record: RequestRecord) -> list[Any]:
+    """Return the notification threads of the previous attempt, if it was cleared while pending."""
+    previous = attempts.read(record).all[-2:-1]
+    state = RequestState.from_kwargs(previous[0].next_kwargs) if previous else None
+    return list(state.threads.items()) if state else []
+
+
+def reassignments(record: RequestRecord) -> list[Any]:
+    """Return the reassignments as ``[from, to]``, oldest first. They survive a clear."""
+    return [
+        [one.facts["from"], one.facts["to"]]
+        for one in entries_of(record, Event.REASSIGNED)
+        if "to" in one.facts
+    ]
+
+
+def once_results(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
+    """Return the ``name`` of each ``once()`` call that ran, with its ``value`` if that is available."""
+    results = []
+    for entry in entries_of(record, Event.ONCE, of=_current(record, after_try)):
+        result = {name: entry.facts[name] for name in ("name", "value") if name in entry.facts}
+        with contextlib.suppress(KeyError, ValueError):
+            result["value"] = audit_log.decrypt(entry.facts["encrypted"])
+        results.append(result)
+    return results
+
+
+def answers(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
+    """Return the answers since the last clear, oldest first. The one in the HITL row has ``stands``."""
+    current, found = _current(record, after_try), list[dict[str, Any]]()
+    for entry in entries_of(record, Event.ANSWER, Event.OUTCOME, of=current):
+        if entry.event == Event.ANSWER and "chosen_options" in entry.facts:
+            found.append(_from_entry(entry))
+        elif entry.facts.get("kind") == "approval" and entry.facts.get("outcome") in (
+            "timed_out",
+            "withdrawn",
+        ):
+            found.clear()
+    row = attempts.latest_row(record, current) if current else None
+    if (
+        row
+        and row.responded_by
+        and row.responded_at
+        and row.responded_at >= attempts.created_at([current[0].id])
+    ):
+        latest = _from_row(row)
+        if found and _choice(found[-1]) == _choice(latest):
+            # Unlike the audit log, the row has a callback's payload.
+            found[-1].update({name: latest[name] for name in ("stands", "params_input", "responded_at")})
+        else:  # The answer bypassed the plugin, or the audit log was cleaned.
+            shown = {name: field["value"] for name, field in row.fields.items() if name != COMMENT}
+            found.append({**latest, "params_input": {**shown, **latest["params_input"]}})
+    return [answer for answer in found if answer["params_input"] is not None]
+
+
+def _current(record: RequestRecord, after_try: int) -> list[Attempt]:
+    return [one for one in attempts.read(record).current if one.try_number > after_try]
+
+
+def _choice(answer: dict[str, Any]) -> tuple[str, list[str]]:
+    return answer["respondent"]["id"], answer["chosen_options"]
+
+
+def _from_entry(entry: LogEntry) -> dict[str, Any]:
+    facts = entry.facts
+    return {
+        **{
+            name: facts.get(name)
+            for name in ("chosen_options", "comment", "channel", "digest", "on_behalf_of")
+        },
+        "params_input": None
+        if "params_input" in facts.get("omitted", ())
+        else facts.get("params_input") or {},
+        "respondent": Respondent.of(facts.get("respondent") or entry.who).model_dump(),
+        "responded_at": facts.get("responded_at") or entry.when.isoformat(),
+        "level": facts.get("level") or 0,
+    }
+
+
+def _from_row(row: RequestRow) -> dict[str, Any]:
+    return {
+        "stands": True,
+        "chosen_options": list(row.chosen_options),
+        "params_input": {
+            name: value for name, value in row.params_input.items() if name not in (COMMENT, SEEN)
+        },
+        "comment": row.params_input.get(COMMENT),
+        "respondent": Respondent.of(row.responded_by).model_dump(),
+        "responded_at": row.responded_at and row.responded_at.isoformat(),
+        "asked": {"subject": row.subject, "body": row.body, "options": list(row.options)},
+    }

@@ -1,0 +1,26 @@
+"""Fixtures for the tests that run against a deployment in this process."""
+
+from __future__ import annotations
+
+import pytest
+
+pytest.importorskip("airflow.providers.fab", reason="requires an environment with the FAB auth manager")
+
+
+@pytest.fixture(scope="session")
+def airflow(tmp_path_factory):
+    """The deployment. Each test uses its own Dag."""
+    from tests.model.deployment import start
+
+    with start(tmp_path_factory.mktemp("deployment")) as deployment:
+        yield deployment
+
+
+@pytest.fixture
+def separate_execution_api(airflow, monkeypatch):
+    """Let workers bypass the plugin, which ``airflow api-server --apps execution`` does not load."""
+    from starlette.testclient import TestClient
+
+    monkeypatch.setattr(airflow, "execution_api", TestClient(airflow.client.app.router))
+    airflow.execution_api.app_state.update(airflow.client.app_state)
+    airflow.execution_api.portal = airflow.client.portal

@@ -1,0 +1,235 @@
+"""A complete Airflow deployment in one process, advanced step by step.
+
+The database, the API server (core API, execution API, FAB auth manager and plugins), the scheduling decisions
+and the task runner are Airflow's own. Only the scheduler loop, the executor and the triggerer are replaced.
+Nothing here imports Handoff, so the same tests run against any release of it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import json
+import secrets
+from collections.abc import Iterator
+from datetime import datetime, timedelta, timezone
+from pathlib import Path
+from unittest import mock
+
+import pytest
+import time_machine
+from airflow import settings
+from airflow.models import DagRun, TaskInstance
+from airflow.models.dag_version import DagVersion
+from airflow.models.dagbag import DBDagBag
+from airflow.models.hitl import HITLDetail
+from airflow.models.trigger import handle_event_submit
+from airflow.providers.fab.auth_manager.models import Role, User
+from airflow.sdk.api import client as sdk_client
+from airflow.sdk.api.datamodels import _generated as sdk_models
+from airflow.sdk.execution_time.supervisor import InProcessTestSupervisor, run_task_in_process
+from airflow.triggers.base import TriggerEvent
+from airflow.utils.session import create_session
+from airflow.utils.state import State
+from sqlalchemy import select
+from starlette.testclient import TestClient
+from tests.unit.notifications.receivers import mail_server
+
+BASE_URL = "http://airflow.example"
+ROLES = {"admin": "Admin", "olaf": "Op", "viewer": "Viewer"} | dict.fromkeys(
+    ("ada", "bob", "cleo", "dan", "rita"), "User"
+)
+SUSPENDED = ("awaiting_input", "deferred")
+_httpx = getattr(sdk_client, "httpx2", None) or sdk_client.httpx
+
+
+class WorkerKilled(BaseException):
+    """The worker process is gone, so none of its further API calls arrive."""
+
+
+@contextlib.contextmanager
+def start(folder: Path) -> Iterator[Deployment]:
+    """Start a deployment whose files are in *folder*."""
+    from airflow.api_fastapi.app import create_app
+    from airflow.dag_processing.bundles.manager import DagBundlesManager
+    from airflow.utils.db import initdb
+
+    with pytest.MonkeyPatch.context() as patch, mail_server() as (port, emails):
+        smtp = {"disable_ssl": True, "disable_tls": True, "from_email": "airflow@example.org"}
+        connection = {"conn_type": "smtp", "host": "127.0.0.1", "port": port, "extra": smtp}
+        patch.setenv("AIRFLOW_CONN_SMTP_DEFAULT", json.dumps(connection))
+        for name, value in {
+            "CORE__AUTH_MANAGER": "airflow.providers.fab.auth_manager.fab_auth_manager.FabAuthManager",
+            "CORE__LOAD_EXAMPLES": "False",
+            "CORE__DAGS_ARE_PAUSED_AT_CREATION": "False",
+            "CORE__MIN_SERIALIZED_DAG_UPDATE_INTERVAL": "0",
+            "DATABASE__SQL_ALCHEMY_CONN": f"sqlite:///{folder / 'airflow.db'}",
+            "DATABASE__EXTERNAL_DB_MANAGERS": "airflow.providers.fab.auth_manager.models.db.FABDBManager",
+            "API__BASE_URL": BASE_URL,
+            "API_AUTH__JWT_SECRET": secrets.token_hex(32),
+            "FAB__CACHE_TTL": "0",
+            "HANDOFF__SETTLE_SECONDS": "0",
+            "HANDOFF__SECRET_KEY": secrets.token_hex(32),
+        }.items():
+            patch.setenv(f"AIRFLOW__{name}", value)
+        patch.setattr(settings, "MIN_SERIALIZED_DAG_UPDATE_INTERVAL", 0, raising=False)
+        settings.configure_vars()
+        settings.dispose_orm()
+        settings.configure_orm()
+        initdb()
+        DagBundlesManager().sync_bundles_to_db()
+        client = TestClient(create_app(), base_url=BASE_URL, follow_redirects=False)
+        with client, time_machine.travel(datetime.now(timezone.utc).timestamp()) as clock:
+            yield Deployment(client, clock, emails)
+
+
+class Deployment:
+    """The deployment as users, the scheduler and workers act on it."""
+
+    def __init__(self, client, clock, emails):
+        self.client, self.clock, self.emails = client, clock, emails
+        #: The API server that workers call.
+        self.execution_api = client
+        self.dags = {}
+        self.user_ids = {name: self.add_user(name, role) for name, role in ROLES.items()}
+
+    def add_user(self, name, role):
+        """Create an account and return its ID."""
+        with create_session() as session:
+            roles = list(session.scalars(select(Role).where(Role.name == role)).unique())
+            user = User(username=name, first_name=name.title(), last_name="Example", roles=roles)
+            user.email, user.active = f"{name}@example.org", True
+            session.add(user)
+            session.flush()
+            return user.id
+
+    def edit_user(self, name, **fields):
+        """Change an account."""
+        with create_session() as session:
+            for field, value in fields.items():
+                setattr(session.get(User, self.user_ids[name]), field, value)
+
+    def token(self, user):
+        """Return a valid login token."""
+        from airflow.api_fastapi.app import get_auth_manager
+
+        with create_session() as session:
+            return get_auth_manager().generate_jwt(session.get(User, self.user_ids[user]))
+
+    def call(self, user, method, path, *, headers=None, **request):
+        """Send a request as *user*, or anonymously for ``None``."""
+        self.client.cookies.clear()
+        self.clock.shift(timedelta(seconds=1))
+        login = {"authorization": f"Bearer {self.token(user)}"} if user else {}
+        return self.client.request(method, path, headers=login | (headers or {}), **request)
+
+    def deploy(self, dag):
+        """Store a Dag as the Dag processor does."""
+        from airflow.dag_processing.collection import update_dag_parsing_results_in_db as store
+        from airflow.serialization.serialized_objects import LazyDeserializedDAG
+
+        self.dags[dag.dag_id] = dag
+        dag.relative_fileloc = "dags.py"
+        extra = {"files_parsed": set()} if "files_parsed" in inspect.signature(store).parameters else {}
+        with create_session(scoped=False) as session:
+            dags = [LazyDeserializedDAG.from_dag(dag)]
+            store("dags-folder", None, dags, {}, None, set(), session=session, **extra)
+
+    def task_instance(self, dag_id, task_id):
+        """Return the current attempt of a task in the Dag's only run."""
+        with create_session(scoped=False) as session:
+            return session.scalar(select(TaskInstance).filter_by(dag_id=dag_id, task_id=task_id))
+
+    def advance(self, dag_id, *, kill_after=None):
+        """Schedule and run tasks until none can make progress.
+
+        :param kill_after: kill the first worker once it has made this many API calls, if a retry is left.
+        :returns: whether a worker was killed.
+        """
+        killed = False
+        for _ in range(30):
+            if not (ready := self._schedule(dag_id)):
+                return killed
+            ti = ready[0]
+            killed |= self._execute(ti, kill_after if ti.try_number <= ti.max_tries else None)
+            kill_after = None
+        raise AssertionError(f"The tasks of {dag_id} are rescheduled endlessly.")
+
+    def _schedule(self, dag_id):
+        self.clock.shift(timedelta(seconds=2))
+        with create_session(scoped=False) as session:
+            run = session.scalar(select(DagRun).filter_by(dag_id=dag_id))
+            if run.state not in ("queued", "running"):
+                return []
+            run.state, run.dag = "running", DBDagBag().get_dag_for_run(run, session=session)
+            version = DagVersion.get_latest_version(dag_id, session=session).id
+            for ti in run.get_task_instances(session=session):
+                if ti.state not in State.finished and ti.dag_version_id != version:
+                    ti.dag_version_id = version
+                    run.verify_integrity(dag_version_id=version, session=session)
+                if ti.state in SUSPENDED and (event := self._event(ti, session)):
+                    handle_event_submit(TriggerEvent(event), task_instance=ti, session=session)
+            session.commit()
+            run.schedule_tis(run.update_state(session=session, execute_callbacks=False)[0], session=session)
+            session.commit()
+            session.expire_all()
+            return sorted(
+                run.get_task_instances(state=["scheduled"], session=session), key=lambda ti: ti.task_id
+            )
+
+    @staticmethod
+    def _event(ti, session):
+        """Return the event with which the scheduler (3.3+) or a trigger resumes a suspended task."""
+        row = session.get(HITLDetail, ti.id)
+        if row.responded_at:
+            answer = {name: getattr(row, name) for name in ("chosen_options", "params_input", "responded_at")}
+            return {**answer, "responded_by_user": row.responded_by, "timedout": False}
+        due = ti.trigger.kwargs.get("timeout_datetime") if ti.trigger else ti.trigger_timeout
+        if due and due < datetime.now(timezone.utc):
+            return {"error": "The response timeout has passed.", "error_type": "timeout"}
+        return None
+
+    def _execute(self, ti, kill_after):
+        from airflow.api_fastapi.execution_api.app import _jwt_generator
+
+        calls = 0
+
+        def forward(request):
+            nonlocal calls
+            calls += 1
+            if kill_after is not None and calls > kill_after:
+                raise WorkerKilled
+            response = self.execution_api.request(
+                request.method, str(request.url), headers=dict(request.headers), content=request.read()
+            )
+            headers = {"content-type": "application/json"}
+            return _httpx.Response(response.status_code, content=response.content, headers=headers)
+
+        with create_session(scoped=False) as session:
+            queued = session.get(TaskInstance, ti.id)
+            queued.state, queued.queued_dttm = "queued", datetime.now(timezone.utc)
+        token = _jwt_generator().generate({"sub": str(ti.id), "scope": "execution"})
+        transport = _httpx.MockTransport(forward)
+        client = sdk_client.Client(base_url=f"{BASE_URL}/execution/", token=token, transport=transport)
+        fields = {
+            name: getattr(ti, name) for name in sdk_models.TaskInstance.model_fields if hasattr(ti, name)
+        }
+        with (
+            mock.patch.object(InProcessTestSupervisor, "_api_client", return_value=client),
+            # In one long-lived process, the masker would recompile every link that was ever signed.
+            mock.patch("airflow.sdk.log.mask_secret"),
+            contextlib.suppress(WorkerKilled),
+        ):
+            run_task_in_process(sdk_models.TaskInstance(**fields), self.dags[ti.dag_id].get_task(ti.task_id))
+        return self._fail_if_unfinished(ti.id)
+
+    @staticmethod
+    def _fail_if_unfinished(ti_id):
+        """Handle a lost worker as the scheduler does."""
+        with create_session(scoped=False) as session:
+            ti = session.get(TaskInstance, ti_id)
+            if ti is None or ti.state not in ("queued", "running"):
+                return False
+            ti.task = DBDagBag().get_dag_for_run(ti.dag_run, session=session).get_task(ti.task_id)
+            ti.handle_failure("The worker was killed.", session=session)
+            return True

@@ -1,0 +1,152 @@
+"""Users are identified by account, and a check that cannot be made denies access."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from airflow.models import Variable
+from airflow.sdk import DAG
+from airflow.utils.session import create_session
+from cryptography.fernet import Fernet
+from sqlalchemy import text, update
+from tests.model.run import CHANNELS, Run
+from tests.model.scenarios import APPROVAL, QUORUM, USERS
+
+from airflow_handoff.notifications.smtp import RequestMail
+from airflow_handoff.operators.hitl import ApprovalOperator
+
+
+@pytest.mark.parametrize("assignee", ["rita", "rita@example.org"])
+def test_requester_is_excluded_after_editing_her_name(airflow, assignee):
+    run = Run(airflow, QUORUM, assigned_users=["ada", "bob", assignee])
+    airflow.edit_user("rita", last_name="Married")
+    run.advance()
+    assert [run.answer("rita", channel=one).status_code for one in ("rest", "airflow", "page")] == [403] * 3
+    assert [user["id"] for user in run.request()["handoff"]["assigned"]] == ["ada", "bob"]
+    assert not run.links("rita")
+    assert run.reassign("ada", "rita").status_code == 400
+
+
+def test_requester_is_excluded_if_the_worker_cannot_identify_her(airflow, separate_execution_api):
+    run = Run(airflow, QUORUM)
+    run.advance()
+    airflow.edit_user("rita", last_name="Married")
+    run.delegate("rita", "dan")
+    run.advance()
+    assert [run.answer(user).status_code for user in ("rita", "dan")] == [403, 403]
+    run.approve()
+    assert run.received
+
+
+def test_task_fails_if_the_requester_cannot_be_identified(airflow):
+    run = Run(airflow, QUORUM, retries=0)
+    airflow.edit_user("rita", last_name="Married", username="rita2")
+    run.delete_audit_log()
+    run.advance()
+    assert run.state() == "failed"
+
+
+def test_user_assigned_by_email_address_has_one_vote(airflow):
+    addresses = {address: address.lower() for address in ("Ada@example.org", "bob@example.org")}
+    run = Run(airflow, QUORUM, assigned_users=list(addresses), notifiers=RequestMail(addresses=addresses))
+    run.approve("ada")
+    assert run.answer("ada", channel="link").status_code in (403, 409)
+    assert run.answer("cleo").status_code == 403
+    run.approve("bob")
+    assert run.received
+
+
+@pytest.mark.parametrize("channel", [one for one in CHANNELS if one in ("rest", "airflow", "page")])
+def test_only_assignees_with_permission_can_answer(airflow, channel):
+    run = Run(airflow, APPROVAL, assigned_users=["ada", "viewer", "cleo"])
+    run.advance()
+    airflow.edit_user("cleo", active=False)
+    for user in (None, "viewer", "bob", "cleo", "olaf", "admin"):
+        assert run.answer(user, channel=channel).status_code in (401, 403), user
+    assert not run.request()["response_received"]
+    assert run.answer("ada", channel=channel).status_code < 400
+
+
+def test_delegations_are_checked_when_the_answer_arrives(airflow):
+    run = Run(airflow, QUORUM)
+    run.delegate("ada", "dan")
+    run.advance()
+    delegation = {"from": "bob", "to": "olaf", "until": "2099-01-01T00:00:00Z"}
+    Variable.set("handoff_delegations", json.dumps([delegation]))
+    assert run.answer("dan").status_code == 403
+    run.approve("olaf")
+    assert [vote["for_whom"] for vote in run.request()["handoff"]["votes"]] == ["bob"]
+
+
+def test_revocation_while_the_task_is_notifying_the_delegate_applies(airflow):
+    run = Run(airflow, APPROVAL)
+    run.advance()
+    run.delegate("ada", "dan")
+    run.revoke_delegation("ada", "dan")
+    run.delegate("ada", "olaf")
+    run.advance()
+    assert run.answer("dan").status_code == 403
+    assert {user["id"] for user in run.request()["assigned_users"]} & {"dan", "olaf"} == {"olaf"}
+
+
+def test_links_are_disabled_if_the_revocations_cannot_be_decrypted(airflow):
+    run = Run(airflow, APPROVAL)
+    run.advance()
+    run.ok("admin", "POST", "/handoff/v1/links/end", person="cleo")
+    with create_session() as session:
+        value = Fernet(Fernet.generate_key()).encrypt(b"{}").decode()
+        session.execute(update(Variable.__table__).values(val=value, is_encrypted=True))
+    assert airflow.call(None, "GET", run.links("cleo")[0]).status_code == 503
+
+
+@pytest.mark.parametrize("cookie", ["_token={}", "_token={}; _token=stale", "_token=stale; _token={}"])
+def test_user_cannot_mark_an_approval_as_successful(airflow, cookie):
+    run = Run(airflow, APPROVAL)
+    run.advance()
+    path, body = f"{run.path}/taskInstances/ask", {"new_state": "success"}
+    headers = {"cookie": cookie.format(airflow.token("bob"))}
+    assert airflow.call(None, "PATCH", path, json=body, headers=headers).status_code in (401, 403)
+    assert run.state() == "pending"
+    headers = {"cookie": f"_token={airflow.token('olaf')}"}
+    assert airflow.call(None, "PATCH", path, json=body, headers=headers).status_code == 200
+
+
+def test_distinct_from_fails_if_the_earlier_approvers_are_unknown(airflow):
+    run = Run(airflow, APPROVAL)
+    with DAG(run.dag_id) as dag:
+        first = ApprovalOperator(task_id="ask", subject="Review")
+        first >> ApprovalOperator(task_id="pay", subject="Release", distinct_from="ask")
+    airflow.deploy(dag)
+    run.approve("ada")
+    assert run.answer("ada", task_id="pay").status_code == 403
+    run.delete_xcoms()
+    run.clear("pay")
+    run.advance()
+    assert run.state("pay") == "failed"
+
+
+def test_answer_is_not_stored_without_its_audit_log_entry(airflow):
+    run = Run(airflow, QUORUM)
+    run.advance()
+    fail = "WHEN NEW.event = 'handoff_answer' BEGIN SELECT abs(-9223372036854775807 - 1); END"
+    with create_session() as session:
+        session.execute(text(f"CREATE TRIGGER fail BEFORE INSERT ON log {fail}"))
+    try:
+        responses = [run.answer("ada", channel=channel) for channel in ("rest", "airflow")]
+    finally:
+        with create_session() as session:
+            session.execute(text("DROP TRIGGER fail"))
+    assert [(one.status_code, one.headers["retry-after"]) for one in responses] == [(503, "5")] * 2
+    assert (run.state(), run.request()["response_received"]) == ("pending", False)
+
+
+def test_voters_of_an_earlier_attempt_are_sent_the_outcome(airflow):
+    notifier = RequestMail(addresses={name: f"{name}@example.org" for name in USERS})
+    run = Run(airflow, QUORUM, answered_notifiers=notifier)
+    run.advance()
+    run.answer("ada")
+    run.advance(kill_after=1)
+    airflow.emails.clear()
+    run.approve("bob")
+    assert {email["To"].addresses[0].username for email in airflow.emails} == {"ada", "bob", "cleo", "rita"}
