@@ -17,7 +17,7 @@ from airflow_handoff.output import Commands, hidden_alias
 
 #: The module, attribute and summary of each command.
 COMMANDS: Mapping[str, tuple[str, str, str]] = {
-    "login": ("airflow_handoff.client.cli", "login", "Log in and save the token."),
+    "login": ("airflow_handoff.client.login", "login", "Log in and save the token."),
     "pending": ("airflow_handoff.client.cli", "pending", "List pending requests."),
     "show": ("airflow_handoff.client.cli", "show", "Show a request."),
     "answer": ("airflow_handoff.client.cli", "answer", "Answer a request."),

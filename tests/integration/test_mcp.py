@@ -11,9 +11,13 @@ from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
+import httpx
 import pytest
 from mcp import ClientSession, StdioServerParameters, stdio_client
-from tests.unit.client.scripted_server import detail
+from tests.unit.client.scripted_server import ScriptedServer, detail
+
+from airflow_handoff.client.client import HandoffClient
+from airflow_handoff.client.mcp import build
 
 PATCHES: list[dict[str, Any]] = []
 
@@ -105,3 +109,20 @@ def test_an_agent_that_may_answer_is_told_why_an_answer_was_refused(url: str) ->
     assert not taken.is_error
     assert PATCHES[-1] == {"chosen_options": ["Approve"], "params_input": {"comment": "ok"}}
     assert len(PATCHES) == 2
+
+
+def test_pending_requests_are_paged_and_filtered() -> None:
+    """Answering the requests of one page does not make the cursor skip any."""
+    server = ScriptedServer(*({**detail(f"t{n:03}"), "mine": n % 2 == 0} for n in range(120)))
+    client = HandoffClient("http://airflow.test", "t", transport=httpx.MockTransport(server))
+
+    def call(**arguments: Any) -> list[dict[str, Any]]:
+        result = asyncio.run(build(client, allow_answer=False).call_tool("pending_requests", arguments))
+        return [json.loads(item.text) for item in result.content]
+
+    assert len(call()) == 50
+    first = call(mine=True, limit=40)
+    del server.details[:80]
+    second = call(mine=True, cursor=first[-1]["next_cursor"])
+    assert [item["task_id"] for item in first + second] == [f"t{n:03}" for n in range(0, 120, 2)]
+    assert "next_cursor" not in second[-1]

@@ -1,62 +1,74 @@
-"""Read answers from the audit endpoint and format them as CSV."""
+"""Read answers from the audit endpoint and stream them as JSON or CSV."""
 
 from __future__ import annotations
 
+import csv
 import json
-from collections.abc import Callable, Mapping
+import sys
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
-from airflow_handoff.client.calls import NO_ROUTES, Call, Operation, ask, part
+from airflow_handoff.client.calls import NO_ROUTES, Call, ask, part
+from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import RequestNotFound
 from airflow_handoff.client.reference import RequestRef
 
 #: Entries per page.
-PAGE = 500
+PAGE = 1000
+Page = list[dict[str, Any]]
 
 COLUMNS = (
     *("when", "who", "request", "dag_id", "run_id", "task_id", "map_index", "try_number", "approval_key"),
     *("chosen_options", "params_input", "comment", "channel", "digest", "for_whom"),
     "door",  # The former name of "channel", retained for existing scripts.
+    *("requester", "question"),
 )
 
 
-def read(
-    *,
-    since: str | None = None,
-    dag_id: str | None = None,
-    run_id: str | None = None,
-    task_id: str | None = None,
-    map_index: int | None = None,
-    iteration: int | None = None,
-    warn: Callable[[str], object] = lambda sentence: None,
-) -> Operation[list[dict[str, Any]]]:
-    """Return all answers that the caller can view, oldest first.
+def pages(
+    client: HandoffClient, *, warn: Callable[[str], object], map_index: int | None = None, **filters: Any
+) -> Iterator[Page]:
+    """Yield the answers that the caller can view, oldest first, as the pages arrive.
 
-    :param since: An RFC 3339 timestamp. Defaults to UTC if it has no offset.
-    :param map_index: Filter by map index.
-    :param iteration: Filter by loop iteration.
     :param warn: Called once if some answers are hidden from the caller.
+    :param filters: Query parameters of the endpoint. ``None`` values are omitted.
     :raises RequestNotFound: If the plugin is not loaded.
     """
-    chosen = {
-        "since": since, "dag_id": dag_id, "run_id": run_id, "task_id": task_id, "iteration": iteration
-    }  # fmt: skip
-    filters = {name: value for name, value in chosen.items() if value is not None}
-    entries: list[dict[str, Any]] = []
-    offset: int | None = 0
+    filters = {name: value for name, value in filters.items() if value is not None}
+    position: dict[str, Any] = {"offset": 0}
     warned = False
-    while offset is not None:
-        call = Call("GET", "/handoff/v1/audit", {**filters, "limit": PAGE, "offset": offset})
+    while None not in position.values():
         try:
-            page = yield from ask(call)
+            page = client.run(ask(Call("GET", "/handoff/v1/audit", {**filters, "limit": PAGE, **position})))
         except RequestNotFound:
             raise RequestNotFound(NO_ROUTES, status=404) from None
-        entries += [_named(entry) for entry in part(page, "entries", list) if isinstance(entry, Mapping)]
+        entries = [_named(entry) for entry in part(page, "entries", list) if isinstance(entry, Mapping)]
         if page.get("withheld") and not warned:
             warn(str(page["withheld"]))
             warned = True
-        offset = page.get("next_offset")
-    return [entry for entry in entries if map_index is None or entry.get("map_index") == map_index]
+        yield [entry for entry in entries if map_index in (None, entry.get("map_index"))]
+        # Older servers support only offsets.
+        kind = "cursor" if "next_cursor" in page else "offset"
+        position = {kind: page.get(f"next_{kind}")}
+
+
+def write_json(pages: Iterable[Page]) -> None:
+    """Print a JSON array. An error leaves it unterminated, so a partial export cannot be parsed."""
+    separator = "["
+    for page in filter(None, pages):
+        print(separator + json.dumps(page, indent=2)[1:-2], end="", flush=True)  # noqa: T201
+        separator = ","
+    sys.stdout.write("[]\n" if separator == "[" else "\n]\n")
+
+
+def write_csv(pages: Iterable[Page]) -> None:
+    """Print CSV, starting when the first page has arrived."""
+    writer = csv.DictWriter(sys.stdout, COLUMNS)
+    for number, page in enumerate(pages):
+        if number == 0:
+            writer.writeheader()
+        writer.writerows(map(flat, page))
+        sys.stdout.flush()
 
 
 def _named(entry: Mapping[str, Any]) -> dict[str, Any]:

@@ -6,6 +6,7 @@ or yields a :class:`Pause` and receives ``None``.
 
 from __future__ import annotations
 
+import contextlib
 import time
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass, field
@@ -139,6 +140,9 @@ def error_of(reply: Reply, call: Call) -> ClientError:
     # Airflow returns 403 for a malformed token.
     if (kind is NotAuthenticated and call.path != LOGIN) or detail == "Invalid JWT token":
         detail += " (The token is missing, invalid or expired. Run `handoff login`.)"
+    elif kind is NotAllowed and detail == "Forbidden" and call.path != LOGIN:
+        # Keycloak reports an expired session in the same way as a missing permission.
+        detail += " (If your session has expired, run `handoff login`.)"
     return kind(detail, status=reply.status, body=reply.body, retry_after=reply.retry_after)
 
 
@@ -238,14 +242,29 @@ def pending(
     :param user: Include only requests that are unassigned or assigned to this user ID or name.
     :param mine: Include only requests that satisfy this predicate.
     """
-    requests = yield from list_requests(
-        {"response_received": "false", **(filters or {})}, dag_id=dag_id, run_id=run_id
-    )
+    requests = None
+    if set(filters or ()) <= {"task_id"}:  # Only Airflow's slower endpoint has the other filters.
+        with contextlib.suppress(RequestNotFound):
+            requests = yield from _pending_pages({**(filters or {}), "dag_id": dag_id, "run_id": run_id})
+    if requests is None:
+        unanswered = {"response_received": "false", **(filters or {})}
+        requests = yield from list_requests(unanswered, dag_id=dag_id, run_id=run_id)
     return [
         request
         for request in requests
         if request.waiting and (user is None or request.open_to(user)) and (mine is None or mine(request))
     ]
+
+
+def _pending_pages(filters: Mapping[str, Any]) -> Operation[list[Request]]:
+    params = {name: value for name, value in filters.items() if value not in (None, "~")}
+    found: list[Request] = []
+    while True:
+        page = yield from ask(Call("GET", "/handoff/v1/pending", {**params, "limit": 1000}))
+        found += map(_request, part(page, "hitl_details", list))
+        if not page.get("next_cursor"):
+            return sorted(found, key=lambda request: request.created_at.rstrip("Z"))
+        params["cursor"] = page["next_cursor"]
 
 
 def show(ref: RequestRef, try_number: int | None = None) -> Operation[Request]:
@@ -484,6 +503,6 @@ def login(username: str, password: str) -> Operation[str]:
     token = body.get("access_token") if isinstance(body, Mapping) else None
     if not token:
         raise InvalidUse(
-            "/auth/token returned no access_token. Get a token from your auth manager and set HANDOFF_TOKEN."
+            "/auth/token returned no access_token. Log in with --token-stdin or --token-command instead."
         )
     return str(token)

@@ -1,13 +1,12 @@
-"""Commands for logging in and for listing, answering and auditing requests."""
+"""Commands for listing, answering and auditing requests."""
 
 from __future__ import annotations
 
-import csv
 import functools
 import json
 import sys
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, TypeVar
 
 import click
@@ -82,7 +81,7 @@ def with_connection(command: F) -> F:
 
 def client_of(connection: profile.Connection) -> HandoffClient:
     """Return a client for the resolved server."""
-    return HandoffClient(connection.url, connection.token)
+    return HandoffClient(connection.url, connection.token, refresh_token=connection.refresh)
 
 
 @click.command(
@@ -454,51 +453,18 @@ def audit(
         chosen = {"dag_id": ref.dag_id, "run_id": ref.run_id, "task_id": ref.task_id}
         chosen |= ref.instance
     with client_of(connection) as client:
-        lines = client.run(audit_trail.read(since=since, **chosen, warn=_warn))
-    if as_json or form == "json":
-        print_result(lines, True)
-    elif form == "csv":
-        writer = csv.DictWriter(sys.stdout, audit_trail.COLUMNS)
-        writer.writeheader()
-        writer.writerows(map(audit_trail.flat, lines))
-    else:
-        present.audit(lines)
+        pages = _with_progress(audit_trail.pages(client, since=since, **chosen, warn=_warn))
+        writers = {"json": audit_trail.write_json, "csv": audit_trail.write_csv, "table": present.audit}
+        writers["json" if as_json else form](pages)
 
 
-@click.command(
-    epilog="""\b
-Examples:
-  handoff login --url http://localhost:8080 --username ada
-  handoff login --url https://airflow.example.com/prod --profile prod --username ada
-  handoff login --profile prod --username ada
-"""
-)
-@click.option(
-    "--url", help=f"Base URL of the API server. Defaults to the profile's.  [env: {profile.URL_VARIABLE}]"
-)
-@click.option("--username", help="Airflow username. Prompted for if omitted.")
-@click.option("--password-stdin", is_flag=True, help="Read the password from standard input.")
-@click.option(
-    "--profile",
-    "name",
-    help=f"Profile to save the token in. Defaults to `default`.  [env: {profile.PROFILE_VARIABLE}]",
-)
-@json_option
-def login(
-    url: str | None, username: str | None, password_stdin: bool, name: str | None, as_json: bool
-) -> None:
-    """Log in and save the token in a file that only you can read."""
-    url, name = profile.login_target(url, name)
-    username = username or click.prompt("Username")
-    password = (
-        sys.stdin.readline().rstrip("\r\n") if password_stdin else click.prompt("Password", hide_input=True)
-    )
-    with HandoffClient(url) as client:
-        token = client.run(calls.login(username, password))
-    path = profile.profiles_path()
-    profile.write_profile(path, name, profile.Connection(url.rstrip("/"), token))
-    print_result(
-        {"profile": name, "file": str(path), "url": url},
-        as_json,
-        f"Logged in as {username}. Saved profile {name!r} in {path}.",
-    )
+def _with_progress(pages: Iterable[audit_trail.Page]) -> Iterator[audit_trail.Page]:
+    """Show a running count in the terminal while the output is redirected."""
+    count, visible = 0, sys.stderr.isatty() and not sys.stdout.isatty()
+    for page in pages:
+        yield page
+        count += len(page)
+        if visible:
+            click.echo(f"\rExported {count:,} answers", err=True, nl=False)
+    if visible:
+        click.echo(err=True)

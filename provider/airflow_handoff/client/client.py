@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from types import TracebackType
 from typing import Any, TypeVar
 
@@ -31,6 +31,7 @@ class HandoffClient:
     :param token: An Airflow API token.
     :param timeout: The timeout for each HTTP request, in seconds.
     :param transport: A custom httpx transport, for example in tests.
+    :param refresh_token: Called after a 401 or 403. If it returns a new token, the request is retried once.
     """
 
     def __init__(
@@ -40,7 +41,9 @@ class HandoffClient:
         *,
         timeout: float = TIMEOUT,
         transport: httpx.BaseTransport | None = None,
+        refresh_token: Callable[[], str | None] | None = None,
     ) -> None:
+        self._token, self._refresh_token = token, refresh_token
         self.base_url = _base(base_url)
         with _settings():
             self._http = httpx.Client(headers=_headers(token), timeout=timeout, transport=transport)
@@ -72,6 +75,15 @@ class HandoffClient:
         if isinstance(step, Pause):
             time.sleep(step.seconds)
             return None
+        reply = self._send(step)
+        denied = isinstance(reply, Reply) and reply.status in (401, 403)
+        if denied and self._refresh_token and (token := self._refresh_token()) and token != self._token:
+            self._token = token
+            self._http.headers.update(_headers(token))
+            return self._send(step)
+        return reply
+
+    def _send(self, step: Call) -> Reply | ServerUnreachable:
         request = _request(self._http, self.base_url, step)
         try:
             return _reply(self._http.send(request))
@@ -165,7 +177,7 @@ class HandoffClient:
 
 
 class AsyncHandoffClient:
-    """An asyncio client with the same arguments and methods as :class:`HandoffClient`."""
+    """An asyncio client with the same methods as :class:`HandoffClient`. It does not refresh tokens."""
 
     def __init__(
         self,

@@ -10,7 +10,7 @@ from airflow_handoff.client.errors import InvalidUse
 
 
 def user_of(token: str) -> str:
-    """Return the user id (claim ``sub``) of a JSON Web Token, unverified.
+    """Return the user id (``sub``, or ``user_id`` with Keycloak) of a JSON Web Token, unverified.
 
     Use it only for filtering. The server performs authorization.
 
@@ -19,6 +19,6 @@ def user_of(token: str) -> str:
     try:
         payload = token.split(".")[1]
         claims = json.loads(base64.urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))
-        return str(claims["sub"])
+        return str(claims["sub" if "sub" in claims else "user_id"])
     except (IndexError, KeyError, TypeError, ValueError, binascii.Error):
         raise InvalidUse("The token contains no user ID. Specify your user with --user.") from None

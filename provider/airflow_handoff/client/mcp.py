@@ -14,11 +14,13 @@ from typing import Any
 import click
 
 from airflow_handoff import __version__
+from airflow_handoff.client import times
 from airflow_handoff.client.cli import client_of, entry, server_options
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import ClientError, InvalidUse
 from airflow_handoff.client.profile import Connection, resolve
 
+MAX_LIMIT = 200
 INSTALL = "The MCP server requires the mcp package. Run `pip install 'mcp>=2.0' httpx rich`."
 
 
@@ -51,12 +53,16 @@ def build(client: HandoffClient, *, allow_answer: bool) -> Any:
             raise ToolError(str(error)) from None
 
     @server.tool(annotations=reads)
-    def pending_requests(dag_id: str = "~", run_id: str = "~") -> list[dict[str, Any]]:
-        """List pending requests, oldest first. ``~`` matches any Dag or run."""
+    def pending_requests(
+        dag_id: str = "~", run_id: str = "~", mine: bool = False, limit: int = 50, cursor: str = ""
+    ) -> list[dict[str, Any]]:
+        """List up to ``limit`` (1 to 200) pending requests, oldest first. ``~`` matches any Dag or run.
+
+        Set ``mine`` to omit requests that you cannot answer. If there are more results, the last item has a
+        ``next_cursor``. Pass it as ``cursor`` to continue.
+        """
         with tool_errors():
-            return [
-                entry(request, client.base_url) for request in client.pending(dag_id=dag_id, run_id=run_id)
-            ]
+            return _page(client, mine, limit, cursor, dag_id=dag_id, run_id=run_id)
 
     @server.tool(annotations=reads)
     def show_request(request: str, try_number: int | None = None) -> dict[str, Any]:
@@ -85,6 +91,20 @@ def build(client: HandoffClient, *, allow_answer: bool) -> Any:
                 return client.answer(request, options, fields, comment, try_number=try_number, digest=digest)
 
     return server
+
+
+def _page(client: HandoffClient, mine: bool, limit: int, cursor: str, **scope: Any) -> list[dict[str, Any]]:
+    """Return the requests after *cursor*, which is a sort key and so stays valid as requests are answered."""
+    if not 1 <= limit <= MAX_LIMIT:
+        raise InvalidUse(f"limit must be between 1 and {MAX_LIMIT}, got {limit}.")
+    requests = {f"{times.parsed(one.asked_at)} {one.ref}": one for one in client.pending(**scope)}
+    if mine and any(one.mine is None for one in requests.values()):
+        raise InvalidUse("The mine filter requires Handoff on the API server.")
+    keys = sorted(key for key, one in requests.items() if key > cursor and (one.mine or not mine))
+    items = [entry(requests[key], client.base_url) for key in keys[:limit]]
+    if len(keys) > limit:
+        items[-1]["next_cursor"] = keys[limit - 1]
+    return items
 
 
 @click.command(

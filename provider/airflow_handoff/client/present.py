@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 import click
-from rich.cells import cell_len
+from rich.cells import cell_len, set_cell_size
 from rich.console import Console
 from rich.markup import escape
 from rich.table import Table
@@ -15,6 +15,9 @@ from airflow_handoff.client import times
 from airflow_handoff.client.request import Request
 from airflow_handoff.hitl import CALLBACK_ID, typed
 from airflow_handoff.hitl.markdown import as_text
+
+#: Rich's layout is too slow for longer tables.
+_MAX_WRAPPED_ROWS = 500
 
 
 def table(requests: Sequence[Request], otherwise: str) -> None:
@@ -137,35 +140,37 @@ def _unchecked(request: Request) -> str | None:
     return "Assignees were not verified because the auth manager cannot list users."
 
 
-def audit(lines: Iterable[Mapping[str, Any]]) -> None:
-    """Print a table of answers."""
-    rows = []
-    for answered in lines:
-        chosen = " | ".join(answered.get("chosen_options") or ())
-        cells = (
-            times.clock(answered.get("when")),
-            f"{answered.get('who')} for {answered['for_whom']}"
-            if answered.get("for_whom")
-            else answered.get("who"),
-            answered.get("request"),
-            chosen,
-            answered.get("comment"),
-            answered.get("channel"),
-            answered.get("try_number"),
-        )
-        rows.append([_on_one_line(str("" if cell is None else cell)) for cell in cells])
-    _print_table(("time", "user", "request", "answer", "comment", "channel", "try"), rows)
+def audit(pages: Iterable[Sequence[Mapping[str, Any]]]) -> None:
+    """Print a table of answers, page by page."""
+    headings = ("time", "user", "request", "answer", "comment", "channel", "try")
+    for number, page in enumerate(pages):
+        _print_table(headings, map(_audit_cells, page), header=number == 0)
 
 
-def _print_table(headline: Sequence[str], rows: Iterable[Sequence[str]]) -> None:
-    """Print a table as wide as the terminal; in a pipe each row is one line."""
-    rows = list(rows)
-    shown = Table(box=None, header_style="bold", pad_edge=False)
+def _audit_cells(entry: Mapping[str, Any]) -> list[str]:
+    cells = (
+        times.clock(entry.get("when")),
+        f"{entry.get('who')} for {entry['for_whom']}" if entry.get("for_whom") else entry.get("who"),
+        entry.get("request"),
+        " | ".join(entry.get("chosen_options") or ()),
+        *(entry.get(name) for name in ("comment", "channel", "try_number")),
+    )
+    return [_on_one_line(str("" if cell is None else cell)) for cell in cells]
+
+
+def _print_table(headline: Sequence[str], rows: Iterable[Sequence[str]], header: bool = True) -> None:
+    """Print a table that fits the terminal. In a pipe or a long listing, each row is one line."""
+    rows, console = list(rows), Console(soft_wrap=True)
+    if not console.is_terminal or len(rows) > _MAX_WRAPPED_ROWS:
+        widths = [max(map(cell_len, column)) for column in zip(headline, *rows, strict=True)]
+        for row in [headline, *rows] if header else rows:
+            click.echo("  ".join(map(set_cell_size, row, widths)).rstrip())
+        return
+    shown = Table(box=None, show_header=header, header_style="bold", pad_edge=False)
     for column, name in enumerate(headline):
         # Never wrap the request name, because users copy it into the next command.
         whole = max((cell_len(row[column]) for row in rows), default=0) if name == "request" else None
         shown.add_column(name, min_width=whole, overflow="fold")
     for row in rows:
         shown.add_row(*map(escape, row))
-    console = Console(soft_wrap=True)
-    (console if console.is_terminal else Console(width=10_000, soft_wrap=True)).print(shown)
+    console.print(shown)

@@ -6,15 +6,17 @@ The file contains tokens, so it must be readable only by its owner.
 from __future__ import annotations
 
 import os
+import shlex
 import stat
+import subprocess
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 import yaml
 
-from airflow_handoff.client.errors import InvalidUse
+from airflow_handoff.client.errors import InvalidUse, NotAuthenticated
 from airflow_handoff.textfile import read_yaml
 
 URL_VARIABLE = "HANDOFF_URL"
@@ -29,13 +31,52 @@ class Connection:
 
     :param url: The base URL, including any path prefix, without a trailing slash.
     :param token: An Airflow API token.
+    :param token_command: A command that prints a new token.
+    :param source: The file and name of the profile that the token came from, if any.
     """
 
     url: str
     token: str
+    token_command: str | None = None
+    source: tuple[Path, str] | None = field(default=None, compare=False)
+
+    def refresh(self) -> str | None:
+        """Return a token from the profile's command, or the one that the latest login saved."""
+        if self.source is None:
+            return None
+        path, name = self.source
+        entry = read_profiles(path).get(name, {})
+        if entry.get("url", "").rstrip("/") != self.url:
+            return None
+        if not (command := entry.get("token_command")):
+            return entry.get("token")
+        token = run_token_command(command)
+        write_profile(path, name, replace(self, token=token, token_command=command))
+        return token
 
     def __repr__(self) -> str:
         return f"Connection(url={self.url!r}, token='***')"
+
+
+def run_token_command(command: str) -> str:
+    """Run a command without a shell and return the token that it prints.
+
+    :raises NotAuthenticated: If it fails. The message omits its output, which could contain credentials.
+    """
+    try:
+        program, *arguments = shlex.split(command)
+        # Under `handoff mcp`, standard input carries the protocol.
+        output = subprocess.check_output(  # noqa: S603 - configured by the user
+            [program, *arguments], stdin=subprocess.DEVNULL, text=True, timeout=120
+        )
+    except (OSError, ValueError, subprocess.SubprocessError) as error:
+        reason = f"exit code {code}" if (code := getattr(error, "returncode", 0)) else type(error).__name__
+        raise NotAuthenticated(
+            f"The token command failed ({reason}). Fix it or run `handoff login`."
+        ) from None
+    if len(output.split()) != 1:
+        raise NotAuthenticated("The token command must print a token and nothing else.")
+    return output.strip()
 
 
 def profiles_path(environ: Mapping[str, str] = os.environ) -> Path:
@@ -69,7 +110,8 @@ def read_profiles(path: Path) -> dict[str, dict[str, str]]:
 
 
 def _is_entry(value: object) -> bool:
-    return isinstance(value, dict) and all(isinstance(value.get(name, ""), str) for name in ("url", "token"))
+    names = ("url", "token", "token_command")
+    return isinstance(value, dict) and all(isinstance(value.get(name, ""), str) for name in names)
 
 
 def write_profile(path: Path, name: str, connection: Connection) -> None:
@@ -79,6 +121,8 @@ def write_profile(path: Path, name: str, connection: Connection) -> None:
     """
     profiles: dict[str, Any] = read_profiles(path)
     profiles[name] = {"url": connection.url, "token": connection.token}
+    if connection.token_command:
+        profiles[name]["token_command"] = connection.token_command
     fresh = path.with_name(f"{path.name}.{os.getpid()}.new")
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -117,12 +161,13 @@ def resolve(
     # Never send a stored token to a different server.
     if url and entry.get("url", "").rstrip("/") != url.rstrip("/"):
         entry = {}
+    source = None if token else (path, named or "default")
     url, token = url or entry.get("url"), token or entry.get("token")
     if not url:
         raise InvalidUse(f"No server configured. Pass --url, set {URL_VARIABLE}, or run `handoff login`.")
     if not token:
         raise InvalidUse(f"No token for {url}. Pass --token, set {TOKEN_VARIABLE}, or run `handoff login`.")
-    return Connection(url.rstrip("/"), token)
+    return Connection(url.rstrip("/"), token, source=source)
 
 
 def login_target(

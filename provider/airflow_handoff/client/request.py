@@ -22,6 +22,7 @@ class Request:
     :param handoff: Additional details from the plugin, if available.
     :param region: Query parameters that identify a mapped or looped task instance on Airflow 3.4 and later.
     :param mine: Whether the caller can answer, or ``None`` if the plugin is not loaded.
+    :param pending: Whether the plugin listed it as pending, which includes while a vote is being counted.
     """
 
     ref: RequestRef
@@ -44,6 +45,7 @@ class Request:
     handoff: Mapping[str, Any] | None = None
     mine: bool | None = None
     region: Mapping[str, Any] = field(default_factory=dict)
+    pending: bool = False
 
     @classmethod
     def from_detail(cls, detail: Mapping[str, Any]) -> Request:
@@ -70,14 +72,15 @@ class Request:
             responded_at=detail.get("responded_at"),
             responded_by=detail.get("responded_by_user"),
             handoff=detail.get("handoff"),
+            pending=bool(detail.get("pending")),
             mine=detail.get("mine", (detail.get("handoff") or {}).get("mine")),
             region={name: task[name] for name in ("region_id", "region_index") if name in task},
         )
 
     @property
     def waiting(self) -> bool:
-        """Whether the request is unanswered and its task is suspended."""
-        return not self.response_received and self.state in WAITING_STATES
+        """Whether the request still needs an answer."""
+        return self.pending or (not self.response_received and self.state in WAITING_STATES)
 
     @property
     def digest(self) -> str | None:

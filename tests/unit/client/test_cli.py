@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import csv
+import functools
 import io
 import json
 import re
@@ -17,7 +18,7 @@ from click.testing import CliRunner, Result
 from tests.unit.client.scripted_server import ScriptedServer, detail
 
 from airflow_handoff import cli as root
-from airflow_handoff.client import audit, cli
+from airflow_handoff.client import audit
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.request import Request
 from airflow_handoff.client.watch import NewRequests
@@ -33,9 +34,9 @@ def server(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> ScriptedServer:
     monkeypatch.setenv("HANDOFF_TOKEN", "token")
     monkeypatch.setenv("HANDOFF_PROFILES", str(tmp_path / "profiles.yaml"))
     transport = httpx.MockTransport(scripted)
-    monkeypatch.setattr(
-        cli, "HandoffClient", lambda url, token=None: HandoffClient(url, token, transport=transport)
-    )
+    for module in ("cli", "login"):
+        client = functools.partial(HandoffClient, transport=transport)
+        monkeypatch.setattr(f"airflow_handoff.client.{module}.HandoffClient", client)
     return scripted
 
 
