@@ -622,7 +622,9 @@ def test_a_refused_login_does_not_advise_to_log_in(server: ScriptedServer) -> No
     """The password was wrong, or there is nobody to type it."""
     server.script("POST", "/auth/token", httpx.Response(401, json={"detail": "Invalid credentials"}))
     login = ("login", "--username", "ada")
-    assert run(*login, "--password-stdin", stdin="hush\n").stderr == "Error: Invalid credentials\n"
+    error = run(*login, "--password-stdin", stdin="hush\n").stderr
+    assert "Invalid credentials" in error
+    assert "handoff login" not in error
     alone = run(*login, stdin="")
     assert (alone.exit_code, "standard input" in alone.stderr) == (2, True)
 
