@@ -75,3 +75,27 @@ def test_dictionary_keeps_its_types_and_standard_form_has_choices(run: Any) -> N
     assert run.wait_run() == "success"
     assert run.xcom("pay") == "[Decimal('126'), datetime.date(2027, 1, 15), 1200.0]"
     assert run.xcom("standard")["params_input"] == {"size": "M", "note": None}
+
+
+@pytest.mark.needs("chromium", "chromedriver")
+@pytest.mark.run("pages_approval", conf={"number": 45})
+def test_inbox_opens_inside_the_airflow_ui(run: Any) -> None:
+    """A request can be answered in the frame, and links to Airflow leave it."""
+    click = """
+      const page = document.querySelector('iframe')?.contentDocument;
+      const found = [...page?.querySelectorAll('a, button') ?? []].find(e => e.innerText === arguments[0]);
+      found?.click();
+      return Boolean(found)"""
+    text = "return document.querySelector('iframe')?.contentDocument.body?.innerText ?? ''"
+    with Browser() as browser:
+        log_in(browser, run.stack)
+        browser.open(f"{run.stack.url}/plugin/handoff")
+        browser.until("the inbox", lambda: "Requester" in browser.run(text))
+        browser.run("frames[0].location.search = 'order=newest&per_page=200'")
+        browser.until("the list", lambda: browser.run("return frames[0].location.search"))
+        for label, shown in (("Pay invoice 45?", "Assignees"), ("Approve", "Answer saved")):
+            browser.until(label, lambda label=label: browser.run(click, label))
+            browser.until(shown, lambda shown=shown: shown in browser.run(text))
+        browser.until("the link", lambda: browser.run(click, "Logs"))
+        browser.until("the task page", lambda: "/tasks/approve" in browser.url)
+    assert run.wait_run() == "success"

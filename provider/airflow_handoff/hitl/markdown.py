@@ -66,7 +66,7 @@ def preview(text: str | None) -> str:
             parts.append("Text block")
         elif token.type == "inline" and rows is None:
             parts.append("".join(" " if "break" in one.type else one.content for one in token.children or ()))
-    return " · ".join(parts)
+    return " · ".join(parts).replace(": · ", ": ")
 
 
 def _blocks(parent: SyntaxTreeNode, between: str = "\n\n") -> str:

@@ -41,7 +41,7 @@ def _navigation() -> list[Any]:
     """Return the entry in Airflow's navigation; its icon has the number of open requests."""
     icon = f"{_home()}/badge.svg"
     entry = {"name": "Requests", "href": f"{_home()}/inbox", "icon": icon, "icon_dark_mode": icon}
-    return [{**entry, "destination": "nav", "nav_top_level": True}]
+    return [{**entry, "destination": "nav", "url_route": "handoff", "nav_top_level": True}]
 
 
 def _answer_buttons() -> list[Any]:

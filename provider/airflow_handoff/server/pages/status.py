@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from datetime import datetime, timezone
 from typing import NamedTuple
 
-from airflow_handoff.hitl.people import turns
-from airflow_handoff.hitl.question import APPROVE, REJECT
+from airflow_handoff.hitl.people import listed, turns
+from airflow_handoff.hitl.question import APPROVE, REJECT, Vote
 from airflow_handoff.hitl.text import starter
 from airflow_handoff.hitl.votes import progress
 from airflow_handoff.server.services import approval_keys, withdrawal
@@ -64,6 +64,18 @@ def answer_status(options: Sequence[str], user: str | None) -> Status:
     return Status(kind, f"{kind.capitalize()} {f'by {user}' if user else 'on timeout'}{chosen}")
 
 
+def final_status(request: OpenRequest, last_answer: Status) -> Status:
+    """Replace the status of a quorum's last approval with that of the whole vote, once it is recorded."""
+    outcome = outcomes_of([request]).get(request.record.ti_id) if last_answer.kind == "approved" else None
+    if outcome is None:
+        return last_answer
+    if outcome["outcome"] == "rejected":
+        return Status("rejected", "Rejected because the quorum was not reached")
+    votes = map(Vote.model_validate, outcome.get("votes") or ())
+    names = [vote.respondent.name for vote in votes if vote.approved and vote.respondent]
+    return answer_status([APPROVE], listed(names)) if names else last_answer
+
+
 def _waiting_for(request: OpenRequest) -> str:
     state, now = request.state, datetime.now(timezone.utc)
     if state is None:
@@ -90,6 +102,9 @@ def why_closed(request: OpenRequest) -> str:
         return withdrawn
     outcome = outcomes_of([request]).get(request.record.ti_id)
     if outcome is None:
+        limit, ended = request.run_deadline, request.record.updated_at
+        if request.record.state == "skipped" and limit and ended and limit <= ended:
+            return "This request is no longer open because its Dag run timed out."
         return over(request)
     if outcome["outcome"] == "timed_out":
         return "This request timed out without an answer."

@@ -25,7 +25,7 @@ from airflow_handoff.server.pages import forms, timeline
 from airflow_handoff.server.pages.controls import Form
 from airflow_handoff.server.pages.html import markdown
 from airflow_handoff.server.pages.localization import submitted_formats
-from airflow_handoff.server.pages.status import requester, status_of, task_result, verb
+from airflow_handoff.server.pages.status import final_status, requester, status_of, task_result, verb
 from airflow_handoff.server.services import delegations, withdrawal
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.request import OpenRequest
@@ -67,6 +67,7 @@ def build(
     page["truncated"] = len(question.body or "") > MAX_CHARS
     if status.kind == "pending":
         return page | _pending(request, user, formats, only) | _form(request, formats, sent, error)
+    page["status"] = final_status(request, status)
     values = display.defaults(question.form) | ({} if status.kind == "closed" else dict(row.params_input))
     values.pop(COMMENT, None)
     return page | {"submitted": markdown(display.as_markdown(question.form, values, formats))}
