@@ -135,7 +135,8 @@ func (c *channel) exchange(request object) (fields, error) {
 	}
 	c.lastID++
 	kind := request["type"].(string)
-	payload, err := codec.Append(msgp.AppendInt64(msgp.AppendArrayHeader(make([]byte, 4, 256), 2), c.lastID), request)
+	head := msgp.AppendArrayHeader(make([]byte, 4, 256), 2)
+	payload, err := codec.Append(msgp.AppendUint64(head, uint64(c.lastID)), request)
 	if err != nil {
 		return nil, err
 	}
