@@ -66,7 +66,7 @@ def measure(pairs: int, folder: Path, only: list[str]) -> dict[str, dict[str, li
         found["tail"] = side("tail", 100)
     for shape in ("rows", "records", "string"):
         if not only or shape in only or "memory" in only:
-            found |= measure_xcom(min(pairs, 5), folder, shape)
+            found |= measure_xcom(min(pairs, 3), folder, shape)
     if not only or "bundles" in only:
         found |= measure_bundles(pairs, folder)
     return found

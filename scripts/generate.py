@@ -494,6 +494,20 @@ def filled(page: Path, **texts: str) -> str:
     return found
 
 
+def patches() -> str:
+    """Return a table of Handoff's changes to each Airflow component."""
+    from airflow_handoff._airflow.patches import PATCHES
+
+    lines = []
+    for component, group in PATCHES.items():
+        lines += [f"## {component}", "", "| Name | Change | Purpose | Airflow |", "|---|---|---|---|"]
+        for patch in group:
+            setting = f" Controlled by `[handoff] {patch.setting}`." if patch.setting else ""
+            lines.append(f"| `{patch.name}` | {patch.change}{setting} | {patch.purpose} | {patch.versions} |")
+        lines.append("")
+    return "\n".join(lines)
+
+
 def operations() -> str:
     """Return the table of task operations and their names in each SDK."""
     lines = ["| Operation | Python | Rust | Go |", "|---|---|---|---|"]
@@ -603,6 +617,7 @@ def outputs() -> dict[Path, str]:
         "hitl/operators.md": {"operators": operators()},
         "language-sdks/compatibility-matrix.md": {"operations": operations()},
         "language-sdks/native-dags.md": {"options": options_table()},
+        "operations/airflow-changes.md": {"patches": patches()},
         "reference/messages.md": {"index": index(), "messages": sections()},
         "reference/policy.md": {"arguments": policy()},
         "reference/rest-api.md": {"routes": routes()},

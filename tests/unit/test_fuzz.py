@@ -185,8 +185,8 @@ def test_whatever_comes_is_read_or_refused(name: str) -> None:
     [
         (parse_manifest, MANIFEST + b"#" * 2**20, "at most 1048576 bytes"),
         (parse_manifest, b"dags: " + b"[" * 9999, "maximum nesting depth"),
-        (lambda data: read_jar(io.BytesIO(data)), jar({"A": "x" * 2**20}), "may hold 1048576 bytes"),
-        (lambda data: read_node(io.BytesIO(data)), NODE_LAYOUT + b"[" * 2**21, "may hold 1048576 bytes"),
+        (lambda data: read_jar(io.BytesIO(data)), jar({"A": "x" * 2**20}), "at most 1048576 bytes"),
+        (lambda data: read_node(io.BytesIO(data)), NODE_LAYOUT + b"[" * 2**21, "at most 1048576 bytes"),
         (lambda data: read_node(io.BytesIO(data)), FAR, "does not reach to the end of the file"),
     ],
 )
