@@ -34,7 +34,7 @@ def test_reassignment_survives_a_clear_but_not_its_run(airflow):
     assert run.reassign("ada", "dan").is_success
     run.clear()
     run.advance()
-    assert run.answer("ada").status_code == 403
+    assert "dan" in [user["id"] for user in run.request()["assigned_users"]]
     run.recreate()
     run.advance(kill_after=1)
     assert run.answer("dan").status_code == 403
