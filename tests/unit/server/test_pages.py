@@ -503,3 +503,16 @@ async def test_case_quorum_on_one_thing_on_our_page(api: Api, dag_id: str) -> No
         api, address(dag_id), {**form_of(page), "option": "Approve", "field-0": "200"}, user="alice"
     )
     assert (same.status_code, "You approved at" in same.text) == (409, True)
+
+
+@pytest.mark.asyncio
+async def test_outdated_link_points_to_the_current_request(api: Api, dag_id: str) -> None:
+    """After a new question or loop iteration, it links to the page that requires a login."""
+    from airflow_handoff._store import records
+
+    first, *later = rows.add_passes(dag_id, "run", "ask", mapped=False, signed_links=True)
+    token = token_of(records.read_request(dag_id, "run", "ask", -1, first).ti_id, "an earlier question")
+    page = await api.call("GET", f"/handoff/link?token={token}", user=None)
+    assert page.status_code == 410
+    assert address(dag_id, **({"iteration": 2} if later else {})) in html.unescape(page.text)
+    assert "Buy it?" not in page.text

@@ -21,8 +21,8 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.server.caller import Client, InLoop, User
-from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.pages import forms, link, lists, view
+from airflow_handoff.server.errors import ApiError, handle_database_errors
+from airflow_handoff.server.pages import forms, link, lists, users, view
 from airflow_handoff.server.pages.html import SecurityHeaders, home, page_of, render
 from airflow_handoff.server.pages.localization import formats_of
 from airflow_handoff.server.services import delegations, withdrawal
@@ -104,6 +104,9 @@ async def send_hand_over(request: Request, place: ThePlace, user: User) -> Respo
     try:
         if not whom:
             raise ApiError(409, "Enter the user to reassign this request to.")
+        # Only users who may reassign are allowed to search the accounts.
+        if any(await run_in_threadpool(delegations.places, asked, user)):
+            whom = await run_in_threadpool(users.resolve, whom)
         await run_in_threadpool(
             delegations.hand_over, asked, user, sent.get("from"), whom, sent.get("note", "")
         )
@@ -225,6 +228,7 @@ def build() -> ASGIApp:
     """Build the pages."""
     app = FastAPI(openapi_url=None, docs_url=None, redoc_url=None)
     app.add_exception_handler(ApiError, _refused)
+    handle_database_errors(app, _refused)
     app.add_exception_handler(HTTPException, _http)
     app.add_exception_handler(HandoffError, _unreadable)
     app.add_exception_handler(RequestValidationError, _malformed)

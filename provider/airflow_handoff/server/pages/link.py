@@ -129,7 +129,7 @@ def _was_answered(record: records.RequestRecord, claim: LinkClaim) -> bool:
         return False
     place = Place(*record.coordinates)
     lines = audit.lines_of(place, audit.ANSWER, limit=MAX_VOTE_ATTEMPTS, since=record.row.created_at)
-    facts = map(audit.facts_of, lines)
+    facts = (line.facts for line in lines)
     return any((one.get("ti_id"), one.get("digest")) == (claim.ti_id, claim.digest) for one in facts)
 
 

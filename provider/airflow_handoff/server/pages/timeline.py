@@ -7,13 +7,13 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
-from airflow_handoff.hitl import delegation
+from airflow_handoff._store import keys
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.question import COMMENT, REJECT, Vote
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import AuditEntry
 from airflow_handoff.server.pages.status import requester, verb
-from airflow_handoff.server.services import audit
+from airflow_handoff.server.services import audit, recovery
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.runs import Outcome
 
@@ -144,11 +144,15 @@ def _audit_entries(request: OpenRequest, user: Any) -> tuple[list[AuditEntry], s
         found = audit.read(user, query)
     except ApiError:
         return [], None
-    return [entry for entry in found.entries if entry.map_index == record.map_index], found.withheld
+    # Entries of a deleted run with the same ID are not part of this request.
+    own = {entry.when for entry in recovery.entries_of(record, keys.Event.ANSWER)} if found.entries else set()
+    return [
+        one for one in found.entries if one.map_index == record.map_index and one.when in own
+    ], found.withheld
 
 
 def _reassignments(request: OpenRequest) -> Iterator[Entry]:
-    for line in audit.lines_of(request.place, delegation.HANDED_OVER, limit=100):
-        facts = audit.facts_of(line)
+    for line in recovery.entries_of(request.record, keys.Event.REASSIGNED):
+        facts = line.facts
         action = f"reassigned from {facts.get('from')} to {facts.get('to')}"
         yield Entry(line.when, line.who or "", action, facts.get("note"))

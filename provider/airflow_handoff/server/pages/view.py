@@ -21,7 +21,7 @@ from airflow_handoff.hitl.question import COMMENT
 from airflow_handoff.hitl.values import shortened
 from airflow_handoff.hitl.votes import corrections, progress
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.pages import forms, timeline
+from airflow_handoff.server.pages import forms, timeline, users
 from airflow_handoff.server.pages.controls import Form
 from airflow_handoff.server.pages.html import markdown
 from airflow_handoff.server.pages.localization import submitted_formats
@@ -155,4 +155,5 @@ def for_account(page: dict[str, Any], user: Any, formats: Formats) -> dict[str, 
         "conf": markdown(text.of_value(to_jsonable_python(conf, fallback=str))) if conf else "",
         "may_withdraw": withdrawal.may_withdraw(request, user),
         "reassignable": [*own, *others],
+        "users": users.candidates(request) if own or others else (),
     }

@@ -1,0 +1,37 @@
+"""The user picker for reassignments. These functions block on the database."""
+
+from __future__ import annotations
+
+from airflow_handoff._airflow import accounts
+from airflow_handoff._airflow.accounts import Account
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.respondents import unknown_people
+
+_MAX_LISTED, _MAX_SUGGESTED = 500, 5
+
+
+def candidates(request: OpenRequest) -> list[Account]:
+    """Return the active users who are neither assigned to the request nor excluded from it."""
+    policy = request.state.policy if request.state else None
+    taken = [*request.question.assigned_users, *(one.person for one in (policy.excluded if policy else ()))]
+    users = accounts.search("", _MAX_LISTED)
+    return [user for user in users if not Respondent(id=user.id, name=user.username).is_one_of(taken)]
+
+
+def resolve(text: str) -> str:
+    """Return the username for a username, email address or full name, ignoring case.
+
+    :raises ApiError: With suggestions, if the text matches only partly or is ambiguous.
+    """
+    found = accounts.search(text, _MAX_LISTED)
+    # Users can edit their full name, so it must not take precedence over another user's username or email.
+    for field in ("username", "email", "display_name"):
+        exact = [user for user in found if getattr(user, field).casefold() == text.casefold()]
+        if len(exact) == 1:
+            return exact[0].username
+    if not found or not unknown_people([Respondent.of(text)]):
+        return text
+    names = ", ".join(f"{user.display_name} ({user.username})" for user in found[:_MAX_SUGGESTED])
+    raise ApiError(400, f"{text} does not identify one user. Did you mean: {names}?")

@@ -1,0 +1,56 @@
+"""Features of the request page that depend on accounts or on the Dag."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+from airflow.sdk import Param
+from tests.model.run import Forms, Run
+from tests.model.scenarios import Scenario
+
+APPROVAL = Scenario("ApprovalOperator", "Approve", "Reject")
+
+
+def page(run, user="ada"):
+    """Return the HTML of the request page."""
+    return run.airflow.call(user, "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask").text
+
+
+@pytest.mark.parametrize("name", ["Dan", "dan@example.org", "dan example"])
+def test_reassign_by_name_or_email(airflow, name):
+    """A partial name gets suggestions, and the note reaches the new assignee."""
+    run = Run(airflow, APPROVAL)
+    run.advance()
+    assert '<option value="dan">Dan Example' in page(run)
+    action, values = next(form for form in Forms(page(run)).forms if "hand-over" in form[0])
+    values["note"] = "You ordered it"
+    vague = airflow.call("ada", "POST", action, data=values | {"to": "Dan Ex"})
+    assert (vague.status_code, "(dan)" in vague.text, "You ordered it" in vague.text) == (400, True, True)
+    assert airflow.call("ada", "POST", action, data=values | {"to": name}).status_code == 303
+    run.advance()
+    assert airflow.emails[-1]["To"] == "dan@example.org"
+    assert "You ordered it" in airflow.emails[-1].get_body("plain").get_content()
+
+
+def test_rejecting_ignores_required_fields(airflow):
+    """Approving does not."""
+    run = Run(airflow, Scenario("task.approval", "Approve", "Reject"), params={"code": Param(type="integer")})
+    run.advance()
+    assert [run.answer("ada", one, channel="page").status_code for one in ("Approve", "Reject")] == [400, 303]
+    run.advance()
+    assert (run.state(), run.state("pay")) == ("success", "skipped")
+
+
+def test_page_explains_a_dag_run_timeout(airflow):
+    """On timeout, the scheduler skips the unfinished tasks."""
+    run = Run(airflow, APPROVAL)
+    dag = airflow.dags[run.dag_id]
+    dag.dagrun_timeout = timedelta(minutes=30, seconds=50)
+    airflow.deploy(dag)
+    run.advance()
+    assert "in 30 minutes" in page(run)
+    airflow.clock.shift(timedelta(hours=1))
+    airflow.task_instance(run.dag_id, "ask").set_state("skipped")
+    assert "Dag run timed out" in page(run)
+    assert "Waiting for" not in page(run)
