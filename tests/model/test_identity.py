@@ -51,7 +51,7 @@ def test_user_assigned_by_email_address_has_one_vote(airflow):
     addresses = {address: address.lower() for address in ("Ada@example.org", "bob@example.org")}
     run = Run(airflow, QUORUM, assigned_users=list(addresses), notifiers=RequestMail(addresses=addresses))
     run.approve("ada")
-    assert run.answer("ada", channel="link").status_code in (403, 409)
+    assert run.answer("ada", channel="link").status_code == 409
     assert run.answer("cleo").status_code == 403
     run.approve("bob")
     assert run.received
@@ -66,6 +66,15 @@ def test_only_assignees_with_permission_can_answer(airflow, channel):
         assert run.answer(user, channel=channel).status_code in (401, 403), user
     assert not run.request()["response_received"]
     assert run.answer("ada", channel=channel).status_code < 400
+
+
+@pytest.mark.parametrize("scenario", [APPROVAL, QUORUM], ids=repr)
+def test_roles_and_email_addresses_need_no_resolver(airflow, scenario):
+    run = Run(airflow, scenario, assigned_users=["role:Op", "email:dan@example.org"])
+    run.advance()
+    assert run.answer("ada").status_code == 403
+    run.approve(*["olaf", "dan"][: scenario.quorum])
+    assert run.received
 
 
 def test_delegations_are_checked_when_the_answer_arrives(airflow):

@@ -1,27 +1,74 @@
-"""Look up user accounts without a login. Only the FAB and simple auth managers support that."""
+"""Describe users, and look up accounts without a login, which the FAB and simple auth managers support."""
 
 from __future__ import annotations
 
+import functools
 import importlib
-from collections.abc import Callable, Collection
+import logging
+from collections.abc import Callable, Collection, Mapping
 from typing import Any, NamedTuple
 
 from airflow_handoff.compat.versions import HAS_DISPLAY_NAMES
 
+log = logging.getLogger(__name__)
+
 _FAB = "airflow.providers.fab.auth_manager."
+_KEYCLOAK = "airflow.providers.keycloak."
 #: The largest user ID. PostgreSQL fails on a comparison with a larger number.
-_MOST = 2**31 - 1
+_MAX_ID = 2**31 - 1
 
 
 class NoAccount(LookupError):
-    """Raised when no active account has an ID or name.
+    """Raised when no active account has an ID, username or email address.
 
-    :param certain: False if a custom auth manager might interpret the ID differently, for example as a group.
+    :param certain: False if the user may still get an account at their first login, or if a custom auth
+        manager might interpret the ID differently, for example as a group.
     """
 
     def __init__(self, name: str, *, certain: bool) -> None:
         super().__init__(name)
         self.certain = certain
+
+
+class Account(NamedTuple):
+    """The identity of a user. *email* is empty unless it is safe to authorize by."""
+
+    id: str
+    username: str
+    display_name: str = ""
+    email: str = ""
+
+    @classmethod
+    def of(cls, user: Any) -> Account:
+        """Describe an auth manager's user. May block on Keycloak."""
+        shown = getattr(user, "get_full_name", None) or getattr(user, "get_display_name", user.get_name)
+        name = _keycloak_profile(user).get("name") or shown()
+        return cls(str(user.get_id()), str(user.get_name()), str(name).strip(), email_of(user))
+
+
+def email_of(user: Any) -> str:
+    """Return a user's email address, or an empty string if it is unknown or they could have chosen it."""
+    if _fab_base(type(user)):
+        return str(getattr(user, "email", None) or "")  # FAB lets users edit only their first and last name.
+    profile = _keycloak_profile(user)
+    return str(profile.get("email", "")) if profile.get("email_verified") is True else ""
+
+
+def _keycloak_profile(user: Any) -> Mapping[str, Any]:
+    if not type(user).__module__.startswith(_KEYCLOAK):
+        return {}
+    try:
+        profile = _userinfo(user.access_token)
+    except Exception as error:
+        log.warning("Could not read the Keycloak profile of %s: %s", user.get_name(), error)
+        return {}
+    return profile if profile.get("sub") == user.get_id() else {}
+
+
+@functools.lru_cache(maxsize=1024)
+def _userinfo(access_token: str) -> Mapping[str, Any]:
+    """Ask Keycloak, because Airflow takes the token from a cookie without verifying its signature."""
+    return dict(_manager().get_keycloak_client().userinfo(access_token))
 
 
 def account(person_id: str, name: str) -> Any:
@@ -30,30 +77,75 @@ def account(person_id: str, name: str) -> Any:
     :returns: ``None`` if the auth manager cannot look users up, or the simple one does not list this user.
     :raises NoAccount: If the account does not exist or is deactivated.
     """
-    from airflow.api_fastapi.app import get_auth_manager
-    from airflow.api_fastapi.auth.managers.simple.simple_auth_manager import SimpleAuthManager
+    from airflow.utils.session import create_session
+    from sqlalchemy import select
 
-    manager, names = get_auth_manager(), tuple(dict.fromkeys((person_id, name)))
-    if isinstance(manager, SimpleAuthManager):
-        return next((user for one in names for user in _simple_users(manager) if user.username == one), None)
-    fab = next((kind for kind in type(manager).__mro__ if kind.__module__.startswith(_FAB)), None)
-    return None if fab is None else _of_fab(type(manager), fab, names)
+    if not has_directory():
+        return next(
+            (user for one in (person_id, name) for user in _simple_users() if user.username == one), None
+        )
+    # An ID must not fall back to the name, which a new account may have taken.
+    names = [person_id] if person_id.isdecimal() or name.isdecimal() else [person_id, name]
+    User = _models().User
+    # Bypass the auth manager, which caches users for 30 seconds.
+    with create_session(scoped=False) as session:
+        users = list(session.scalars(select(User).where(_identified_by(User, names))).unique())
+        user = next((user for one in names for user in users if _identifies(one, Account.of(user))), None)
+        if user is not None and user.is_active:
+            _ = user.perms  # Load them while the session is open.
+            return user
+    manager = _manager()
+    is_gone = _compares_ids(manager) and not _may_register(manager, person_id)
+    raise NoAccount(person_id, certain=user is not None or is_gone)
+
+
+def find(names: Collection[str]) -> dict[str, Account]:
+    """Map IDs, usernames and email addresses to their FAB accounts, whether active or not."""
+    found = _fab_accounts(lambda User: _identified_by(User, names)) if names and has_directory() else []
+    return {name: one for name in names for one in found if _identifies(name, one)}
 
 
 def active_users(manager: Any, names: Collection[str]) -> frozenset[str] | None:
-    """Return the *names* that identify active FAB users, or ``None`` for another auth manager."""
-    from airflow.utils.session import create_session
-    from sqlalchemy import or_, select
-
-    fab: Any = next((kind for kind in type(manager).__mro__ if kind.__module__.startswith(_FAB)), None)
-    if fab is None or type(manager).is_authorized_hitl_task is not fab.is_authorized_hitl_task:
+    """Return the *names* of FAB users who can log in, or ``None`` for another auth manager."""
+    if not _compares_ids(manager):
         return None
-    User = importlib.import_module(f"{_FAB}models").User
-    ids = [min(int(name), _MOST) for name in names if name.isdecimal()]
-    meant = or_(User.id.in_(ids), User.username.in_([name for name in names if not name.isdecimal()]))
-    query = select(User.id, User.username).where(meant, User.active)
-    with create_session(scoped=False) as session:
-        return frozenset(str(part) for user in session.execute(query) for part in user) & frozenset(names)
+
+    def matching(condition: Callable[[Any], Any]) -> set[str]:
+        found = _fab_accounts(lambda User: _identified_by(User, names) & condition(User))
+        return {name for name in names if any(_identifies(name, one) for one in found)}
+
+    new = {name for name in names if _may_register(manager, name)}
+    return frozenset(matching(lambda User: User.active) | (new and new - matching(lambda User: ~User.active)))
+
+
+def called(name: str, usernames: Collection[str]) -> list[Account]:
+    """Return the accounts whose username or display name is *name*, and those with the given usernames."""
+    if not has_directory():
+        return [Account(username, username) for username in sorted(usernames)]
+    return _fab_accounts(lambda User: User.username.in_([name, *usernames]) | (_full_name(User) == name))
+
+
+def search(text: str, limit: int) -> list[Account]:
+    """Return active accounts whose username, display name or email address contains *text*."""
+    from sqlalchemy import func
+
+    def matches(User: Any) -> Any:
+        searched = func.lower(User.username + " " + _full_name(User) + " " + User.email)
+        return User.active & searched.contains(text.lower(), autoescape=True)
+
+    if has_directory():
+        return _fab_accounts(matches, limit)
+    return [Account.of(user) for user in _simple_users() if text.lower() in user.username.lower()][:limit]
+
+
+def with_role(role: str) -> list[Account]:
+    """Return the active accounts that have a FAB role, directly or through a group."""
+    if not has_directory():
+        return []
+    through_group = _models().Group.roles.any(name=role)
+    return _fab_accounts(
+        lambda User: User.active & (User.roles.any(name=role) | User.groups.any(through_group))
+    )
 
 
 def roles_without_inbox() -> list[str]:
@@ -62,9 +154,9 @@ def roles_without_inbox() -> list[str]:
     from airflow.utils.session import create_session
     from sqlalchemy import select
 
-    if not any(kind.__module__.startswith(_FAB) for kind in get_auth_manager_cls().__mro__):
+    if not _fab_base(get_auth_manager_cls()):
         return []
-    models = importlib.import_module(f"{_FAB}models")
+    models = _models()
     used = select(models.Role).join(models.User.roles).where(models.User.active)
     answers, sees = ("can_edit", "HITL Detail"), ("can_read", "Plugins")
     with create_session(scoped=False) as session:
@@ -75,60 +167,9 @@ def roles_without_inbox() -> list[str]:
     return sorted(name for name, may in roles.items() if answers in may and sees not in may)
 
 
-def _of_fab(manager: Any, fab: Any, names: tuple[str, ...]) -> Any:
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
-    User = importlib.import_module(f"{_FAB}models").User
-    if names[0].isdecimal():
-        # An ID must not fall back to the name, which a new account may have taken.
-        meant = User.id == min(int(names[0]), _MOST)
-    else:
-        # A numeric username could be mistaken for another user's ID.
-        names = tuple(name for name in names if not name.isdecimal())
-        meant = User.username.in_(names)
-    # Bypass the auth manager, which caches users for 30 seconds.
-    with create_session(scoped=False) as session:
-        found = {name: user for user in session.scalars(select(User).where(meant)) for name in _called(user)}
-        # Compare again, because the database may ignore case.
-        user = next((found[name] for name in names if name in found), None)
-        if user is not None and user.is_active:
-            _ = user.perms  # read while the session is open
-            return user
-    plain = manager.is_authorized_hitl_task is fab.is_authorized_hitl_task
-    raise NoAccount(names[0], certain=user is not None or plain)
-
-
-def _called(user: Any) -> tuple[str, str]:
-    return str(user.id), str(user.username)
-
-
-class Account(NamedTuple):
-    """The identity of a user. *email* is empty unless it is known and users cannot edit it."""
-
-    id: str
-    username: str
-    display_name: str = ""
-    email: str = ""
-
-    @classmethod
-    def of(cls, user: Any) -> Account:
-        """Describe an auth manager's user."""
-        shown = getattr(user, "get_full_name", None) or getattr(user, "get_display_name", user.get_name)
-        return cls(str(user.get_id()), str(user.get_name()), str(shown()).strip(), email_of(user))
-
-
-def email_of(user: Any) -> str:
-    """Return a user's email address if it is safe to authorize by, and otherwise an empty string."""
-    # FAB's profile page lets users edit only their first and last name.
-    return str(getattr(user, "email", None) or "") if _is_fab(type(user)) else ""
-
-
 def has_directory() -> bool:
     """Return whether all accounts can be searched."""
-    from airflow.api_fastapi.app import get_auth_manager
-
-    return _is_fab(type(get_auth_manager()))
+    return _fab_base(type(_manager())) is not None
 
 
 def records_editable_names() -> bool:
@@ -138,53 +179,76 @@ def records_editable_names() -> bool:
     return HAS_DISPLAY_NAMES and "fab" in str(conf.get("core", "auth_manager", fallback="")).lower()
 
 
-def called(name: str, usernames: Collection[str]) -> list[Account]:
-    """Return the accounts whose username or display name is *name*, and those with the given usernames."""
-    if not has_directory():
-        return [Account(username, username) for username in sorted(usernames)]
-    return _fab_accounts(lambda User, full_name: User.username.in_([name, *usernames]) | (full_name == name))
-
-
-def search(text: str, limit: int) -> list[Account]:
-    """Return active accounts whose username, display name or email address contains *text*."""
+def _manager() -> Any:
     from airflow.api_fastapi.app import get_auth_manager
-    from sqlalchemy import func
 
-    def matches(User: Any, full_name: Any) -> Any:
-        searched = func.lower(User.username + " " + full_name + " " + User.email)
-        return User.active & searched.contains(text.lower(), autoescape=True)
-
-    if has_directory():
-        return _fab_accounts(matches, limit)
-    users = map(Account.of, _simple_users(get_auth_manager()))
-    return [user for user in users if text.lower() in user.username.lower()][:limit]
+    return get_auth_manager()
 
 
-def _simple_users(manager: Any) -> list[Any]:
+def _simple_users() -> list[Any]:
     from airflow.api_fastapi.auth.managers.simple.simple_auth_manager import SimpleAuthManager
     from airflow.api_fastapi.auth.managers.simple.user import SimpleAuthManagerUser
     from airflow.configuration import conf
 
-    if not isinstance(manager, SimpleAuthManager) or conf.getboolean(
+    if not isinstance(_manager(), SimpleAuthManager) or conf.getboolean(
         "core", "simple_auth_manager_all_admins"
     ):
         return []
     # Dictionaries on Airflow 3.1 and 3.2, and objects later.
-    return [SimpleAuthManagerUser(**one) if isinstance(one, dict) else one for one in manager.get_users()]
+    return [SimpleAuthManagerUser(**one) if isinstance(one, dict) else one for one in _manager().get_users()]
 
 
-def _fab_accounts(condition: Callable[[Any, Any], Any], limit: int | None = None) -> list[Account]:
+def _models() -> Any:
+    return importlib.import_module(f"{_FAB}models")
+
+
+def _fab_base(cls: type) -> Any:
+    return next((base for base in cls.__mro__ if base.__module__.startswith(_FAB)), None)
+
+
+def _compares_ids(manager: Any) -> bool:
+    """Return whether this is FAB with its default rule that assignees are user IDs."""
+    fab, rule = _fab_base(type(manager)), "is_authorized_hitl_task"
+    return fab is not None and getattr(type(manager), rule, None) is getattr(fab, rule, None)
+
+
+def _may_register(manager: Any, name: str) -> bool:
+    """Return whether a first login with OAuth or LDAP could create this account."""
+    if (app := getattr(manager, "flask_app", None)) is None:  # Not in an API server, or an older FAB.
+        return "@" in name
+    return not name.isdecimal() and bool(app.config.get("AUTH_USER_REGISTRATION"))
+
+
+def _identifies(name: str, found: Account) -> bool:
+    """A number is always an ID, so that a numeric username cannot pose as another user."""
+    return (
+        name == found.id
+        if name.isdecimal()
+        else name == found.username or name.lower() == found.email.lower()
+    )
+
+
+def _identified_by(User: Any, names: Collection[str]) -> Any:
+    from sqlalchemy import func
+
+    ids = [min(int(name), _MAX_ID) for name in names if name.isdecimal()]
+    emails = [name.lower() for name in names if "@" in name]
+    return User.id.in_(ids) | User.username.in_(list(names)) | func.lower(User.email).in_(emails)
+
+
+def _full_name(User: Any) -> Any:
+    from sqlalchemy import func
+
+    return func.trim(User.first_name + " " + User.last_name)
+
+
+def _fab_accounts(condition: Callable[[Any], Any], limit: int | None = None) -> list[Account]:
     from airflow.utils.session import create_session
-    from sqlalchemy import func, select
+    from sqlalchemy import select
 
-    User = importlib.import_module(f"{_FAB}models").User
-    full_name = func.trim(User.first_name + " " + User.last_name)
-    query = select(User.id, User.username, full_name, User.email).where(condition(User, full_name))
+    User = _models().User
+    query = select(User.id, User.username, _full_name(User), User.email).where(condition(User))
     with create_session(scoped=False) as session:
         return [
             Account(*map(str, row)) for row in session.execute(query.order_by(User.username).limit(limit))
         ]
-
-
-def _is_fab(cls: type) -> bool:
-    return any(base.__module__.startswith(_FAB) for base in cls.__mro__)

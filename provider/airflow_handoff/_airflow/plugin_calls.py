@@ -14,6 +14,7 @@ from airflow_handoff._store.keys import Call, XCom
 from airflow_handoff.compat import comms
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.revocations import key_of
+from airflow_handoff.hitl.token import encoded
 
 
 class AttemptsInfo(TypedDict):
@@ -57,6 +58,18 @@ def requester_contacts(ti: Any) -> list[dict[str, str]]:
 def unavailable_users(ti: Any, users: Iterable[Respondent]) -> list[str]:
     """Return the IDs of the users who are deactivated or may not read this Dag's requests."""
     return _list(ti, key_of(users))
+
+
+def email_addresses(ti: Any, users: Iterable[Respondent]) -> dict[str, str]:
+    """Map the IDs of *users* to the email addresses of their FAB accounts."""
+    ids = [user.id for user in users]
+    batches = (ids[start : start + 50] for start in range(0, len(ids), 50))  # The key is part of a URL.
+    return dict(pair for batch in batches for pair in _list(ti, Call.EMAIL_ADDRESSES + encoded(batch)))
+
+
+def role_members(ti: Any, role: str) -> list[dict[str, str]]:
+    """Return the ``id`` and ``name`` of each active user with a FAB role."""
+    return _list(ti, Call.ROLE_MEMBERS + encoded(role))
 
 
 def answers(context: Mapping[str, Any], retries: int | None) -> list[Any]:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from airflow.sdk import Param, timezone
 from pydantic import TypeAdapter, ValidationError
 
-from airflow_handoff._request.assignees import people, references
+from airflow_handoff._request.assignees import checked, people, references
 from airflow_handoff.compat.params import has_default, own_params
 from airflow_handoff.compat.structure import ParamsDict
 from airflow_handoff.exceptions import InvalidQuestion
@@ -85,8 +85,8 @@ def check_literals(
             problems += default_problems(texts(known["defaults"]), options, bool(known.get("multiple")))
     elif "options" in known:
         problems.append(_not_a_list("options", options))
-    # Groups, roles and email addresses are valid assignees if there is a resolver.
-    who = references if not final or (policy and policy.has_resolver) else people
+    # Groups are valid assignees only if there is a resolver.
+    who = references if not final or (policy and policy.has_resolver) else checked
     for name, read in (("assigned_users", who), ("response_timeout", timeout), ("approval_key", key)):
         if known.get(name) is not None:
             problems += errors_from(read, known[name])

@@ -102,10 +102,7 @@ def resolved(found: Iterable[Respondent | Named], resolver: Resolver | None) -> 
 
 def _asked(reference: Named, resolver: Resolver | None) -> tuple[Respondent, ...]:
     if resolver is None:
-        raise InvalidQuestion(
-            f"{reference} is not a user, and Airflow assigns requests by user ID only. Pass resolver= "
-            "to look up groups, roles and email addresses, or list the users."
-        )
+        return _from_accounts(reference)
     try:
         answered = resolver(reference.kind, reference.name)
         single = isinstance(answered, (str, Mapping, Respondent)) or not isinstance(answered, Iterable)
@@ -115,6 +112,48 @@ def _asked(reference: Named, resolver: Resolver | None) -> tuple[Respondent, ...
     if not people_ or any(not person.id for person in people_):
         raise ResolverFailed(reference, "the resolver returned no users.")
     return people_
+
+
+def placeholder(kind: str, name: str) -> Respondent:
+    """Stand in for the built-in resolver while a Dag is parsed.
+
+    :raises InvalidQuestion: If the reference needs a custom resolver.
+    """
+    if kind == "group":
+        raise InvalidQuestion(
+            f"group:{name} is not a user. Pass resolver= to look up groups, or list users, email addresses "
+            "or FAB roles."
+        )
+    return Respondent.of(name if kind == "email" else f"{kind}:{name}")
+
+
+def checked(value: Any) -> tuple[Respondent, ...]:
+    """Validate assignees at parse time, without looking up roles."""
+    return tuple(one if isinstance(one, Respondent) else placeholder(*one) for one in references(value))
+
+
+class RoleNotResolved(InvalidQuestion):
+    """Raised when the members of a role are needed outside a running task."""
+
+
+def _from_accounts(reference: Named) -> tuple[Respondent, ...]:
+    """Resolve a FAB role. Email addresses are matched on each answer, so they need no account yet."""
+    from airflow.sdk import get_current_context
+
+    from airflow_handoff._airflow import plugin_calls
+
+    if reference.kind != "role":
+        return (placeholder(*reference),)
+    try:
+        ti = get_current_context()["ti"]
+    except RuntimeError:
+        raise RoleNotResolved(f"{reference} can be resolved only in a running task.") from None
+    if not (members := plugin_calls.role_members(ti, reference.name)):
+        reason = (
+            "no active user has this role. Roles require the FAB auth manager and the plugin, or resolver=."
+        )
+        raise ResolverFailed(reference, reason)
+    return tuple(map(Respondent.of, members))
 
 
 def resolver_of(written: Any) -> Resolver | None:

@@ -77,6 +77,8 @@ class Written(msgspec.Struct, frozen=True):
             return arguments.errors_from(_rules, self, people_, lambda kind, name: {"id": f"{kind}:{name}"})
         try:
             return _contradictions(_with_all(_rules(self, people_, None), fields), kind, given)
+        except assignees.RoleNotResolved:
+            return []
         except InvalidQuestion as error:
             return [str(error)]
 

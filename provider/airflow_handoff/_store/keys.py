@@ -63,6 +63,8 @@ class Call:
     REASSIGNMENTS = "handoff_handed_over"
     THREADS = "handoff_threads"
     REQUESTER = "handoff_requester"
+    EMAIL_ADDRESSES = "handoff_email_addresses_"
+    ROLE_MEMBERS = "handoff_role_members_"
     ATTEMPTS = "handoff_attempts"
 
 

@@ -6,3 +6,5 @@ VALIDATED = "airflow_handoff.judged"
 AIRFLOW = "airflow_handoff.airflow"
 #: Scope key for a signed link's query string, which is removed from the URL.
 HELD_QUERY = "airflow_handoff.query"
+#: The cookie that holds the page to return to after a login.
+RETURN_COOKIE = "handoff_return"

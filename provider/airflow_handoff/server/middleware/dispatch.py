@@ -62,6 +62,10 @@ class HandoffMiddleware:
             await self.app(self._with_client(scope), receive, send)
         elif "/api/v2/" in path:
             await self._public_api(path, scope, receive, send)
+        elif scope.get("method") == "GET" and path in ("", "/"):
+            from airflow_handoff.server.middleware.login_return import leave_home_page
+
+            await leave_home_page(self.app, scope, receive, send)
         else:
             await self.app(scope, receive, send)
 

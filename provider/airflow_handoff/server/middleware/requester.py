@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from starlette.concurrency import run_in_threadpool
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from airflow_handoff._airflow import accounts, apiserver
@@ -13,5 +14,6 @@ async def record_requester(app: ASGIApp, scope: Scope, receive: Receive, send: S
     if (user := await apiserver.authenticated_user(scope)) is None:
         await app(scope, receive, send)
         return
-    with requesters.recording(accounts.Account.of(user)._asdict()):
+    account = await run_in_threadpool(accounts.Account.of, user)
+    with requesters.recording(account._asdict()):
         await app(scope, receive, send)

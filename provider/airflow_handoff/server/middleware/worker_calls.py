@@ -13,12 +13,14 @@ from typing import Any
 
 import jwt
 
+from airflow_handoff._airflow import accounts
 from airflow_handoff._airflow.plugin_calls import RequesterInfo
 from airflow_handoff._airflow.supervisor import limits
 from airflow_handoff._store import audit_log, notes, records
 from airflow_handoff._store.keys import Call, Event, XCom
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.revocations import people_of
+from airflow_handoff.hitl.token import decoded
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.services import audit, identity, recovery, respondents
 
@@ -49,6 +51,12 @@ _CALLS: dict[str, Callable[[RequestRecord], Any]] = {
 _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
     Call.ANSWERS: lambda record, text: text.isdecimal() and recovery.answers(record, int(text)),
     Call.ONCE_RESULTS: lambda record, text: text.isdecimal() and recovery.once_results(record, int(text)),
+    Call.EMAIL_ADDRESSES: lambda _, text: [
+        [name, one.email] for name, one in accounts.find(decoded(text)).items()
+    ],
+    Call.ROLE_MEMBERS: lambda _, text: [
+        {"id": one.id, "name": one.username} for one in accounts.with_role(decoded(text))
+    ],
     Call.UNAVAILABLE_USERS: lambda record, text: respondents.unavailable(people_of(text), record.dag_id),
 }
 

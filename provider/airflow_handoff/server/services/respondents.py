@@ -37,7 +37,11 @@ def barred(user: SignedUser, dag_id: str) -> str | None:
         return f"All links of {person.name} created before {ended:%Y-%m-%d %H:%M} UTC were revoked."
     try:
         account = accounts.account(person.id, person.name)
-    except accounts.NoAccount:
+    except accounts.NoAccount as error:
+        if not error.certain:
+            return (
+                f"{person.name} has no active account yet. Log in to Airflow once, then open this link again."
+            )
         return (
             f"This link is disabled because {person.name} has no active account. If this is a mistake, "
             "contact your Airflow administrator."

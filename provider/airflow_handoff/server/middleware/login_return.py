@@ -1,0 +1,22 @@
+"""Return to a Handoff page after a login that ignores ``next``, as the Keycloak and AWS auth managers do."""
+
+from __future__ import annotations
+
+from urllib.parse import quote
+
+from starlette.requests import Request
+from starlette.responses import RedirectResponse
+from starlette.types import ASGIApp, Receive, Scope, Send
+
+from airflow_handoff._airflow import apiserver
+from airflow_handoff.server.scope import RETURN_COOKIE
+
+
+async def leave_home_page(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
+    """Redirect a user who has just logged in from Airflow's home page to the page that they asked for."""
+    if (page := Request(scope).cookies.get(RETURN_COOKIE)) and await apiserver.authenticated_user(scope):
+        app = response = RedirectResponse(
+            f"{scope.get('root_path', '')}/handoff/to/{quote(page, safe='')}", 302
+        )
+        response.delete_cookie(RETURN_COOKIE)
+    await app(scope, receive, send)
