@@ -44,6 +44,7 @@ SEVERAL = {"all": list(PINS), "fab": [f"{version}-fab" for version in PINS]}
 for _version in SEVERAL["all"]:
     _name = f"{_version}-fab"
     PINS[_name], PYTHONS[_name], GROUPS[_name] = PINS[_version], PYTHONS[_version], ["fab"]
+GROUPS[f"{NEWEST}-fab"].append("sso")
 
 
 def main() -> int:
