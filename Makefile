@@ -49,7 +49,7 @@ test: environments ## Run linters, type checks, unit tests and one system test (
 	@$(BUDGET) "make test" 500 $(call TOGETHER,3) smoke types unit compat inprocess lint
 
 test-system: environments $(call ready,$(NEWEST)-fab) tools ## Run system, compatibility and SDK tests
-	@$(BUDGET) "make test-system" 2000 $(call TOGETHER,2) system slow fab
+	@$(BUDGET) "make test-system" 2000 $(call TOGETHER,2) system slow fab model
 
 test-full: environments $(FAB) tools ## Run all tests on all versions, databases and executors
 	@$(call TOGETHER,2) full-unit full-system
@@ -90,12 +90,20 @@ slow: $(call ready,$(NEWEST))
 fab: $(call ready,$(NEWEST)-fab) ## Test roles and accounts with the FAB auth manager
 	@.venv-$(NEWEST)-fab/bin/python $(TESTS) tests/unit/fab
 
+model: $(call ready,$(NEWEST)-fab) ## Run the short model-based test and its regression tests
+	@.venv-$(NEWEST)-fab/bin/python $(TESTS) -m "not full" tests/model
+
+chaos: $(call ready,$(NEWEST)) tools ## Kill components at random while requests run (ARGS="--help")
+	@$(BIN)/python -m tests.chaos $(ARGS)
+
 # Run every part even if an earlier one fails.
 full-unit: $(ALL) $(FAB)
 	@failed=0; $(BIN)/python $(TESTS) tests/integration || failed=1; \
 	for version in $(VERSIONS); do \
 		.venv-$$version/bin/python $(TESTS) tests/unit || failed=1; \
 		.venv-$$version/bin/python $(TESTS) tests/inprocess || failed=1; \
+		HANDOFF_MODEL_EXAMPLES=$$([ $$version = $(NEWEST) ] && echo 10 || echo 2) \
+			.venv-$$version-fab/bin/python $(TESTS) tests/model || failed=1; \
 		.venv-$$version-fab/bin/python $(TESTS) tests/unit/fab || failed=1; done; exit $$failed
 
 full-system: $(ALL) $(FAB)
@@ -132,4 +140,4 @@ bench-answers: environments ## Benchmark answers; see docs/reference/benchmarks.
 bench-whole-dags: bench-native-dags # The former name.
 
 .PHONY: help venv environments constraints tools clean test test-system test-full test-language lint types unit \
-	compat inprocess smoke system slow fab full-unit full-system docs release demo features $(BENCHMARKS) bench-answers
+	compat inprocess smoke system slow fab model chaos full-unit full-system docs release demo features $(BENCHMARKS) bench-answers

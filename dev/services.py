@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import functools
 import getpass
 import os
 import pwd
 import shutil
+import signal
 import subprocess
 import tempfile
 import time
@@ -101,7 +103,8 @@ class Postgres:
             }
             options = [part for item in settings.items() for part in ("-c", "=".join(item))]
             log = self.home / "postgres.log"
-            self._server = Component(
+            self._start = functools.partial(
+                Component,
                 "postgres",
                 [str(binaries / "postgres"), "-D", str(data), "-p", str(self.port), *options],
                 env=env,
@@ -109,11 +112,20 @@ class Postgres:
                 cwd=self.home,
                 user=user,
             )
+            self._server = self._start()
             self._wait(binaries)
         except BaseException:
             self.__exit__(None, None, None)
             raise
         return self
+
+    def restart(self) -> None:
+        """Abort all connections and transactions, and start the server again."""
+        assert self._server is not None
+        self._server.process.send_signal(signal.SIGINT)
+        self._server.process.wait(timeout=120)
+        self._server = self._start()
+        self._wait(self._binaries)
 
     def _wait(self, binaries: Path) -> None:
         assert self._server is not None

@@ -9,6 +9,7 @@ have() { command -v "$1" >/dev/null 2>&1; }
 wanted=""
 [ -n "$(ls -d /usr/lib/postgresql/*/bin/initdb 2>/dev/null)" ] || have initdb || wanted="$wanted postgresql"
 have redis-server || wanted="$wanted redis-server"
+have mvn || wanted="$wanted maven"  # Downloads Keycloak, and brings the Java that runs it.
 have chromium || wanted="$wanted chromium"
 have chromedriver || wanted="$wanted chromium-driver"
 [ -n "$wanted" ] || exit 0

@@ -1,4 +1,4 @@
-"""Attempts to get around an approval, with real processes. ``tests/model`` covers many more in one process."""
+"""Attempts to get around an approval, with real processes. ``tests/model`` covers many more."""
 
 from __future__ import annotations
 
@@ -125,7 +125,7 @@ class TestWithFab:
         rejected.wait(pay2="skipped")
         airflow.unpause_all()
         assert quorum.wait() == 2
-        assert airflow.get(f"{quorum.path}/requests/ask")["handoff"]["votes"] == []
+        assert airflow.client().get(f"{quorum.path}/requests/ask").json()["handoff"]["votes"] == []
 
     @pytest.mark.parametrize("name", ["approval", "standard"])
     def test_comment_and_partial_form_are_accepted(self, airflow, name):
@@ -154,7 +154,11 @@ class TestWithFab:
         airflow.start("api-server")
         airflow.wait_healthy()
         assert httpx.get(link, trust_env=False, timeout=60).status_code == 503
-        errors = [one for one in airflow.get("/handoff/v1/health")["findings"] if one["level"] == "error"]
+        errors = [
+            one
+            for one in airflow.client().get("/handoff/v1/health").json()["findings"]
+            if one["level"] == "error"
+        ]
         assert "handoff_ended_links" in str(errors)
 
 
@@ -196,7 +200,7 @@ def test_teams_cannot_reach_each_others_requests(smtp):
             bodies = [{"from": giver, "to": receiver, "until": UNTIL} for giver, receiver in pairs]
             responses = pool.map(lambda body: bob.post("/handoff/v1/delegations", json=body), bodies)
             assert [response.status_code for response in responses] == [200] * 4
-        assert len(airflow.get("/handoff/v1/delegations")["delegations"]) == 4
+        assert len(airflow.client().get("/handoff/v1/delegations").json()["delegations"]) == 4
         emails.clear()
         assert Run(airflow, "link").answer("bob") == 403
         assert {email["To"].addresses[0].username for email in emails} == {"carol", "alice"}
@@ -204,7 +208,7 @@ def test_teams_cannot_reach_each_others_requests(smtp):
         airflow.pause_all(["safety_callback"])
         run = Run(airflow, "callback")
         assert airflow.client("alice").post(f"{run.path}/callbacks/ask", json={"payload": 42}).json()["held"]
-        [queue] = airflow.get("/api/v2/variables", variable_key_pattern="handoff_callback")["variables"]
+        [queue] = airflow.get("variables", variable_key_pattern="handoff_callback")["variables"]
         edit = {"key": queue["key"], "value": "[]"}
         assert bob.patch(f"/api/v2/variables/{queue['key']}", json=edit).status_code == 403
         airflow.unpause_all()

@@ -25,7 +25,7 @@ from flask_appbuilder.const import AUTH_OAUTH as AUTH_TYPE
 
 AUTH_USER_REGISTRATION = True
 AUTH_USER_REGISTRATION_ROLE = "User"
-OAUTH_PROVIDERS = [{{"name": "keycloak", "icon": "fa-key", "token_key": "access_token", "remote_app": {app!r}}}]
+OAUTH_PROVIDERS = [{{"name": "keycloak", "token_key": "access_token", "remote_app": {app!r}}}]
 """
 
 
@@ -66,7 +66,7 @@ class Site(Stack):
     def log_in(self, user, path="/handoff/inbox"):
         """Open a page while logged out, log in, and expect to arrive at that page."""
         browser = self.browser
-        browser.forget()
+        browser._devtools("Network.clearBrowserCookies", {})
         browser.open(self.url + path)
         if not browser.url.startswith(self.provider.url):
             browser.run("document.querySelector('#btn-signin-keycloak').click()")
@@ -76,7 +76,7 @@ class Site(Stack):
             *(USERNAMES[user], self.provider.password),
         )
         browser.until(path, lambda: browser.url == self.url + path)
-        cookies = {one["name"]: one["value"] for one in browser._call("GET", "/cookie")}
+        cookies = {one["name"]: one["value"] for one in browser._call("GET", f"{browser._session}/cookie")}
         self._clients[user] = httpx.Client(base_url=self.url, cookies=cookies, timeout=120, trust_env=False)
 
     def client(self, user="admin"):
@@ -104,11 +104,11 @@ class Site(Stack):
 
     def approve_by_link(self, run_id, user):
         """Approve without a login, and wait until the vote is counted."""
-        self.browser.forget()
+        self.browser._devtools("Network.clearBrowserCookies", {})
         self.browser.open(self.links(run_id)[user])
         self.press_approve()
         path = f"/handoff/v1/dags/{DAG}/runs/{run_id}/requests/ask"
-        self.until("the vote", lambda: (self.get(path)["handoff"] or {}).get("votes"))
+        self.until("the vote", lambda: (self.client().get(path).json()["handoff"] or {}).get("votes"))
 
     def press_approve(self):
         """Approve on the open page."""
