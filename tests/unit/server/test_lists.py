@@ -399,6 +399,7 @@ async def test_case_answers_outlive_their_process_in_the_history(
 async def test_case_quorum_on_one_thing_in_the_history(api: Api, dag_id: str) -> None:
     """Whose vote was on what was there before reads that it was asked again; so do those of a clear."""
     amount = {"amount": FormField(name="amount", schema={"type": "integer"}, has_default=True, value=500)}
+    ask(dag_id, "upstream", state="success")
     ask(dag_id, "pay", form=amount, policy=Rules(required_approvals=2))
     for user, data in (("bob", {}), ("alice", {"amount": 300})):
         assert (await api.approve(dag_id, "pay", user=user, data=data)).status_code == 200

@@ -516,3 +516,18 @@ async def test_outdated_link_points_to_the_current_request(api: Api, dag_id: str
     assert page.status_code == 410
     assert address(dag_id, **({"iteration": 2} if later else {})) in html.unescape(page.text)
     assert "Buy it?" not in page.text
+
+
+@pytest.mark.asyncio
+async def test_correction_can_be_approved_while_it_is_being_counted(
+    api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The page already shows the corrected value, so the answer is not outdated."""
+    from airflow_handoff.server.services import telemetry
+
+    rows.add_task(dag_id, "run", "ask", policy=Rules(required_approvals=2))
+    assert (await api.approve(dag_id, "ask", user="alice", data={"n": 9})).status_code == 200
+    page = await api.call("GET", address(dag_id), cookie=True)
+    monkeypatch.setattr(telemetry, "held", lambda _why: rows.count(dag_id, "run", "ask"))
+    assert (await send(api, address(dag_id), {**form_of(page), "option": "Approve"})).status_code == 303
+    assert answered(dag_id) == ("admin", ["Approve"], {"n": 9})

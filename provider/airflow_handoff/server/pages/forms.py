@@ -58,11 +58,13 @@ def submission(user: Any, sent: Sent, asked: OpenRequest, channel: str) -> Submi
     """
     current, chosen = asked.once_counted(), tuple(sent.getlist("option"))
     refuse_if_closed(current)
+    if current.question.form and not is_current(sent, asked):
+        raise asked_again(current)  # The controls belong to other fields or rows.
     form = Form(current.question.form, submitted_formats(sent), sent)
     values = form.values()
     rejects = chosen == (REJECT,) and current.state is not None and current.state.kind == "approval"
     if form.errors() and not rejects:
-        raise InvalidForm(400, "The form has errors.") if is_current(sent, asked) else asked_again(current)
+        raise InvalidForm(400, "The form has errors.")
     if comment := sent.get("comment", "").replace("\r\n", "\n").strip():
         values[COMMENT] = comment
     expected = {"ti_id": sent.get("ti_id", ""), "digest": sent.get("digest", "")}

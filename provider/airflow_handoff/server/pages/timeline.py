@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
-from airflow_handoff._store import keys
+from airflow_handoff._store import attempts, keys
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.question import COMMENT, REJECT, Vote
 from airflow_handoff.server.errors import ApiError
@@ -145,9 +145,9 @@ def _audit_entries(request: OpenRequest, user: Any) -> tuple[list[AuditEntry], s
     except ApiError:
         return [], None
     # Entries of a deleted run with the same ID are not part of this request.
-    own = {entry.when for entry in recovery.entries_of(record, keys.Event.ANSWER)} if found.entries else set()
+    since = attempts.run_created_at(record.dag_id, record.run_id)
     return [
-        one for one in found.entries if one.map_index == record.map_index and one.when in own
+        one for one in found.entries if one.map_index == record.map_index and one.when >= since
     ], found.withheld
 
 

@@ -145,6 +145,12 @@ class AnswerService:
     ) -> tuple[OpenRequest, Decision | None]:
         """Validate the answer and wait until Airflow can safely accept it."""
         read, give_up, counted, held = request, 0.0, None, False
+        # The user may already have seen a correction that is being counted. Validation checks the digest.
+        is_ahead = (
+            request.digest != given.expected.get("digest") == request.once_counted().digest
+            if request.state
+            else False
+        )
         while True:
             if (votes := len(request.state.votes) if request.state else 0) != counted:
                 # Other votes are being counted, one after the other.
@@ -164,7 +170,7 @@ class AnswerService:
                 telemetry.held(why)
             held = True
             await asyncio.sleep(wait)
-            request = await _read(place, read)
+            request = await _read(place, None if is_ahead and given.expected.get("ti_id") else read)
 
     async def _validate(
         self, request: OpenRequest, given: Submission
