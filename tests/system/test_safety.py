@@ -77,7 +77,8 @@ class TestWithFab:
     """One Airflow with FAB accounts."""
 
     @pytest.fixture(scope="class")
-    def airflow(self, smtp, tmp_path_factory):
+    @classmethod
+    def airflow(cls, smtp, tmp_path_factory):
         """The deployment, with a copy of the Dag file."""
         shutil.copy(DAG_FILE, folder := tmp_path_factory.mktemp("dags"))
         env = smtp[0] | {

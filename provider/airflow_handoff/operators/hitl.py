@@ -102,8 +102,8 @@ class HITLOperator(BaseOperator):
     :param notifiers: One or more notifiers, called before the request opens. Their errors are logged and do
         not fail the task, and their run time does not count toward ``execution_timeout``.
     :param assigned_users: One or more users who may answer, each a username, a user ID or ``{"id": ...,
-        "name": ...}``. With a ``resolver``, ``"group:..."``, ``"role:..."`` and ``"email:..."`` are also
-        accepted. (templated)
+        "name": ...}``. Email addresses and FAB roles (``"role:..."``) are also accepted, and with a
+        ``resolver``, ``"group:..."``. (templated)
     :param response_timeout: How long to wait after the request opens. ``None`` waits indefinitely.
         (templated)
     :param approval_key: A stable name for the approve endpoint, unique in the Dag. Defaults to the task ID.
