@@ -145,11 +145,12 @@ def bundle(folder, name="b", body="", dag_id="d"):
 
 def test_case_bundle_rejected_and_edited(configure, tmp_path):
     """The file and the reason."""
-    executable(tmp_path / "root" / "a", "sales").chmod(0o644)
+    invalid = executable(tmp_path / "root" / "a", "sales")
+    invalid.write_bytes(invalid.read_bytes()[:-9] + b"?AFBNDL01")
     edited = executable(tmp_path / "root" / "b", "mail")
     edited.write_bytes(edited.read_bytes().replace(b"- two", b"- twa"))
     configure({"mine": entry(EXECUTABLE, executables_root=str(tmp_path / "root"))})
-    assert "chmod +x" in found("bundle-rejected", probing=False).said
+    assert "reserved" in found("bundle-rejected", probing=False).said
     one = found("bundle-edited", probing=False)
     assert one.subject == str(edited)
     assert "the manifest was changed after packing" in one.said

@@ -60,6 +60,11 @@ def pack(binary: Path, manifest: Path, source: Path | None, output: Path, force:
         raise rejected(output, "is also an input file and would be overwritten; specify a different output")
     if output.exists() and not force:
         raise rejected(output, "already exists; use --force to overwrite it")
+    if metadata.defines_dags and output.suffix:
+        text = (
+            f"Airflow ignores native Dag files with an extension; remove {output.suffix!r} before deploying"
+        )
+        click.echo(f"Warning: {output}: {text}", err=True)
     content = b""
     if source is not None:
         content = source.read_bytes()

@@ -93,6 +93,8 @@ class Catalogue:
         :raises DuplicateBundle: If there is more than one.
         """
         found = [path for path, entry in self.entries.items() if dag_id in entry["metadata"].get("dags", ())]
+        if len(found) > 1 and self.kind == "executable":  # Removing the execute bit disables an old copy.
+            found = [path for path in found if os.access(path, os.X_OK)] or found
         if len(found) == 1:
             return _bundle(found[0], self.entries[found[0]])
         place = ":".join(map(str, self.roots))

@@ -78,7 +78,7 @@ def assemble(jars: Iterable[Bundle], main_class: str = "", roots: Sequence[Path]
     :param roots: The directories to name in errors.
     :raises BundleError: If the main class is missing or ambiguous, or the JARs declare different schemas.
     """
-    found = sorted(jars, key=lambda jar: jar.path)
+    found = sorted(jars, key=lambda jar: jar.path.as_posix())  # The same order as in Airflow.
     place = ":".join(map(str, roots)) or (str(found[0].path.parent) if found else "jars_root")
     if not found:
         raise BundleError(place, "no jar was found")

@@ -11,12 +11,22 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
+from pydantic import (
+    BaseModel,
+    ConfigDict,
+    Field,
+    ValidationError,
+    ValidationInfo,
+    field_validator,
+    model_validator,
+)
 
 from airflow_handoff.exceptions import BundleError
 
 #: The manifest format version to write. Any manifest with the same major version can be read.
 METADATA_VERSION = "1.0"
+#: The first supervisor schema in which a program can define native Dags.
+NATIVE_DAG_SCHEMA = "2026-10-30"
 #: The maximum manifest size in bytes, enough for about 30,000 tasks.
 MAX_MANIFEST = 1024 * 1024
 
@@ -58,7 +68,11 @@ class Sdk(_Model):
 
     @field_validator("*", mode="before")
     @classmethod
-    def _text(cls, value: Any) -> Any:
+    def _text(cls, value: Any, info: ValidationInfo) -> Any:
+        if (
+            info.field_name == "version" and value is not None
+        ):  # Only displayed, and Airflow accepts any type.
+            return str(value)
         if isinstance(value, (datetime.date, int, float)) and not isinstance(value, bool):
             raise ValueError(f"expected a string in quotes, got {value}")
         return value
@@ -101,6 +115,7 @@ class BundleMetadata(_Model):
     :param entrypoint_path: The file in ``sources`` to show for a Dag. SDKs set it for native Dags.
     :param sources: The location of each embedded file, for the code view in Airflow 3.4.
     :param main_class: The main class of a JAR.
+    :param approvals: Whether a native Dag has approvals for Handoff's Python operator to run.
     """
 
     airflow_bundle_metadata_version: str = METADATA_VERSION
@@ -111,6 +126,7 @@ class BundleMetadata(_Model):
     main_class: str | None = None
     entrypoint_path: str | None = None
     sources: tuple[dict[str, Any], ...] = ()
+    approvals: bool = False
 
     @field_validator("airflow_bundle_metadata_version", mode="before")
     @classmethod
@@ -166,7 +182,8 @@ def parse_metadata(data: Any, *, needs_dags: bool = True) -> BundleMetadata:
     except ValidationError as error:
         faults = (f"{'.'.join(map(str, item['loc']))}: {item['msg']}" for item in error.errors()[:3])
         raise InvalidBundle(f"the manifest is not valid: {'; '.join(faults)}") from error
-    if needs_dags and not metadata.dags:
+    # Newer programs can define all their Dags at run time.
+    if needs_dags and not metadata.dags and (metadata.schema_version or "") < NATIVE_DAG_SCHEMA:
         raise InvalidBundle("the manifest declares no Dags")
     if needs_dags and not metadata.schema_version:
         raise InvalidBundle("the manifest has no sdk.supervisor_schema_version")

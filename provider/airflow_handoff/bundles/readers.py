@@ -38,8 +38,21 @@ _CHUNK = 1024 * 1024
 
 
 def read_executable(path: Path) -> Bundle | None:
-    """Read an AFBNDL01 file and check that it is executable."""
+    """Read an AFBNDL01 file and verify its digests."""
     return _open(path, _executable)
+
+
+def make_executable(path: Path) -> None:
+    """
+    Add the execute permission if it is missing, because object stores do not preserve it.
+
+    :raises BundleError: If the mode cannot be changed.
+    """
+    try:
+        if not os.access(path, os.X_OK):
+            path.chmod(path.stat().st_mode | stat.S_IXUSR)
+    except OSError as error:
+        raise rejected(path, f"the file is not executable ({error.strerror}): run chmod +x") from error
 
 
 def read_node_bundle(path: Path) -> Bundle | None:
@@ -88,8 +101,6 @@ def _executable(stream: BinaryIO, path: Path) -> Bundle | None:
     footer = read_footer(stream, found.st_size)
     if footer is None:
         return None
-    if not os.access(path, os.X_OK):
-        raise InvalidBundle(f"the file is not executable (mode {stat.filemode(found.st_mode)}): run chmod +x")
     metadata, digests = read_verified(stream, footer)
     return VerifiedBundle(path, "executable", metadata, digests)
 

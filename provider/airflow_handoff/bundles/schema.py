@@ -22,7 +22,7 @@ from airflow_handoff.bundles.metadata import (
 from airflow_handoff.suggestions import closest, did_you_mean
 from airflow_handoff.textfile import read_written, yaml_fault
 
-_NAMES = ("airflow_bundle_metadata_version", "sdk", "source", "dags", "entrypoint_path")
+_NAMES = ("airflow_bundle_metadata_version", "sdk", "source", "dags", "entrypoint_path", "approvals")
 _DAG_NAMES = ("tasks", "task_options")
 _KINDS = {"array": "a list", "object": "a mapping", "string": "a string"}
 _OPTION_NAMES = tuple(TaskOptions.model_fields)

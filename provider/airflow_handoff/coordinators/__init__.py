@@ -38,10 +38,11 @@ def __getattr__(name: str) -> Any:
     from airflow_handoff._airflow.supervisor import native
     from airflow_handoff.compat.versions import HAS_WHOLE_DAGS
 
-    parses_dags = HAS_WHOLE_DAGS and name == "ExecutableCoordinator"
+    parses_dags = HAS_WHOLE_DAGS and name in native.PARSERS
     if parses_dags and native.needs_parser_fallback():
         native.install_parser_fallback()
-    return getattr(importlib.import_module(f"{__name__}.{'parsing' if parses_dags else 'base'}"), name)
+    module = "airflow_handoff._native.coordinators" if parses_dags else f"{__name__}.base"
+    return getattr(importlib.import_module(module), name)
 
 
 def __dir__() -> list[str]:

@@ -118,8 +118,14 @@ def _serve(
 def _begin(
     run: Run, supervisor: TaskSupervisor, task: Mapping[str, Any], settings: RunSettings
 ) -> dict[str, Any]:
-    """Start the task and return its startup details, or fail it if the program would lose its arguments."""
+    """Start the task and return its startup details, or fail it if the program would get wrong input."""
     details = supervisor.begin()
+    try:
+        supervisor.clear_xcoms(details)
+    except Exception as error:
+        run.stop(f"Cannot clear the XComs of the previous attempt: {error}")
+        run.end()
+        return details
     if settings.ignores_arguments or supervisor.is_gone or not _has_mapped_arguments(supervisor, task):
         return details
     if supervisor.supports_arguments:

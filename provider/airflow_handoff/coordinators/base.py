@@ -196,6 +196,9 @@ class SubprocessCoordinator(Language, Coordinator):
         :param kwargs: Additional arguments that Airflow passed to :meth:`execute_task`.
         :raises HandoffError: If no program is found. The message is written to the task log.
         """
+        if "native_dag" in kwargs:
+            path, root = kwargs["native_dag"]
+            return self._launch_dag_file(path, root, what)
         return self.find(what.dag_id, what.task_id, kwargs.get("roots", ()))
 
     def prepare(self, what: Any, **kwargs: Any) -> Prepared:
@@ -222,6 +225,8 @@ class SubprocessCoordinator(Language, Coordinator):
 
             bundle = held.enter_context(opened(info, None if native else self.dag_bundle_name))
             kwargs["roots"] = (bundle.path / dag_file if native else bundle.path,)
+            if native:
+                kwargs["native_dag"] = bundle.path / dag_file, bundle.path
             notes.append((_INFO, f"Searching for programs in {bundle.words}"))
         arguments = kwargs.pop("arguments", ())
         launch = self.launch(what, **kwargs)

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.coordinators.launch import CoordinatorMisconfigured, Launch
+from airflow_handoff.exceptions import BundleError
 from airflow_handoff.sdk_path import python_sdk_path
 from airflow_handoff.wire.limits import OLDEST_SCHEMA_VERSION, SCHEMA_VERSION
 
@@ -107,6 +108,19 @@ class Language:
         timeout = bundle.metadata.execution_timeout(dag_id, task_id)
         return replace(self.launch_of(bundle), execution_timeout=timeout, notes=notes)
 
+    def _read_dag_file(self, path: Path) -> Bundle:
+        catalogue = self.index([path]).scan()  # The cache avoids hashing the file for every task.
+        for bundle in catalogue.bundles():
+            return bundle
+        reasons = [item.reason for item in (*catalogue.rejected, *catalogue.unreadable)]
+        raise BundleError(str(path), "; ".join(reasons) or f"not a bundle for {type(self).__name__}")
+
+    def _launch_dag_file(self, path: Path, root: Path, what: Any = None) -> Launch:
+        """Launch the file that defines a native Dag. Its manifest does not list Dags generated later."""
+        bundle = self._read_dag_file(path)
+        timeout = bundle.metadata.execution_timeout(what.dag_id, what.task_id) if what else None
+        return replace(self.launch_of(bundle), execution_timeout=timeout)
+
     def launch_of(self, bundle: Bundle) -> Launch:
         """Return the launch details for a bundle, independent of any task."""
         named = bundle.metadata.sdk
@@ -156,6 +170,11 @@ class Executables(Language):
 
     def launch_of(self, bundle: Bundle) -> Launch:
         """Return the launch details, adding Handoff's SDK to the path of a Python program."""
+        from airflow_handoff.bundles.metadata import VerifiedBundle
+        from airflow_handoff.bundles.readers import make_executable
+
+        if isinstance(bundle, VerifiedBundle):
+            make_executable(bundle.path)
         launch = super().launch_of(bundle)
         if bundle.metadata.sdk.language != "python":
             return launch
@@ -316,6 +335,14 @@ class PythonPrograms(Language):
             )
         else:
             launch = super().find(dag_id, task_id, roots)
+        return self._with_sdk(launch)
+
+    def _launch_dag_file(self, path: Path, root: Path, what: Any = None) -> Launch:
+        if self.module:
+            return self.find(what.dag_id, what.task_id)
+        return self._with_sdk(super()._launch_dag_file(path, root, what))
+
+    def _with_sdk(self, launch: Launch) -> Launch:
         path = os.pathsep.join(filter(None, (str(python_sdk_path()), self._more_path)))
         return replace(launch, environment={**launch.environment, "PYTHONPATH": path})
 

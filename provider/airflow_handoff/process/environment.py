@@ -19,6 +19,8 @@ ALWAYS_PASSED = (
     *("HTTP_PROXY", "HTTPS_PROXY", "FTP_PROXY", "ALL_PROXY", "NO_PROXY"),
     *("TRACEPARENT", "TRACESTATE", "BAGGAGE", "traceparent", "tracestate", "baggage"),
     "OTEL_*",
+    *("SSL_CERT_FILE", "SSL_CERT_DIR", "NODE_EXTRA_CA_CERTS", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH"),
+    *("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE", "AWS_CA_BUNDLE"),
 )
 #: These can contain API keys, so they are passed only if listed in ``pass_env``.
 _KEYS = "OTEL_*_HEADERS"

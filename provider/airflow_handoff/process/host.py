@@ -33,6 +33,7 @@ DRAIN_LIMIT = 30.0
 LONGEST_WAIT = 60.0
 #: The number of bytes of startup output to include in a :class:`LaunchError`.
 STARTUP_OUTPUT_LIMIT = 2000
+_NO_SDK = "check that the program uses an Airflow language SDK (run plain commands with BashOperator)"
 
 
 class Phase(enum.Enum):
@@ -436,7 +437,10 @@ class Host:
             self._receiver.connected()
         elif time.monotonic() >= self._startup_limit and self.failure is None:
             reason, fix = self._slow
-            self._fail(reason + self.listeners.half, fix)
+            self._fail(
+                reason + self.listeners.half,
+                fix if self.listeners.half else f"{_NO_SDK}{fix and ', or '}{fix}",
+            )
             self.stop(LEFTOVER_GRACE)
 
     def _fail(self, reason: str, fix: str = "") -> None:
@@ -454,7 +458,10 @@ class Host:
             return
         if self.phase is Phase.BOOTING and code is not None:
             how = f"with exit code {code}" if code >= 0 else f"by signal {-code}"
-            self._fail(f"the runtime ended {how} before it connected{self.listeners.half}")
+            self._fail(
+                f"the runtime ended {how} before it connected{self.listeners.half}",
+                _NO_SDK if code == 0 else "",
+            )
         self.exit_code = code
         self.exited_at = self._quiet_since = time.monotonic()
         self.phase = Phase.DRAINING

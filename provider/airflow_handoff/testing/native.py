@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow.inprocess import DagFileUnreadable
 from airflow_handoff._airflow.supervisor.native import is_native
+from airflow_handoff._native.approvals import approval_operator
 from airflow_handoff.coordinators.base import ExecutableCoordinator
 from airflow_handoff.coordinators.launch import Launch
 from airflow_handoff.operators.runtime import RuntimeFunctionOperator, function_decorator
@@ -71,20 +72,22 @@ def native_dags(path: Path) -> dict[str, DAG]:
         raise DagFileUnreadable(f"Cannot read Dags from the program {path}: {error}") from error
     if result.get("import_errors"):
         raise DagFileUnreadable("\n".join(result["import_errors"].values()))
-    found = [_dag(each["data"]["dag"], program) for each in result["serialized_dags"]]
+    found = [
+        _dag(each["data"]["dag"], program, each.get("approvals") or {}) for each in result["serialized_dags"]
+    ]
     if not found:
         raise DagFileUnreadable(f"{path} defines no Dag. Pass the Dag file that declares its tasks.")
     return {dag.dag_id: dag for dag in found}
 
 
-def _dag(serialized: Mapping[str, Any], program: _Program) -> DAG:
+def _dag(serialized: Mapping[str, Any], program: _Program, approvals: Mapping[str, Any]) -> DAG:
     from airflow.sdk import DAG
 
     made: dict[str, Any] = {}
     params = {name: param["default"] for name, param in serialized["params"]}
     with DAG(serialized["dag_id"], schedule=None, params=params) as dag:
         for each in serialized["tasks"]:
-            made[each["__var"]["task_id"]] = _task(each["__var"], program, made)
+            made[each["__var"]["task_id"]] = _task(each["__var"], program, made, approvals)
     for each in serialized["tasks"]:
         for downstream in each["__var"]["downstream_task_ids"]:
             made[each["__var"]["task_id"]] >> made[downstream]
@@ -92,7 +95,9 @@ def _dag(serialized: Mapping[str, Any], program: _Program) -> DAG:
     return made_dag
 
 
-def _task(serialized: Mapping[str, Any], program: _Program, made: Mapping[str, Any]) -> Any:
+def _task(
+    serialized: Mapping[str, Any], program: _Program, made: Mapping[str, Any], approvals: Mapping[str, Any]
+) -> Any:
     given = {
         binding["name"]: made[binding["task_id"]] if binding["kind"] == "xcom" else binding["value"]
         for binding in serialized.get("_arg_bindings", ())
@@ -103,6 +108,8 @@ def _task(serialized: Mapping[str, Any], program: _Program, made: Mapping[str, A
         if name in options:
             value = options[name]
             settings[name] = timedelta(seconds=value["__var"] if isinstance(value, dict) else value)
+    if (task_id := serialized["task_id"]) in approvals:
+        return approval_operator(approvals[task_id], task_id=task_id, **settings).output
     expanded = serialized["op_kwargs_expand_input"]["value"]["__var"] if serialized.get("_is_mapped") else {}
 
     def stand_in() -> None: ...

@@ -384,10 +384,10 @@ def test_list_says_what_would_run(tmp_path):
     out = run("list", tmp_path / "root", code=1)
     assert "CONFLICT" in out
     assert "mail (one, two)" in out
-    (tmp_path / "root" / "b").chmod(0o644)
+    (tmp_path / "root" / "b").write_bytes(b"?" + (tmp_path / "root" / "b").read_bytes()[1:])
     rows = json.loads(run("list", tmp_path / "root", "--json", code=1))
     assert [row["dag_id"] for row in rows["dags"]] == ["sales"]
-    assert "chmod +x" in rows["rejected"][0]
+    assert "SHA-256" in rows["rejected"][0]
     assert "does not exist" in run("list", tmp_path / "none", code=2)
     (tmp_path / "empty").mkdir()
     assert "No bundles" in run("list", tmp_path / "empty")

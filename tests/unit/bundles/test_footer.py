@@ -109,12 +109,11 @@ def test_case_bundle_rejected_names_the_file_and_the_reason(
     assert caught.value.path == str(path)
 
 
-def test_case_bundle_rejected_without_the_execute_bit(tmp_path: Path) -> None:
-    """A bundle that cannot be started is named before anybody tries."""
+def test_bundle_without_execute_bit_is_readable(tmp_path: Path) -> None:
+    """Object stores do not preserve the file mode."""
     path = executable(tmp_path / "b", "d")
     path.chmod(0o644)
-    with pytest.raises(BundleError, match=r"chmod \+x"):
-        read_executable(path)
+    assert list(read_executable(path).metadata.dags) == ["d"]
 
 
 @pytest.mark.parametrize("region", [b"int main", b"language: c", b"# manifest-sha256: "])

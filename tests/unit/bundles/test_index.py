@@ -102,7 +102,7 @@ def test_case_bundle_rejected_is_named_when_the_dag_is_not_found(
     root: Path, index: Callable[[], tuple]
 ) -> None:
     """The error carries every bundle that was passed over, with its reason, also when it is remembered."""
-    (root / "a").chmod(0o644)
+    (root / "a").write_bytes(b"?" + (root / "a").read_bytes()[1:])
     data = (root / "deep" / "b").read_bytes()
     (root / "deep" / "b").write_bytes(b"?" + data[1:])
     settle(root)
@@ -110,9 +110,15 @@ def test_case_bundle_rejected_is_named_when_the_dag_is_not_found(
         with pytest.raises(BundleNotFound) as caught:
             index()[0].find("dag_a")
         text = str(caught.value)
-        assert f"{root / 'a'}: the file is not executable" in text
+        assert f"{root / 'a'}: the binary" in text
         assert f"{root / 'deep' / 'b'}: the binary was changed after packing" in text
     assert len(index()[0].scan().rejected) == 2
+
+
+def test_executable_copy_takes_precedence(root: Path, index: Callable[[], tuple]) -> None:
+    """An old copy without the execute bit is not a conflict."""
+    executable(root / "0-old", "dag_a").chmod(0o644)
+    assert index()[0].find("dag_a").path == root / "a"
 
 
 def test_the_reason_for_an_empty_or_missing_root_is_said(tmp_path: Path) -> None:

@@ -31,6 +31,7 @@ class FakeApi:
     max_tries: int = 0
     calls: list[tuple[str, str, Any]] = field(default_factory=list)
     xcoms: dict[str, Any] = field(default_factory=dict)
+    stale_xcoms: list[str] = field(default_factory=list)
     variables: dict[str, str] = field(default_factory=dict)
     connections: dict[str, dict[str, Any]] = field(default_factory=dict)
     next_method: str | None = None
@@ -82,7 +83,7 @@ class FakeApi:
             )
         if path.endswith("/handoff_execution_timeout") and self.limit is not None:
             return httpx.Response(200, json={"key": "handoff_execution_timeout", "value": self.limit})
-        if path.startswith("/xcoms/"):
+        if path.startswith("/xcoms/") and request.method != "DELETE":
             if request.method == "POST":
                 self.xcoms[path.split("/")[-1]] = body
                 return httpx.Response(201, json={})
@@ -111,7 +112,7 @@ class FakeApi:
         return {
             **later, "dag_run": run, "task_reschedule_count": 0, "max_tries": self.max_tries, "variables": [],
             "connections": [], "next_method": self.next_method, "next_kwargs": self.next_kwargs,
-            "xcom_keys_to_clear": [], "should_retry": self.should_retry,
+            "xcom_keys_to_clear": self.stale_xcoms, "should_retry": self.should_retry,
         }  # fmt: skip
 
 
@@ -153,6 +154,7 @@ class Stage:
 
     runtime = RUNTIME
     map_index = -1
+    dag_file = "dag.py"
 
     def impatient(self, seconds: float = 0.5) -> None:
         """Let heartbeats be due soon."""
@@ -202,7 +204,7 @@ class Stage:
         log_path = self.folder / f"{uuid.uuid4().hex}.log"
         client = Client(base_url="http://api.invalid", token="", transport=httpx.MockTransport(self.api))
         code = supervisor.supervise_task(
-            ti=ti, bundle_info=BundleInfo(name="b", version=None), dag_rel_path="dag.py", token="",
+            ti=ti, bundle_info=BundleInfo(name="b", version=None), dag_rel_path=self.dag_file, token="",
             client=client, log_path=str(log_path), **start,
         )  # fmt: skip
         return Result(self.api, code, log_path)

@@ -29,6 +29,13 @@ __all__ = [
 _BRIDGED_SCHEMA = "2026-06-16"
 #: The first supervisor schema with arguments. SDKs that support it can bind them.
 SCHEMA_WITH_ARGUMENTS = "2026-10-30"
+#: The other options that Airflow's coordinators pass to programs, with their fallbacks.
+_SDK_SETTINGS = (
+    ("api", "base_url", "/"),
+    ("operators", "default_deferrable", False),
+    ("triggerer", "queues_enabled", False),
+    ("state_store", "default_retention_days", None),
+)
 
 
 class NoCoordinators(EnvironmentUnfit):
@@ -101,7 +108,7 @@ def _conf() -> Any:
 
 def logging_environment(settings: Iterable[str] = ()) -> dict[str, str]:
     """
-    Return Airflow's logging settings as environment variables for a runtime.
+    Return Airflow's logging settings, and others that SDKs read, as environment variables.
 
     :param settings: Additional ``[logging]`` options to include if they are set.
     """
@@ -114,7 +121,12 @@ def logging_environment(settings: Iterable[str] = ()) -> dict[str, str]:
         found = conf.get("logging", name, fallback=None)
         if found is not None:
             values[name] = found
-    return {f"AIRFLOW__LOGGING__{name.upper()}": str(value) for name, value in values.items()}
+    variables = {f"AIRFLOW__LOGGING__{name.upper()}": str(value) for name, value in values.items()}
+    for section, name, default in _SDK_SETTINGS:
+        read = conf.getboolean if isinstance(default, bool) else conf.get
+        if (value := read(section, name, fallback=default)) is not None:
+            variables[f"AIRFLOW__{section}__{name}".upper()] = str(value)
+    return variables
 
 
 def host_environment() -> Mapping[str, str]:

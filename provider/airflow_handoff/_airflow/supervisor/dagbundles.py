@@ -58,12 +58,14 @@ def opened(info: Any, name: str | None = None) -> Iterator[OpenedBundle]:
         raise DagBundleUnavailable(
             "This task has no Dag bundle to search for programs. Configure a directory for the coordinator."
         )
+    data = getattr(info, "version_data", None)
     if wanted_version is None:
         # Pin the version, because the tracking directory can change while a program is running.
         with _locked(wanted, None) as newest:
             found = newest.get_current_version()
             wanted_version = getattr(found, "version", found)  # This is a string before Airflow 3.3.
-    with _locked(wanted, wanted_version) as bundle:
+            data = getattr(found, "data", None)
+    with _locked(wanted, wanted_version, data) as bundle:
         content = Path(bundle.path)
         if not content.exists():
             raise DagBundleUnavailable(f"the Dag bundle {wanted!r} has no content at {content}")
@@ -71,7 +73,7 @@ def opened(info: Any, name: str | None = None) -> Iterator[OpenedBundle]:
 
 
 @contextlib.contextmanager
-def _locked(name: str, version: str | None) -> Iterator[Any]:
+def _locked(name: str, version: str | None, data: Any = None) -> Iterator[Any]:
     """Initialize a bundle version, or the latest content, and lock it against cleanup."""
     from airflow.dag_processing.bundles.base import BundleVersionLock
     from airflow.dag_processing.bundles.manager import DagBundlesManager
@@ -79,7 +81,7 @@ def _locked(name: str, version: str | None) -> Iterator[Any]:
     manage: Any = DagBundlesManager
     hold: Any = BundleVersionLock
     try:
-        bundle = manage().get_bundle(name=name, version=version)
+        bundle = manage().get_bundle(name=name, version=version, **({"version_data": data} if data else {}))
         lock = hold(bundle_name=name, bundle_version=version)
     except ValueError as error:
         reason = f"the Dag bundle {name!r} is not configured on this worker: {error}"

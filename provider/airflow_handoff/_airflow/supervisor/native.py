@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 import functools
-from pathlib import PurePath
+from collections.abc import Mapping, Sequence
+from pathlib import Path, PurePath
 from typing import Any
 
 from airflow_handoff._airflow.supervisor.config import configured
 from airflow_handoff.compat.versions import HAS_WHOLE_DAGS
 
-_AIRFLOW_EXECUTABLE = "airflow.sdk.coordinators.executable.ExecutableCoordinator"
-_HANDOFF_EXECUTABLE = "airflow_handoff.coordinators.ExecutableCoordinator"
+#: The class paths of Airflow's coordinators that parse native Dags, by class name.
+PARSERS = {
+    f"{name}Coordinator": f"airflow.sdk.coordinators.{name.lower()}.{name}Coordinator"
+    for name in ("Executable", "Node", "Java")
+}
 
 
 def is_native(dag_file: Any) -> bool:
-    """Return whether a Dag file is an executable that also runs the Dag's tasks."""
-    return bool(dag_file) and PurePath(dag_file).suffix == ""
+    """Return whether a Dag file is a program that also runs the Dag's tasks."""
+    return bool(dag_file) and PurePath(dag_file).suffix in ("", ".mjs", ".jar")
 
 
 def unmapped_bundles() -> dict[str, str | None]:
@@ -25,21 +29,27 @@ def unmapped_bundles() -> dict[str, str | None]:
     from airflow.sdk.execution_time.coordinator import CoordinatorManager
 
     manager = CoordinatorManager.from_config()
-    if len(manager.get_coordinator_keys_for_class(_AIRFLOW_EXECUTABLE)) < 2:
-        return {}
+    ambiguous = [path for path in PARSERS.values() if len(manager.get_coordinator_keys_for_class(path)) > 1]
     mapped = configured("sdk", "dag_bundle_to_coordinator")
     names = [bundle["name"] for bundle in configured("dag_processor", "dag_bundle_config_list")]
-    return {name: _fallback(manager, _AIRFLOW_EXECUTABLE, name) for name in names if name not in mapped}
+    return {
+        name: _fallback(manager, ambiguous[0], name) for name in names if ambiguous and name not in mapped
+    }
 
 
 def _fallback(manager: Any, classpath: str, bundle_name: str) -> str | None:
-    """Return the first Handoff coordinator of a class that searches the Dag bundle for programs."""
-    keys = manager.get_coordinator_keys_for_class(classpath)
-    for key in manager.get_coordinator_keys_for_class(_HANDOFF_EXECUTABLE):
-        found = manager.get_coordinator(key) if key in keys else None
-        if found and not found.roots and found.dag_bundle_name in (None, bundle_name):
+    """Return the first Handoff coordinator of a class, preferring one that searches the Dag bundle."""
+    name = classpath.rpartition(".")[2]
+    keys = (
+        manager.get_coordinator_keys_for_class(f"airflow_handoff.coordinators.{name}")
+        if name in PARSERS
+        else []
+    )
+    for key in keys:
+        found = manager.get_coordinator(key)
+        if not found.roots and found.dag_bundle_name in (None, bundle_name):
             return str(key)
-    return None
+    return next(iter(keys), None)
 
 
 def needs_parser_fallback() -> bool:
@@ -57,7 +67,7 @@ def install_parser_fallback() -> None:
     """
     Choose a coordinator to parse native Dags if ``[sdk] dag_bundle_to_coordinator`` does not.
 
-    With several executable coordinators, Airflow would report every program in the Dag bundle as an import
+    With several coordinators of a class, Airflow would report every program in the Dag bundle as an import
     error. Existing configurations rely on this fallback, and Airflow has no extension point for it.
     """
     from airflow.sdk.execution_time.coordinator import CoordinatorManager, InvalidCoordinatorError
@@ -83,3 +93,28 @@ def queue_of(coordinator: Any) -> str:
     manager = get_coordinator_manager()
     made = [key for key, each in manager._created_coordinators.items() if each is coordinator]
     return next((queue for queue, key in manager._queue_to_coordinator.items() if key in made), "")
+
+
+def java_command(options: Any, roots: Sequence[Path], jar: Path | None) -> tuple[list[str], str | None]:
+    """Return the command and schema that Airflow would use for a native Dag's JAR, or for a stub task."""
+    from airflow.sdk.coordinators.java import JavaCoordinator
+
+    # Airflow's coordinator is not thread-safe, so each call gets a new one.
+    coordinator = JavaCoordinator(
+        java_executable=options.java_executable,
+        jvm_args=list(options.jvm_args),
+        main_class=options.main_class,
+    )
+    unused: Any = None
+    with coordinator._set_scan_roots(roots):
+        if jar is None:
+            return coordinator._build_execute_task_command(what=unused)
+        return coordinator._build_dag_file_command(what=unused, path=jar)
+
+
+def run_python_task(task: Mapping[str, Any]) -> tuple[int, str]:
+    """Run a task with Airflow's Python coordinator, and return its exit code and final state."""
+    from airflow.sdk.execution_time.coordinator import _build_python_coordinator
+
+    result = _build_python_coordinator().execute_task(**task)
+    return result.exit_code, result.final_state

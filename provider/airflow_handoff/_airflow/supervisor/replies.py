@@ -6,6 +6,8 @@ import json
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
+from airflow_handoff._airflow.supervisor.assets import normalize_outlets
+
 #: Writes one record to the task log: level number, text, fields.
 Emit = Callable[[int, str, Mapping[str, Any]], None]
 
@@ -40,7 +42,9 @@ def failure(message: str, status_code: int | None, detail: Any = None) -> Reply:
 
 
 def completed(body: dict[str, Any]) -> dict[str, Any]:
-    """Replace null fields that the API server does not accept."""
+    """Replace null fields that the API server does not accept, and normalize asset URIs."""
+    if body.get("type") == "SucceedTask":
+        normalize_outlets(body)
     if body.get("type") != "CreateHITLDetailPayload":
         return body
     return {**body, "params": body.get("params") or {}, "assigned_users": body.get("assigned_users") or []}

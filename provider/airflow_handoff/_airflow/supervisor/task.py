@@ -152,6 +152,13 @@ class TaskSupervisor(ActivitySubprocess):
             self.emit(30, text, {})
         return body
 
+    def clear_xcoms(self, details: Mapping[str, Any]) -> None:
+        """Delete the XComs of earlier attempts, which Airflow's SDKs expect the supervisor to do."""
+        ti, context = self._task["what"], details.get("ti_context") or {}
+        for key in context.get("xcom_keys_to_clear") or ():
+            self.client.xcoms.delete(ti.dag_id, ti.run_id, ti.task_id, key, ti.map_index)
+            context["xcom_keys_to_clear"] = []
+
     def _prepare_ti_context(self, ti: Any, ti_context: Any) -> Any:
         """Record the stub's argument names, which Airflow 3.4 sends only in its newest schema."""
         self._bound = tuple(str(one.root.name) for one in ti_context.arg_bindings or ())

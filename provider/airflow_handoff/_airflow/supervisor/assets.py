@@ -1,0 +1,47 @@
+"""Normalize the asset URIs that programs send, so that they match the assets of Python Dags."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from typing import Any
+
+
+def _normalized(asset: dict[str, Any]) -> dict[str, Any]:
+    from airflow.sdk import Asset
+
+    if not asset.get("uri"):
+        return asset
+    return {**asset, "uri": Asset(name=asset.get("name") or asset["uri"], uri=asset["uri"]).uri}
+
+
+def normalize_dag_assets(dag: dict[str, Any]) -> None:
+    """
+    Normalize the assets of a serialized Dag in place.
+
+    :raises ValueError: If Airflow does not accept an asset's name or URI.
+    """
+    _normalize_nested(dag.get("timetable"))
+    for task in dag["tasks"]:
+        for options in (task["__var"], task["__var"].get("partial_kwargs", {})):
+            _normalize_nested([options.get("inlets"), options.get("outlets")])
+    for dependency in dag.get("dag_dependencies") or ():
+        if dependency["dependency_type"] == "asset" and dependency["dependency_id"].startswith("{"):
+            dependency["dependency_id"] = json.dumps(_normalized(json.loads(dependency["dependency_id"])))
+
+
+def _normalize_nested(value: Any) -> None:
+    if isinstance(value, dict) and value.get("__type") == "asset":
+        asset = value.get("__var", value)
+        asset.update(_normalized(asset))
+    elif isinstance(value, (dict, list)):
+        for item in value.values() if isinstance(value, dict) else value:
+            _normalize_nested(item)
+
+
+def normalize_outlets(body: dict[str, Any]) -> None:
+    """Normalize the assets of a ``SucceedTask`` message in place, leaving invalid ones to Airflow."""
+    with contextlib.suppress(AttributeError, TypeError, ValueError):
+        events = [event.get("dest_asset_key") or {} for event in body.get("outlet_events") or ()]
+        for asset in (*(body.get("task_outlets") or ()), *events):
+            asset.update(_normalized(asset))

@@ -1,0 +1,1 @@
+"""Native Dags: parsing, validation, and approvals that the Python operator executes."""

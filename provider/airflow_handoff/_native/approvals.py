@@ -1,0 +1,55 @@
+"""Build an ``ApprovalOperator`` from the JSON description that an SDK provides."""
+
+from __future__ import annotations
+
+import pkgutil
+from collections.abc import Mapping
+from datetime import timedelta
+from typing import Any
+
+from airflow.sdk import Param
+
+from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Group
+from airflow_handoff.suggestions import did_you_mean
+
+_DURATIONS = ("response_timeout", "remind_after", "remind_every", "after")
+_NOTIFIERS = {
+    "email": "smtp:RequestMail",
+    "slack": "slack:RequestSlackMessage",
+    "webhook": "webhook:RequestWebhook",
+    "apprise": "apprise:RequestAppriseMessage",
+}
+
+
+def approval_operator(description: Mapping[str, Any], **options: Any) -> ApprovalOperator:
+    """
+    Create the operator in the current Dag.
+
+    :param description: The operator's arguments as JSON. Durations are in seconds.
+    :param options: Standard task options, including ``task_id``.
+    """
+    return ApprovalOperator(**options, **_arguments(description))
+
+
+def _arguments(description: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: _argument(name, value) for name, value in description.items() if value is not None}
+
+
+def _argument(name: str, value: Any) -> Any:
+    if name in _DURATIONS and not isinstance(value, str):  # A string is a template.
+        return timedelta(seconds=value)
+    if name.endswith("notifiers"):
+        return [_notifier(item) for item in value]
+    if name == "params":
+        return {field: Param(**schema) for field, schema in value.items()}
+    if name in ("groups", "escalation"):
+        return [(Group if name == "groups" else EscalationStep)(**_arguments(item)) for item in value]
+    return value
+
+
+def _notifier(description: Mapping[str, Any]) -> Any:
+    arguments = dict(description)
+    kind = arguments.pop("type", None)
+    if kind not in _NOTIFIERS:
+        raise ValueError(f"Unknown notifier type {kind!r}{did_you_mean(kind, _NOTIFIERS, or_list=True)}")
+    return pkgutil.resolve_name(f"airflow_handoff.notifications.{_NOTIFIERS[kind]}")(**arguments)

@@ -1,0 +1,172 @@
+"""
+The executable, Node.js and Java coordinators on Airflow 3.4 and later, which also parse native Dags.
+
+``airflow_handoff.coordinators`` exports these classes. They extend Airflow's coordinators because the Dag
+processor only accepts subclasses of those. The base module avoids that slow import.
+"""
+
+from __future__ import annotations
+
+import functools
+import json
+import os
+import subprocess
+import tempfile
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, NoReturn
+
+from airflow.sdk.coordinators import executable, java, node
+
+from airflow_handoff._airflow.supervisor import dagbundles, native
+from airflow_handoff._airflow.supervisor.config import (
+    host_environment,
+    logging_environment,
+    newest_schema_version,
+)
+from airflow_handoff._native.relay import Address, ParseRelay
+from airflow_handoff.bundles.metadata import NATIVE_DAG_SCHEMA
+from airflow_handoff.coordinators import base
+from airflow_handoff.coordinators.launch import Launch, Prepared
+from airflow_handoff.exceptions import BundleError
+from airflow_handoff.process import allowed_environment
+
+#: The environment variable that gives an SDK the default queue for tasks.
+QUEUE = "AIRFLOW_HANDOFF_QUEUE"
+_DAG_FILE = """import json
+
+from airflow_handoff._native.dags import build_dag
+
+dag = build_dag(json.loads({entry!r}))
+"""
+
+
+class _DagParser(base.SubprocessCoordinator):
+    """Implements the interface of Airflow's Dag processor."""
+
+    # Airflow's attrs classes compare and print fields that Handoff does not set.
+    __eq__, __hash__, __repr__ = object.__eq__, object.__hash__, object.__repr__
+
+    def parse_dag(
+        self,
+        *,
+        path: Path,
+        bundle_path: Path,
+        comm_address: Address,
+        logs_address: Address,
+        report_schema_version: Callable[[str | None], None],
+    ) -> NoReturn:
+        """
+        Run a program, report its Dags to the Dag processor, and exit.
+
+        Airflow calls this in a separate process. An exception becomes an import error for the file.
+        """
+        from airflow_handoff._native.dags import finalize_result
+
+        finalize = functools.partial(finalize_result, relative_path=os.path.relpath(path, bundle_path))
+        relay = ParseRelay(comm_address, logs_address, finalize)
+        if not self._may_define_dags(path, bundle_path):
+            report_schema_version(None)
+            relay.report_no_dags(str(path))
+            os._exit(0)
+        launch = self._launch_dag_file(path, bundle_path)
+        report_schema_version(launch.spoken(newest_schema_version()))
+        os._exit(relay.run(list(map(str, launch.command)), self._parse_environment(launch)))
+
+    def _may_define_dags(self, path: Path, root: Path) -> bool:
+        """Return False for programs that only implement stubs, whose SDK may not support parse requests."""
+        metadata = self._read_dag_file(path).metadata
+        return metadata.defines_dags or (metadata.schema_version or "") >= NATIVE_DAG_SCHEMA
+
+    def _parse_environment(self, launch: Launch) -> dict[str, str]:
+        queue = {QUEUE: name} if (name := native.queue_of(self)) else {}
+        variables = {**logging_environment(self.logging_settings), **queue, **launch.environment, **self.env}
+        return dict(allowed_environment(host_environment(), pass_env=self.pass_env, env=variables).values)
+
+
+class ExecutableCoordinator(base.ExecutableCoordinator, _DagParser, executable.ExecutableCoordinator):
+    """Run executable bundles, parse their native Dags, and run the approvals in those Dags."""
+
+    def _attempt(self, task: Mapping[str, Any], more: Mapping[str, Any]) -> tuple[int, str]:
+        from airflow_handoff.coordinators.attempt import run_program
+
+        try:
+            entry = self._approval_dag(task)
+        except Exception as error:
+            failed = Prepared(failure=f"Cannot load the Dag from {task['dag_rel_path']}: {error}")
+            return run_program(self.settings, lambda: failed, task)
+        if entry is None:
+            return super()._attempt(task, more)
+        with tempfile.TemporaryDirectory(prefix="handoff-approval-") as folder:
+            dag_file = Path(folder, "approval.py")
+            dag_file.write_text(_DAG_FILE.format(entry=json.dumps(entry)), encoding="utf-8")
+            dag_file.parent.chmod(0o711)  # The task may run as [core] default_impersonation.
+            return native.run_python_task({**task, **more, "dag_rel_path": dag_file})
+
+    def _approval_dag(self, task: Mapping[str, Any]) -> dict[str, Any] | None:
+        """Return the task's Dag at the version of its run, if the task is an approval in a native Dag."""
+        if self.problems or not native.is_native(task["dag_rel_path"]):
+            return None
+        with dagbundles.opened(task["bundle_info"]) as dag_bundle:
+            bundle = self._read_dag_file(dag_bundle.path / task["dag_rel_path"])
+            entries = self._describe(self.launch_of(bundle)) if bundle.metadata.approvals else []
+        ti = task["what"]
+        entry = next((entry for entry in entries if entry["data"]["dag"]["dag_id"] == ti.dag_id), {})
+        return entry if ti.task_id in (entry.get("approvals") or ()) else None
+
+    def _describe(self, launch: Launch) -> list[dict[str, Any]]:
+        process = subprocess.run(  # noqa: S603  # The program that defines the Dag.
+            [*launch.command, "--airflow-dags"],
+            env=self._parse_environment(launch),
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=self.settings.startup_timeout,
+            check=False,
+        )
+        try:
+            # Anything that the Dag's own code prints comes before the result.
+            return list(json.loads(process.stdout.splitlines()[-1])["serialized_dags"])
+        except (ValueError, LookupError, TypeError):
+            output = process.stderr[-2000:].decode(errors="replace")
+            raise ValueError(f"the program exited with code {process.returncode}: {output}") from None
+
+
+class NodeCoordinator(base.NodeCoordinator, _DagParser, node.NodeCoordinator):
+    """Run Node.js bundles and parse their native Dags."""
+
+
+class JavaCoordinator(base.JavaCoordinator, _DagParser, java.JavaCoordinator):
+    """Run JARs and parse their native Dags."""
+
+    def find(self, dag_id: str, task_id: str, roots: Sequence[Path] = ()) -> Launch:
+        """Build the classpath, using Airflow's rules if the JARs are ambiguous or need a symbolic link."""
+        roots = tuple(roots) or self.roots
+        if any(os.pathsep in str(root) for root in roots):
+            return self._airflow_launch(roots)
+        try:
+            return super().find(dag_id, task_id, roots)
+        except BundleError as error:
+            try:
+                return replace(
+                    self._airflow_launch(roots), notes=[f"Using the first JAR, as Airflow does. {error}"]
+                )
+            except BundleError:
+                raise error from None
+
+    def _launch_dag_file(self, path: Path, root: Path, what: Any = None) -> Launch:
+        return self._airflow_launch([root], path)
+
+    def _may_define_dags(self, path: Path, root: Path) -> bool:
+        own = self._read_dag_file(path).metadata.schema_version
+        schemas = (
+            [own] if own else [jar.metadata.schema_version for jar in self.index([root]).scan().bundles()]
+        )
+        return any((schema or "") >= NATIVE_DAG_SCHEMA for schema in schemas)
+
+    def _airflow_launch(self, roots: Sequence[Path], jar: Path | None = None) -> Launch:
+        try:
+            command, schema = native.java_command(self, roots, jar)
+        except (OSError, ValueError) as error:
+            raise BundleError(str(jar or roots[0]), str(error)) from error
+        return Launch(command=command, schema_version=schema, what=command[-1])

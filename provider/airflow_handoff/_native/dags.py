@@ -1,0 +1,112 @@
+"""
+Rebuild native Dags with Airflow's Python SDK, to validate them and to run their approvals.
+
+Each entry in a program's ``serialized_dags`` has the serialized Dag in ``data``, and optionally its source
+``location``, its ``approvals`` by task ID, and the names of ``local_dates`` that have no UTC offset.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from airflow.sdk import DAG, BaseOperator, Param
+
+from airflow_handoff._airflow.supervisor import serialization
+from airflow_handoff._airflow.supervisor.assets import normalize_dag_assets
+from airflow_handoff.compat.errors import AirflowFailException
+
+_DAG_OPTIONS = (
+    "start_date", "end_date", "catchup", "tags", "max_active_runs", "max_active_tasks", "dagrun_timeout",
+    "dag_display_name", "description", "owner_links", "fail_fast",
+)  # fmt: skip
+_TASK_OPTIONS = (
+    "task_id", "trigger_rule", "retries", "retry_delay", "max_retry_delay", "execution_timeout", "queue",
+    "pool", "pool_slots", "priority_weight", "owner",
+)  # fmt: skip
+#: The serialized fields that identify an approval to the scheduler, the Airflow UI and Handoff's plugin.
+_APPROVAL_FIELDS = (
+    "task_type",
+    "_task_module",
+    "_can_skip_downstream",
+    "_operator_extra_links",
+    "template_fields",
+)
+
+
+class ProgramTask(BaseOperator):
+    """Represents a task that the program implements."""
+
+    def __init__(self, *, item: Any = None, **kwargs: Any) -> None:
+        super().__init__(**kwargs)
+
+    def execute(self, context: Any) -> None:
+        """Fail, because only the approvals of a rebuilt Dag can run."""
+        raise AirflowFailException(f"Task {self.task_id!r} must be run by its program.")
+
+
+def build_dag(entry: Mapping[str, Any]) -> DAG:
+    """
+    Return a Python Dag with the same structure and approvals.
+
+    :raises Exception: If Airflow would not accept the Dag in Python.
+    """
+    source = serialization.load_dag(entry["data"])
+    approvals = entry.get("approvals") or {}
+    if unknown := sorted(approvals.keys() - source.task_dict.keys()):
+        raise ValueError(f"Approvals are defined for unknown tasks: {', '.join(unknown)}")
+    params = {name: Param(**arguments) for name, arguments in serialization.param_arguments(source).items()}
+    options = {name: getattr(source, name) for name in _DAG_OPTIONS}
+    dag: DAG = DAG(source.dag_id, schedule=source.timetable, params=params, auto_register=False, **options)
+    for task in source.tasks:
+        _add_task(dag, task, approvals.get(task.task_id))
+    for task in source.tasks:
+        dag.task_dict[task.task_id].set_downstream([dag.task_dict[name] for name in task.downstream_task_ids])
+    dag.validate()  # type: ignore[no-untyped-call]
+    for task_id in approvals:
+        dag.task_dict[task_id].resolve_template_files()  # Runs the checks that need the complete Dag.
+    return dag
+
+
+def _add_task(dag: DAG, source: Any, approval: Mapping[str, Any] | None) -> None:
+    options = {"dag": dag, **{name: getattr(source, name) for name in _TASK_OPTIONS}}
+    task: Any
+    if approval is None:
+        task = ProgramTask.partial(**options).expand(item=[0]) if source.is_mapped else ProgramTask(**options)
+    elif source.get_needs_expansion():
+        raise ValueError(f"The approval {source.task_id!r} cannot be mapped in a native Dag")
+    else:
+        from airflow_handoff._native.approvals import approval_operator
+
+        task = approval_operator(approval, **options, **serialization.task_assets(source))
+    task.is_setup, task.is_teardown = source.is_setup, source.is_teardown
+
+
+def finalize_result(result: Mapping[str, Any], relative_path: str) -> dict[str, Any]:
+    """Return a ``DagFileParsingResult`` in which Dags are normalized and invalid ones are import errors."""
+    errors = dict(result.get("import_errors") or {})
+    dags = []
+    for entry in result["serialized_dags"]:
+        try:
+            dags.append(_finalize(entry))
+        except Exception as error:
+            dag_id = entry.get("data", {}).get("dag", {}).get("dag_id")
+            message = (
+                f"{entry.get('location') or relative_path}: Dag {dag_id!r}: {type(error).__name__}: {error}"
+            )
+            errors[relative_path] = "\n".join(filter(None, (errors.get(relative_path), message)))
+    return {**result, "serialized_dags": dags, "import_errors": errors or None}
+
+
+def _finalize(entry: Mapping[str, Any]) -> dict[str, Any]:
+    serialization.localize_dates(entry["data"]["dag"], entry.get("local_dates") or ())
+    dag = build_dag(entry)
+    normalize_dag_assets(entry["data"]["dag"])
+    for encoded in entry["data"]["dag"]["tasks"]:
+        task = encoded["__var"]
+        if task["task_id"] in (entry.get("approvals") or ()):
+            operator = serialization.dump_task(dag.task_dict[task["task_id"]])
+            names = (*_APPROVAL_FIELDS, *operator["template_fields"])
+            task.update({name: operator[name] for name in names if name in operator}, is_stub=False)
+            task.pop("_operator_name", None)
+    return {key: value for key, value in entry.items() if key not in ("location", "approvals", "local_dates")}

@@ -1,0 +1,87 @@
+"""Relay messages between a program and Airflow's Dag processor, so that its Dags can be validated."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+from collections.abc import Callable
+from typing import Any
+
+from airflow_handoff.process import Host, Phase
+from airflow_handoff.wire.frames import HEADER_SIZE, FrameDecoder, decode_payload, encode_frame
+
+Address = tuple[str, int]
+
+
+class ParseRelay:
+    """
+    Takes the place of a program on the Dag processor's sockets. Each instance is used once.
+
+    :param finalize: Transforms the program's ``DagFileParsingResult``. Other messages pass unchanged.
+    """
+
+    def __init__(self, comm: Address, logs: Address, finalize: Callable[[Any], Any]) -> None:
+        self._addresses = comm, logs
+        self._finalize = finalize
+        self._frames = FrameDecoder()
+
+    def run(self, command: list[str], environment: dict[str, str]) -> int:
+        """
+        Run the program and return its exit code. The Dag processor enforces the import timeout.
+
+        :raises LaunchError: If the program exits before it connects.
+        """
+        with contextlib.closing(Host(self)) as self._host:
+            self._host.launch(command, environment, startup_timeout=float("inf"))
+            while self._host.phase is not Phase.ENDED:
+                self._host.step(float("inf"))
+        if self._host.failure:
+            raise self._host.failure
+        code = self._host.exit_code or 0
+        return code if code >= 0 else 128 - code
+
+    def report_no_dags(self, fileloc: str) -> None:
+        """Send an empty result without running a program."""
+        self._connect()
+        result = {"type": "DagFileParsingResult", "fileloc": fileloc, "serialized_dags": []}
+        self._comm.sendall(encode_frame([1, result]))
+        self._read_frame()
+
+    def _connect(self) -> bytes:
+        self._comm, self._logs = map(socket.create_connection, self._addresses)
+        self._replies = self._comm.makefile("rb")
+        return self._read_frame()
+
+    def _read_frame(self) -> bytes:
+        header = self._replies.read(HEADER_SIZE)
+        return header + self._replies.read(int.from_bytes(header, "big"))
+
+    def connected(self) -> None:
+        """Connect to the Dag processor and forward its parse request."""
+        self._host.send(self._connect())
+
+    def comm(self, data: bytes) -> None:
+        """Forward each request and its reply."""
+        for frame in self._frames.feed(data):
+            content = decode_payload(frame)
+            if isinstance(content[1], dict) and content[1].get("type") == "DagFileParsingResult":
+                content[1] = self._finalize(content[1])
+            self._comm.sendall(encode_frame(content))
+            self._host.send(self._read_frame())
+
+    def logs(self, data: bytes) -> None:
+        """Forward log records."""
+        self._logs.sendall(data)
+
+    def stdout(self, data: bytes) -> None:
+        """Forward standard output."""
+        _write(1, data)
+
+    def stderr(self, data: bytes) -> None:
+        """Forward standard error."""
+        _write(2, data)
+
+
+def _write(descriptor: int, data: bytes) -> None:
+    with open(descriptor, "wb", closefd=False) as stream:
+        stream.write(data)

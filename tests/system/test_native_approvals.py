@@ -1,0 +1,56 @@
+"""The coordinator runs the Python operator for an approval in a native Dag, whichever SDK describes it."""
+
+from __future__ import annotations
+
+import functools
+from typing import Any
+
+import pytest
+
+from tests.runtimes import native
+from tests.system.foreign import CACHE, PROGRAMS
+
+
+@functools.cache
+def deploy() -> None:
+    """Deploy a program without the execute bit, whose manifest does not list its Dag."""
+    from airflow.sdk import DAG, BaseOperator
+
+    with DAG("native_policy", params={"limit": 3}, default_args={"queue": "whole"}) as dag:
+        BaseOperator(task_id="approve") >> BaseOperator(task_id="publish")
+    policy = {
+        "subject": "Publish {{ params.limit }}?",
+        "assigned_users": ["admin", "alice", "bob"],
+        "required_approvals": 2,
+        "allow_self_approval": False,
+        "response_timeout": 3600,
+    }
+    packed = CACHE / "native_policy"
+    native.pack(CACHE / "native_policy.py", packed, [native.entry(dag, approvals={"approve": policy})])
+    packed.chmod(0o644)
+    packed.replace(PROGRAMS / packed.name)
+
+
+pytestmark = [pytest.mark.since("3.4"), pytest.mark.run("native_policy", writes=deploy)]
+
+
+def test_policy_is_enforced(run: Any) -> None:
+    """Self-approval and Mark Success are denied, and two approvals resume the Dag run."""
+    assert [request["subject"] for request in run.hitl()] == ["Publish 3?"]
+    assert run.answer("approve", "Approve", user="admin").status_code == 403
+    mark = run.stack.client("alice").patch(f"{run.api}/taskInstances/approve", json={"new_state": "success"})
+    assert mark.status_code == 403
+    for user in ("alice", "bob"):
+        assert run.answer("approve", "Approve", user=user).status_code == 200
+    assert run.wait_run() == "success", run.describe()
+    assert [vote["respondent"]["name"] for vote in run.xcom("approve")["votes"]] == ["alice", "bob"]
+    assert run.states()["publish"] == "success"
+
+
+def test_rejection_survives_a_clear(run: Any) -> None:
+    """The downstream task is skipped again after it is cleared."""
+    assert run.answer("approve", "Reject", user="alice").status_code == 200
+    assert run.wait_run() == "success", run.describe()
+    run.clear(["publish"])
+    assert run.wait_run() == "success", run.describe()
+    assert run.states()["publish"] == "skipped"
