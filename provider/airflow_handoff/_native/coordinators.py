@@ -26,7 +26,7 @@ from airflow_handoff._airflow.supervisor.config import (
     newest_schema_version,
 )
 from airflow_handoff._native.relay import Address, ParseRelay
-from airflow_handoff.bundles.metadata import NATIVE_DAG_SCHEMA
+from airflow_handoff.bundles import NATIVE_DAG_SCHEMA
 from airflow_handoff.coordinators import base
 from airflow_handoff.coordinators.launch import Launch, Prepared
 from airflow_handoff.exceptions import BundleError
@@ -85,7 +85,7 @@ class _DagParser(base.SubprocessCoordinator):
         return dict(allowed_environment(host_environment(), pass_env=self.pass_env, env=variables).values)
 
 
-class ExecutableCoordinator(base.ExecutableCoordinator, _DagParser, executable.ExecutableCoordinator):
+class ExecutableCoordinator(base.ExecutableCoordinator, _DagParser, executable.ExecutableCoordinator):  # type: ignore[misc]
     """Run executable bundles, parse their native Dags, and run the approvals in those Dags."""
 
     def _attempt(self, task: Mapping[str, Any], more: Mapping[str, Any]) -> tuple[int, str]:
@@ -132,11 +132,11 @@ class ExecutableCoordinator(base.ExecutableCoordinator, _DagParser, executable.E
             raise ValueError(f"the program exited with code {process.returncode}: {output}") from None
 
 
-class NodeCoordinator(base.NodeCoordinator, _DagParser, node.NodeCoordinator):
+class NodeCoordinator(base.NodeCoordinator, _DagParser, node.NodeCoordinator):  # type: ignore[misc]
     """Run Node.js bundles and parse their native Dags."""
 
 
-class JavaCoordinator(base.JavaCoordinator, _DagParser, java.JavaCoordinator):
+class JavaCoordinator(base.JavaCoordinator, _DagParser, java.JavaCoordinator):  # type: ignore[misc]
     """Run JARs and parse their native Dags."""
 
     def find(self, dag_id: str, task_id: str, roots: Sequence[Path] = ()) -> Launch:

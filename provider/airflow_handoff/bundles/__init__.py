@@ -1,1 +1,4 @@
 """Read, verify and index the bundles that contain non-Python tasks."""
+
+#: The first supervisor schema in which a program can define native Dags.
+NATIVE_DAG_SCHEMA = "2026-10-30"

@@ -21,12 +21,11 @@ from pydantic import (
     model_validator,
 )
 
+from airflow_handoff.bundles import NATIVE_DAG_SCHEMA
 from airflow_handoff.exceptions import BundleError
 
 #: The manifest format version to write. Any manifest with the same major version can be read.
 METADATA_VERSION = "1.0"
-#: The first supervisor schema in which a program can define native Dags.
-NATIVE_DAG_SCHEMA = "2026-10-30"
 #: The maximum manifest size in bytes, enough for about 30,000 tasks.
 MAX_MANIFEST = 1024 * 1024
 

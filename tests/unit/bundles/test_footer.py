@@ -91,7 +91,7 @@ UNQUOTED = b"sdk: {supervisor_schema_version: 2026-06-16}\ndags: {d: {tasks: [on
         (lambda data: with_manifest(data, b""), "got nothing"),
         (lambda data: with_manifest(data, UNQUOTED), "quotes, got 2026-06-16"),
         (lambda data: with_manifest(data, b"dags: {d: {}}"), "no sdk.supervisor_schema_version"),
-        (lambda data: with_manifest(data, UNQUOTED.replace(b"2026-06-16", b"x").split(b"\n")[0]), "no Dags"),
+        (lambda data: with_manifest(data, b"sdk: {supervisor_schema_version: '2026-06-16'}"), "no Dags"),
         (
             lambda data: with_manifest(data, b"airflow_bundle_metadata_version: '2.0'"),
             "1.0, got 2.0",

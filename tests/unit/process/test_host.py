@@ -179,7 +179,8 @@ def test_case_slow_start() -> None:
     assert stage.host.failure is None
     stage.to_the_end()
     stage.host.close()
-    assert str(stage.host.failure).startswith("the runtime did not connect within 1.5 s; raise")
+    assert str(stage.host.failure).startswith("the runtime did not connect within 1.5 s")
+    assert all(hint in str(stage.host.failure) for hint in ("SDK", "task_startup_timeout"))
     assert "it printed: warming up" in str(stage.host.failure)
 
 

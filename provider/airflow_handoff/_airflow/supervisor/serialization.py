@@ -28,8 +28,7 @@ def load_dag(data: dict[str, Any]) -> Any:
 def localize_dates(dag: dict[str, Any], names: Iterable[str]) -> None:
     """Move dates that were serialized as UTC to the same local time in the Dag's time zone, in place."""
     for name in names:
-        local = pendulum.from_timestamp(dag[name]).naive()
-        dag[name] = pendulum.instance(local, tz=pendulum.timezone(dag["timezone"])).timestamp()
+        dag[name] = pendulum.from_timestamp(dag[name]).set(tz=pendulum.timezone(dag["timezone"])).timestamp()
 
 
 def param_arguments(dag: Any) -> dict[str, dict[str, Any]]:
