@@ -147,7 +147,7 @@ def _manifest(name: str) -> str:
     for section in ("states", "capabilities"):
         if section == "capabilities":
             lines.append("capabilities:")
-        found = (d for d in dimensions.dimensions if d.section == section and not d.conditional)
+        found = (d for d in dimensions.dimensions if d.section == section and not (d.conditional or d.opt_in))
         lines += [f"  {dimension.name}: {{supported: false}}" for dimension in found]
     return "\n".join(lines) + "\n"
 

@@ -35,6 +35,7 @@ class Claim:
     :param sdk_version: The SDK release that added it.
     :param note: The author's note, on one line.
     :param proof: The cases that passed and failed.
+    :param declared: Whether the manifest lists the dimension.
     """
 
     dimension: Dimension
@@ -43,6 +44,7 @@ class Claim:
     sdk_version: str = ""
     note: str = ""
     proof: Proof = NO_PROOF
+    declared: bool = True
 
 
 @dataclass(frozen=True)
@@ -119,6 +121,7 @@ def _claim(dimension: Dimension, entry: Mapping[str, Any] | None, proof: Proof, 
         sdk_version=fields.get("sdk_version") or "",
         note=" ".join((fields.get("note") or "").split()),
         proof=proof,
+        declared=entry is not None,
     )
 
 

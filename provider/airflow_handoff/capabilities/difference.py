@@ -62,6 +62,8 @@ def release_notes(old: Claims, new: Claims) -> str:
 
 def _claim(old: Claim, new: Claim) -> list[Change]:
     name = new.dimension.name
+    if new.dimension.opt_in and not (old.declared or new.declared):
+        return []
     was, is_now = old.status in _CLAIMED, new.status in _CLAIMED
     if is_now and not was:
         since = f" (since Airflow {new.since})" if new.since else ""

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Container, Mapping
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
@@ -38,6 +38,11 @@ class Dimension:
     means: str
 
     @property
+    def opt_in(self) -> bool:
+        """Whether it is ignored unless a manifest declares it, so that upgrades change no existing table."""
+        return self.since not in ("3.3", "main")
+
+    @property
     def section(self) -> str:
         """The manifest section that contains this dimension: ``states`` or ``capabilities``."""
         return "states" if self.group == "states" else "capabilities"
@@ -63,6 +68,13 @@ class DimensionList:
     def gate(self) -> Dimension:
         """The one dimension on which the conditional ones depend."""
         return next(dimension for dimension in self.dimensions if dimension.gate)
+
+    def for_manifest(self, declared: Container[str]) -> DimensionList:
+        """Adapt the list to a manifest's revision: since 3.4, ``object-store`` needs no native Dags."""
+        if not any(dimension.opt_in and dimension.name in declared for dimension in self.dimensions):
+            return self
+        adapted = (replace(d, conditional=False) if d.name == "object-store" else d for d in self.dimensions)
+        return replace(self, dimensions=tuple(adapted))
 
     def in_group(self, group: str) -> tuple[Dimension, ...]:
         """Return the dimensions of one group.

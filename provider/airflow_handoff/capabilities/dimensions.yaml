@@ -9,9 +9,10 @@
 # report:      The message that a task sends to report the state.
 # means:       A description of the capability.
 #
+# A manifest declares `name` and `name.stub` together, as `name: {native: ..., stub: ...}`.
 # See capabilities.schema.json for the manifest format. Its `capabilities` section contains both the runtime
 # and native groups. A manifest belongs in the SDK's repository and is not part of the published package.
-revisions: ["3.3", main]
+revisions: ["3.3", main, "3.4"]
 states:                       # States that a task can report, excluding those set by the scheduler.
   success:                {tier: MUST,   report: "SucceedTask (a clean exit alone is not proof: Airflow 3.3.2 fails such a task)"}
   failed:                 {tier: MUST,   report: "TaskState, state failed; inferred from a non-zero exit without terminal message"}
@@ -34,6 +35,8 @@ runtime:                      # Features available to a running task.
   asset-state-store:      {tier: MAY, means: "Read, write and delete asset state"}
   asset-event-emit:       {tier: MAY, means: "Emit events with extra data for the task's outlet assets"}
   asset-event-read:       {tier: MAY, means: "Read past events of an asset or asset alias"}
+  dynamic-task-mapping.stub: {tier: MAY, since: "3.4", means: "Run a mapped stub task with its arguments"}
+  asset-inlets-outlets.stub: {tier: MAY, since: "3.4", means: "Use the inlets and outlets that a stub task declares"}
 native:                       # Features for authoring native Dags.
   native-dag-authoring:   {tier: SHOULD, gate: true, means: "Define a Dag in the SDK's language, without a Python file"}
   task-args:              {tier: MUST, conditional: true, means: "Call a task with arguments"}
@@ -46,3 +49,10 @@ native:                       # Features for authoring native Dags.
   asset-inlets-outlets:   {tier: MAY, conditional: true, means: "Declare the assets that a task reads and writes"}
   asset-scheduling:       {tier: MAY, conditional: true, means: "Schedule a Dag on asset updates"}
   object-store:           {tier: MAY, conditional: true, means: "Access object storage through Airflow connections"}
+  dag-args:               {tier: MUST, conditional: true, since: "3.4", means: "Set Dag options such as the schedule, start date and tags"}
+  explicit-dependencies:  {tier: MUST, conditional: true, since: "3.4", means: "Order tasks without passing data between them"}
+  if-else-branching:      {tier: SHOULD, conditional: true, since: "3.4", means: "Run one of two branches, depending on a condition"}
+  switch-case-branching:  {tier: SHOULD, conditional: true, since: "3.4", means: "Run one of several branches, depending on a value"}
+  trigger-dag-run:        {tier: MAY, conditional: true, since: "3.4", means: "Declare a task that triggers another Dag"}
+  dynamic-dag-generation: {tier: MAY, conditional: true, since: "3.4", means: "Create Dags from data at parse time"}
+  human-in-the-loop:      {tier: MAY, conditional: true, since: "3.4", means: "Declare a task that waits for human input"}

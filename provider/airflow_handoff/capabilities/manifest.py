@@ -14,6 +14,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from airflow_handoff.capabilities.dimensions import Dimension, DimensionList, known_dimensions
 from airflow_handoff.capabilities.document import read_document
+from airflow_handoff.capabilities.modes import STUB, flatten_modes
 from airflow_handoff.capabilities.patterns import AIRFLOW_VERSION, SCHEMA_VERSION, VISIBLE_TEXT
 from airflow_handoff.exceptions import CapabilitiesError
 
@@ -65,7 +66,7 @@ def read_manifest(path: Path) -> Manifest:
 
     :raises CapabilitiesError: If it is unreadable or invalid, with the line number of the first error.
     """
-    document = read_document(path)
+    document = flatten_modes(read_document(path))
     try:
         return Manifest.model_validate(document.data)
     except ValidationError as error:
@@ -96,11 +97,19 @@ def json_schema(dimensions: DimensionList | None = None) -> dict[str, Any]:
         described = schema["properties"][section]
         described["additionalProperties"] = False
         described["properties"] = {
-            dimension.name: {"$ref": "#/$defs/Entry", "description": _describe(dimension)}
+            dimension.name: {**_entry_schema(dimension, listed), "description": _describe(dimension)}
             for dimension in listed.dimensions
-            if dimension.section == section
+            if dimension.section == section and not dimension.name.endswith(STUB)
         }
     return schema
+
+
+def _entry_schema(dimension: Dimension, dimensions: DimensionList) -> dict[str, Any]:
+    entry = {"$ref": "#/$defs/Entry"}
+    if dimension.name + STUB not in dimensions.by_name:
+        return entry
+    modes = {"type": "object", "properties": {"native": entry, "stub": entry}}
+    return {"anyOf": [entry, {**modes, "additionalProperties": False, "minProperties": 1}]}
 
 
 def _describe(dimension: Dimension) -> str:

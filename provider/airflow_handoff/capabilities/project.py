@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 
@@ -13,9 +13,10 @@ from airflow_handoff.capabilities.checks.shape import SHAPE_RULES
 from airflow_handoff.capabilities.checks.tiers import unmet_musts
 from airflow_handoff.capabilities.claims import Claims, current_version, join_claims
 from airflow_handoff.capabilities.config import DEFAULT_STYLE, Config, SdkSource, Target, remove_unmet
-from airflow_handoff.capabilities.dimensions import known_dimensions, known_schemas
+from airflow_handoff.capabilities.dimensions import DimensionList, known_dimensions, known_schemas
 from airflow_handoff.capabilities.document import read_document
 from airflow_handoff.capabilities.evidence import evidence_path, manifest_of, read_evidence_beside
+from airflow_handoff.capabilities.modes import flatten_modes
 from airflow_handoff.exceptions import CapabilitiesError
 
 _MANIFEST_NAME = re.compile(r"capabilities\.(ya?ml|json)")
@@ -41,14 +42,15 @@ def read_subject(source: SdkSource) -> Subject:
 
     :raises CapabilitiesError: If either cannot be read.
     """
-    return Subject(
-        read_document(source.manifest),
+    subject = Subject(
+        flatten_modes(read_document(source.manifest)),
         known_dimensions(),
         known_schemas(),
         read_evidence_beside(source.manifest),
         source.build_file,
         source.unmet,
     )
+    return replace(subject, dimensions=subject.dimensions.for_manifest(subject.section("capabilities")))
 
 
 def close_gaps(config: Config, files: Iterable[Path]) -> tuple[Config, list[str]]:
@@ -77,6 +79,10 @@ def read_claims(source: SdkSource) -> Claims:
     :raises CapabilitiesError: If either is unreadable or the manifest's structure is invalid.
     """
     subject = read_subject(source)
+    for section in (subject.top.get("states"), subject.top.get("capabilities")):
+        if isinstance(section, dict):  # Future dimensions can have any structure. `check` reports them.
+            for name in section.keys() - subject.dimensions.by_name.keys():
+                del section[name]
     for rule in SHAPE_RULES:
         for finding in rule(subject):
             raise CapabilitiesError(finding.path, f"{finding.message}. {finding.write}", finding.line)
@@ -116,7 +122,19 @@ class Project:
                 )
             found[claims.sdk] = source.manifest
             sdks.append(claims)
-        return tuple(sdks)
+        claimed = (claim for sdk in sdks for claim in sdk.claims)
+        shown = {claim.dimension.name for claim in claimed if claim.declared or not claim.dimension.opt_in}
+        return tuple(
+            replace(sdk, claims=tuple(c for c in sdk.claims if c.dimension.name in shown)) for sdk in sdks
+        )
+
+    @cached_property
+    def dimensions(self) -> DimensionList:
+        """The dimensions to display."""
+        known, shown = known_dimensions(), self.sdks[0].by_name if self.sdks else {}
+        return replace(
+            known, dimensions=tuple(d for d in known.dimensions if d.name in shown or not d.opt_in)
+        )
 
     def render(self, targets: Iterable[Target], *, write: bool = True) -> list[Path]:
         """
@@ -161,11 +179,11 @@ class Project:
         def text(region: str) -> str:
             what, _, name = region.partition(" ")
             if what == "matrix" and not name:
-                blocks = matrix_blocks(self.sdks, known_dimensions(), style)
+                blocks = matrix_blocks(self.sdks, self.dimensions, style)
             elif what == "sdk" and name:
                 blocks = sdk_blocks(named(name), style)
             elif what == "dimensions" and not name:
-                blocks = dimension_blocks(known_dimensions(), style)
+                blocks = dimension_blocks(self.dimensions, style)
             elif what == "features" and not name and self.features:
                 blocks = feature_blocks(read_features(self.features), style)
             else:
@@ -189,7 +207,7 @@ class Project:
             return lambda: to_json(self.sdks)
         if target.format == "html":
             style = STYLES[self.style]
-            return lambda: to_page(style.page_title, page_blocks(self.sdks, known_dimensions(), style))
+            return lambda: to_page(style.page_title, page_blocks(self.sdks, self.dimensions, style))
         return None
 
 

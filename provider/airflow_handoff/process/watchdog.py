@@ -31,6 +31,8 @@ ORPHAN_GRACE = 0.5
 KILL_TIMEOUT = 5.0
 _SET_DEATH_SIGNAL, _SET_CHILD_SUBREAPER = 1, 36
 _TERM, _KILL = 15, 9
+#: The runtime's process group, once it has started.
+_GROUPS: set[int] = set()
 
 
 def send(message: tuple[Any, ...]) -> None:
@@ -126,9 +128,7 @@ def parents() -> dict[int, int]:
     """Return the parent PID of every running process."""
     found: dict[int, int] = {}
     if not os.path.isdir("/proc/self"):
-        with os.popen("ps -axo pid=,ppid=,state=") as listing:  # noqa: S605, S607  -- no /proc on this system
-            rows = [line.split() for line in listing]
-        return {int(pid): int(parent) for pid, parent, state in rows if not state.startswith("Z")}
+        return parents_from_ps()
     for name in os.listdir("/proc"):
         if not name.isdigit():
             continue
@@ -140,6 +140,32 @@ def parents() -> dict[int, int]:
         if fields[0] not in (b"Z", b"X"):
             found[int(name)] = int(fields[1])
     return found
+
+
+def parents_from_ps() -> dict[int, int]:
+    """
+    Return the parent PIDs on systems without /proc, such as macOS.
+
+    Orphans cannot be adopted there, so members of the runtime's process group count as children.
+    """
+    with os.popen("echo $$; exec ps -A -o pid= -o ppid= -o pgid= -o state=") as listing:  # noqa: S605, S607
+        (own,), *rows = (line.split() for line in listing)
+    return {
+        int(pid): os.getpid() if int(group) in _GROUPS else int(parent)
+        for pid, parent, group, state in rows
+        if pid != own and not state.startswith("Z")
+    }
+
+
+def exit_code(pid: int) -> int | None:
+    """Return the exit code of a child if it has exited, without reaping it if possible."""
+    if not hasattr(os, "waitid"):  # macOS before Python 3.13
+        exited, encoded = os.waitpid(pid, os.WNOHANG)
+        return os.waitstatus_to_exitcode(encoded) if exited else None
+    status = os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+    if status is None:
+        return None
+    return status.si_status if status.si_code == os.CLD_EXITED else -status.si_status
 
 
 def is_alone() -> bool:
@@ -226,12 +252,9 @@ class Watchdog:
 
         The runtime remains a zombie so that its PID cannot be reused while the host is running.
         """
-        if not self.exited:
-            status = os.waitid(os.P_PID, self.runtime, os.WEXITED | os.WNOHANG | os.WNOWAIT)
-            if status is not None:
-                self.exited = True
-                code = status.si_status
-                send((EXITED, code if status.si_code == os.CLD_EXITED else -code))
+        if not self.exited and (code := exit_code(self.runtime)) is not None:
+            self.exited = True
+            send((EXITED, code))
         try:
             with open(f"/proc/self/task/{os.getpid()}/children", "rb") as file:
                 children = [int(pid) for pid in file.read().split()]
@@ -290,6 +313,7 @@ def main() -> None:
     except OSError as error:
         send((REFUSED, error.errno or 0, error.strerror or str(error)))
         return
+    _GROUPS.add(runtime)
     send((STARTED, runtime))
     devnull = os.open(os.devnull, os.O_WRONLY)
     os.dup2(devnull, 1)

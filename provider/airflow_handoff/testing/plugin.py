@@ -14,7 +14,8 @@ import pytest
 if TYPE_CHECKING:
     from airflow_handoff.testing.human import Human
 
-_STARTED = pytest.StashKey[float]()
+# This module must also load under pytest 6, which has no stash.
+_startup_seconds: list[float] = []
 
 
 @pytest.fixture(scope="session")
@@ -28,7 +29,7 @@ def handoff_airflow(request: pytest.FixtureRequest, tmp_path_factory: pytest.Tem
     began = time.perf_counter()
     folder = tmp_path_factory.mktemp("handoff-airflow")
     inprocess.use_private_database(folder)
-    request.config.stash[_STARTED] = time.perf_counter() - began
+    _startup_seconds.append(time.perf_counter() - began)
     return str(folder)
 
 
@@ -49,6 +50,6 @@ def human(handoff_airflow: str, request: pytest.FixtureRequest) -> Iterator[Huma
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
     """Report Airflow's startup time."""
-    seconds = config.stash.get(_STARTED, None)
-    if seconds is not None:
+    while _startup_seconds:
+        seconds = _startup_seconds.pop()
         terminalreporter.write_line(f"handoff: Airflow started in {seconds:.1f} s")

@@ -40,7 +40,7 @@ def test_the_tiers_are_those_of_airflows_specification() -> None:
     ]
     assert found.gate.name == "native-dag-authoring"
     assert len(found.in_group("states")) == 8
-    assert len(found.in_group("runtime")) == 12
+    assert len(found.in_group("runtime")) == 14
     assert [d.name for d in found.in_group("native") if not d.conditional] == ["native-dag-authoring"]
     assert [d.name for d in found.dimensions if d.since == "main"] == ["taskflow-binding", "retry-policy"]
     assert all(dimension.means for dimension in found.dimensions)
@@ -63,7 +63,7 @@ def test_a_dimension_that_is_added_breaks_no_manifest() -> None:
     ("change", "told"),
     [
         ({"tier": "COULD"}, "MUST, SHOULD, MAY, got COULD"),
-        ({"tier": "MAY", "since": "9"}, "main, got 9"),
+        ({"tier": "MAY", "since": "9"}, "got 9"),
         ({"tier": "MAY", "gate": True}, "exactly one dimension"),
     ],
 )

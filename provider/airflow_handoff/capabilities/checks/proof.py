@@ -41,6 +41,8 @@ def stale_claim(subject: Subject) -> Iterator[Finding]:
     """Report dimensions that pass all their cases but are not claimed."""
     for name, proof in subject.evidence.dimensions.items() if subject.evidence else ():
         dimension = subject.dimensions.by_name.get(name)
+        if dimension and dimension.opt_in and subject.supported(name) is None:
+            continue
         if dimension and proof.passed and not proof.failed and not subject.supported(name):
             yield subject.finding(
                 "stale-claim",

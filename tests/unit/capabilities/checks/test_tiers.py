@@ -90,7 +90,7 @@ def test_a_conditional_must_counts_only_with_its_gate() -> None:
     assert not found(must_not_met, changed(native_dag_authoring={"supported": False}))
     opened = found(must_not_met, changed(native_dag_authoring={"supported": True}))
     names = [finding.message.split("`")[1] for finding in opened]
-    assert names == ["task-args", "dag-params", "taskflow-dependencies"]
+    assert names == ["task-args", "dag-params", "taskflow-dependencies", "dag-args", "explicit-dependencies"]
 
 
 def test_an_admitted_gap_is_no_fault() -> None:

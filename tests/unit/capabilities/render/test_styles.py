@@ -5,10 +5,15 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
+import jsonschema
 import pytest
+import yaml
 from click.testing import CliRunner, Result
 
 from airflow_handoff.capabilities.cli import capabilities
+from airflow_handoff.capabilities.config import SdkSource
+from airflow_handoff.capabilities.manifest import json_schema
+from airflow_handoff.capabilities.project import check_sdk
 
 
 @pytest.fixture(autouse=True)
@@ -59,3 +64,18 @@ def test_unknown_style_is_an_error() -> None:
     result = matrix()
     assert result.exit_code == 2
     assert "compact or detailed" in result.output
+
+
+@pytest.mark.parametrize("sdk", ["go", "java", "ts"])
+def test_third_generation_manifest(sdk: str) -> None:
+    """It validates and renders next to an older one, even with a dimension from the future."""
+    text = (Path(__file__).parents[1] / "data" / f"{sdk}-third-generation.yaml").read_text()
+    jsonschema.validate(yaml.safe_load(text), json_schema())
+    manifest = Path("new.yaml")
+    manifest.write_text(text)
+    # These SDKs do not support dag-params, which is a MUST.
+    assert check_sdk(SdkSource(manifest, unmet=("dag-params",))) == ()
+    manifest.write_text(text.replace(f"sdk: {sdk}", "sdk: new") + "  time-travel: [past, future]\n")
+    output = matrix("new.yaml", "go.yaml", "--style", "compact").output
+    assert "| `dag-args` | MUST † | ? | n/a |" in output
+    assert "| `dynamic-task-mapping.stub` | MAY | — | ○ |" in output
