@@ -44,6 +44,11 @@ SEVERAL = {"all": list(PINS), "fab": [f"{version}-fab" for version in PINS]}
 for _version in SEVERAL["all"]:
     _name = f"{_version}-fab"
     PINS[_name], PYTHONS[_name], GROUPS[_name] = PINS[_version], PYTHONS[_version], ["fab"]
+#: The oldest supported release, which lacks some APIs of later 3.1 releases.
+PINS["3.1.0"], PYTHONS["3.1.0"], GROUPS["3.1.0"] = ["apache-airflow==3.1.0"], PYTHONS["3.1"], ["test"]
+# It has no upper bounds for these dependencies, so use the same versions as Airflow 3.1.8.
+PINS["3.1.0"] += ["fastapi<0.118", "cadwyn<6", "aiosqlite<0.22", "universal-pathlib<0.3", "httpx<0.29"]
+SEVERAL["minimum"] = ["3.1.0"]
 GROUPS[f"{NEWEST}-fab"].append("sso")
 
 

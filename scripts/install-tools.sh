@@ -10,6 +10,8 @@ wanted=""
 [ -n "$(ls -d /usr/lib/postgresql/*/bin/initdb 2>/dev/null)" ] || have initdb || wanted="$wanted postgresql"
 have redis-server || wanted="$wanted redis-server"
 have mvn || wanted="$wanted maven"  # Downloads Keycloak, and brings the Java that runs it.
+have ps || wanted="$wanted procps"
+have promtool || wanted="$wanted prometheus"  # Evaluates the dashboard's queries.
 have chromium || wanted="$wanted chromium"
 have chromedriver || wanted="$wanted chromium-driver"
 [ -n "$wanted" ] || exit 0

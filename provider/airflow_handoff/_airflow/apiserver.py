@@ -7,6 +7,7 @@ import logging
 from typing import TYPE_CHECKING, Any, Literal
 
 from airflow_handoff._airflow import accounts
+from airflow_handoff.compat.versions import HITL_READ_NEEDS_TASK_ACCESS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
@@ -47,8 +48,21 @@ def access_dependency(method: Method, entity: Entity) -> Callable[..., Any]:
     """Return Airflow's FastAPI dependency that requires access to the Dag in the path."""
     from airflow.api_fastapi.auth.managers.models.resource_details import DagAccessEntity
     from airflow.api_fastapi.core_api.security import requires_access_dag
+    from fastapi import Depends
 
-    return requires_access_dag(method=method, access_entity=DagAccessEntity[entity])
+    required = requires_access_dag(method=method, access_entity=DagAccessEntity[entity])
+    if not _needs_task_access(method, entity):
+        return required
+    tasks = access_dependency("GET", "TASK_INSTANCE")
+
+    def both(_requests: None = Depends(required), _tasks: None = Depends(tasks)) -> None:
+        pass
+
+    return both
+
+
+def _needs_task_access(method: Method, entity: Entity) -> bool:
+    return HITL_READ_NEEDS_TASK_ACCESS and (method, entity) == ("GET", "HITL_DETAIL")
 
 
 def configuration_dependency() -> Callable[..., Any]:
@@ -76,6 +90,8 @@ def may_access(user: Any, method: Method, entity: Entity, dag_id: str | None) ->
     from airflow.api_fastapi.auth.managers.models.resource_details import DagAccessEntity, DagDetails
     from airflow.models.dag import DagModel
 
+    if _needs_task_access(method, entity) and not may_access(user, "GET", "TASK_INSTANCE", dag_id):
+        return False
     details = None if dag_id is None else DagDetails(id=dag_id, team_name=DagModel.get_team_name(dag_id))
     return bool(
         get_auth_manager().is_authorized_dag(
@@ -91,6 +107,8 @@ def admits(user: Any, assigned_ids: Collection[Any]) -> bool:
     """
     from airflow.api_fastapi.app import get_auth_manager
 
+    if not hasattr(get_auth_manager(), "is_authorized_hitl_task"):  # Before 3.1.6, Airflow compares IDs.
+        return str(user.get_id()) in map(str, assigned_ids)
     return bool(get_auth_manager().is_authorized_hitl_task(assigned_users=set(assigned_ids), user=user))
 
 

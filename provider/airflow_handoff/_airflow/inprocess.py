@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import inspect
 import json
 import os
 import secrets
@@ -123,6 +124,8 @@ def write_dag(dag: DAG) -> None:
         from airflow.serialization.definitions.dag import LazyDeserializedDAG  # type: ignore[attr-defined]
     except ImportError:
         from airflow.serialization.serialized_objects import LazyDeserializedDAG
+    accepted = inspect.signature(update_dag_parsing_results_in_db).parameters
+    options: dict[str, Any] = {"files_parsed": set()} if "files_parsed" in accepted else {}  # Not in 3.1.0.
     with create_session(scoped=False) as session:
         update_dag_parsing_results_in_db(
             BUNDLE,
@@ -132,7 +135,7 @@ def write_dag(dag: DAG) -> None:
             None,
             set(),
             session=session,
-            files_parsed=set(),
+            **options,
         )
 
 

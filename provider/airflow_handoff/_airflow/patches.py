@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from airflow_handoff._airflow.supervisor.native import needs_parser_fallback
 from airflow_handoff._airflow.supervisor.probe import SUPERVISOR_API
-from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_SDK_SERDE
+from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_SDK_SERDE, HAS_WHOLE_DAGS
 
 _SERDE = "airflow.sdk.serde" if HAS_SDK_SERDE else "airflow.serialization.serde"
 
@@ -49,18 +49,24 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             setting="guard_airflow_api",
         ),
         Patch(
-            "answer-listeners",
-            ("_store.answers",),
-            "Adds SQLAlchemy listeners to `HITLDetail`.",
-            "Detects concurrent answers and applies delegations.",
-            requires=("airflow.models.hitl:HITLDetail.responded_at",),
+            "requester",
+            ("server.middleware.requester", "_store.requesters"),
+            "Adds a SQLAlchemy listener for inserts of `DagRun`.",
+            "Records the account that triggered a Dag run, to prevent self-approval.",
+            requires=("airflow.models.dagrun:DagRun",),
+        ),
+        Patch(
+            "login-return",
+            ("server.middleware.login_return",),
+            "Redirects `GET /` after a login that started on a Handoff page.",
+            "Returns users to the request if the auth manager ignores `next`.",
         ),
         Patch(
             "mark-success",
-            ("server.middleware.marks", "_store.answers"),
+            ("server.middleware.marks", "_airflow.mark_success"),
             "Adds a SQLAlchemy listener to `TaskInstance.state`.",
             "Requires permission to edit Variables to mark an approval task as successful.",
-            setting="guard_airflow_api",
+            setting="guard_mark_success",
             requires=("airflow.models.taskinstance:TaskInstance.state",),
         ),
         Patch(
@@ -83,15 +89,15 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "virtual-xcoms",
-            ("server.middleware.worker_calls",),
+            ("server.middleware.worker_calls", "_airflow.plugin_calls"),
             "Serves reserved `handoff_*` XCom keys.",
             "Gives workers data from the database, such as earlier votes and stub timeouts.",
         ),
         Patch(
             "xcom-writes",
-            ("server.middleware.worker_calls",),
-            "Acts on writes to reserved `handoff_*` XCom keys.",
-            "Stores Dag run notes and data that must outlive an attempt.",
+            ("server.middleware.worker_calls", "_airflow.plugin_calls"),
+            "Acts on writes to reserved `handoff*` XCom keys.",
+            "Stores Dag run notes, request outcomes and `once()` results.",
         ),
         Patch(
             "link-tokens",
@@ -135,7 +141,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "audit-log",
-            ("_store.records",),
+            ("_store.audit_log",),
             "Stores votes and reassignments in the audit log.",
             "Provides history and recovery without additional tables.",
             requires=("airflow.models.log:Log.extra",),
@@ -167,6 +173,24 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             applies=needs_parser_fallback,
             requires=(
                 "airflow.sdk.execution_time.coordinator:CoordinatorManager.get_dag_parsing_coordinator_key",
+            ),
+        ),
+        Patch(
+            "native-dags",
+            ("_native.coordinators", "_native.relay", "_airflow.supervisor.native"),
+            "Relays the parse results of programs, and calls private methods of Airflow's Python and Java "
+            "coordinators.",
+            "Validates native Dags, runs their approvals, and builds the same classpath as Airflow.",
+            versions="3.4+",
+            applies=lambda: HAS_WHOLE_DAGS,
+            requires=(
+                "airflow.sdk.execution_time.coordinator:_build_python_coordinator",
+                "airflow.sdk.execution_time.coordinator:CoordinatorManager._created_coordinators",
+                "airflow.sdk.execution_time.coordinator:CoordinatorManager._queue_to_coordinator",
+                "airflow.sdk.coordinators.java:JavaCoordinator._set_scan_roots",
+                "airflow.sdk.coordinators.java:JavaCoordinator._build_dag_file_command(what, path)",
+                "airflow.sdk.coordinators.java:JavaCoordinator._build_execute_task_command(what)",
+                "airflow.serialization.serialized_objects:DagSerialization.validate_serialized_dag",
             ),
         ),
         Patch(

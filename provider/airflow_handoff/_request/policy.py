@@ -182,6 +182,23 @@ def _combinations(policy: Written, kind: str, given: Mapping[str, Any]) -> Itera
     present = {*fields, *called}
     if kind != "approval" and (wrong := sorted(present & APPROVAL_ONLY)):
         yield f"{wrong!r} are supported by ApprovalOperator only, because other requests have no votes."
+    yield from _timeout_errors(fields, kind, given)
+    yield from _rejection_errors(policy, given)
+    if "approve_if" in present and kind != "approval" and not defaults:
+        yield '"approve_if" needs "defaults", which are used as the answer if it is true.'
+    rule = fields.get("approve_if")
+    if rule is not None and arguments.is_literal(rule):
+        yield from arguments.errors_from(truth, rule)
+    if "allow_self_approval" in fields and not isinstance(fields["allow_self_approval"], bool):
+        yield f'"allow_self_approval" must be True or False, got {fields["allow_self_approval"]!r}.'
+    names = fields.get("distinct_from")
+    if names is not None and not isinstance(names, (str, list, tuple)):
+        yield f'"distinct_from" must be a list of task ids, got {names!r}.'
+    yield from _timer_errors(fields, given)
+
+
+def _timeout_errors(fields: Mapping[str, Any], kind: str, given: Mapping[str, Any]) -> Iterator[str]:
+    defaults = given.get("defaults")
     timeout = fields.get("on_timeout")
     if timeout is not None and arguments.is_literal(timeout):
         if timeout not in ON_TIMEOUT:
@@ -199,6 +216,10 @@ def _combinations(policy: Written, kind: str, given: Mapping[str, Any]) -> Itera
             )
         elif timeout in ("reject", "auto_approve") and kind != "approval":
             yield f"on_timeout={timeout!r} is supported by ApprovalOperator only."
+
+
+def _rejection_errors(policy: Written, given: Mapping[str, Any]) -> Iterator[str]:
+    fields, called = policy.fields, policy.called
     reject = fields.get("on_reject")
     if reject is not None and arguments.is_literal(reject):
         good = isinstance(reject, str) and (
@@ -212,16 +233,9 @@ def _combinations(policy: Written, kind: str, given: Mapping[str, Any]) -> Itera
         yield '"max_rounds" needs "revise", because a rejection is otherwise final.'
     if "revise" in called and not callable(called["revise"]):
         yield f'"revise" must be a callable (context, comment) -> Question, got {called["revise"]!r}.'
-    if "approve_if" in present and kind != "approval" and not defaults:
-        yield '"approve_if" needs "defaults", which are used as the answer if it is true.'
-    rule = fields.get("approve_if")
-    if rule is not None and arguments.is_literal(rule):
-        yield from arguments.errors_from(truth, rule)
-    if "allow_self_approval" in fields and not isinstance(fields["allow_self_approval"], bool):
-        yield f'"allow_self_approval" must be True or False, got {fields["allow_self_approval"]!r}.'
-    names = fields.get("distinct_from")
-    if names is not None and not isinstance(names, (str, list, tuple)):
-        yield f'"distinct_from" must be a list of task ids, got {names!r}.'
+
+
+def _timer_errors(fields: Mapping[str, Any], given: Mapping[str, Any]) -> Iterator[str]:
     for step in fields.get("escalation") or ():
         if arguments.is_literal(step["after"]):
             yield from arguments.errors_from(arguments.timeout, step["after"], "after")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+from collections.abc import Callable
 from datetime import timedelta
 from typing import Any
 
@@ -47,3 +48,40 @@ def read_run_timeout(dag_id: str, dag_version_id: str) -> timedelta | None:
     """Return ``dagrun_timeout`` in one Dag version."""
     seconds = _serialized(dag_id, dag_version_id).get("dagrun_timeout")
     return timedelta(seconds=seconds) if isinstance(seconds, (int, float)) else None
+
+
+def read_task(attempt: str) -> Any:
+    """Return the deserialized task of a task instance, at the Dag version that it runs."""
+    from airflow.models.serialized_dag import SerializedDagModel
+    from airflow.models.taskinstance import TaskInstance as TI
+    from airflow.utils.session import create_session
+    from sqlalchemy import select
+
+    query = select(TI.task_id, SerializedDagModel).where(
+        TI.id == native(TI.id, attempt), SerializedDagModel.dag_version_id == TI.dag_version_id
+    )
+    with create_session(scoped=False) as session:
+        task_id, model = session.execute(query).one()
+        return model.dag.get_task(task_id)
+
+
+def read_all_tasks() -> list[Any]:
+    """Return the deserialized tasks of the latest version of every Dag."""
+    from airflow.models.serialized_dag import SerializedDagModel
+    from airflow.utils.session import create_session
+
+    with create_session(scoped=False) as session:
+        return [
+            task for dag in SerializedDagModel.read_all_dags(session=session).values() for task in dag.tasks
+        ]
+
+
+def any_instance(dag_id: str, run_id: str, task_id: str, matches: Callable[[Any], bool]) -> bool:
+    """Return whether any instance of a task in a Dag run matches. This does not need the HITL models."""
+    from airflow.models.taskinstance import TaskInstance as TI
+    from airflow.utils.session import create_session
+    from sqlalchemy import select
+
+    query = select(TI).where(TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id)
+    with create_session(scoped=False) as session:
+        return any(map(matches, session.scalars(query).unique()))

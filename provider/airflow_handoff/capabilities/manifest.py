@@ -99,7 +99,7 @@ def json_schema(dimensions: DimensionList | None = None) -> dict[str, Any]:
         described["properties"] = {
             dimension.name: {**_entry_schema(dimension, listed), "description": _describe(dimension)}
             for dimension in listed.dimensions
-            if dimension.section == section and not dimension.name.endswith(STUB)
+            if dimension.section == section
         }
     return schema
 

@@ -3,7 +3,12 @@
 from __future__ import annotations
 
 import argparse
+import pkgutil
 from typing import Any
+
+
+def _run(arguments: argparse.Namespace) -> Any:
+    return pkgutil.resolve_name("airflow_handoff.cli:run_in_airflow")(arguments)
 
 
 def airflow_commands() -> list[Any]:
@@ -11,7 +16,7 @@ def airflow_commands() -> list[Any]:
 
     Airflow calls this for every CLI invocation, so the implementation is imported lazily.
     """
-    from airflow.cli.cli_config import ActionCommand, Arg, lazy_load_command
+    from airflow.cli.cli_config import ActionCommand, Arg
 
     make_argument: Any = Arg  # not annotated by Airflow
     everything = make_argument(
@@ -24,7 +29,7 @@ def airflow_commands() -> list[Any]:
         ActionCommand(
             name="handoff",
             help="Manage human-in-the-loop requests and non-Python tasks",
-            func=lazy_load_command("airflow_handoff.cli.run_in_airflow"),
+            func=_run,
             args=(everything,),
         )
     ]

@@ -4,23 +4,28 @@ from __future__ import annotations
 
 import functools
 import importlib.metadata
+import re
 
 from airflow_handoff.exceptions import EnvironmentUnfit
 
 MINIMUM = (3, 1)
+LATEST_TESTED = (3, 4)
 
 
 @functools.cache  # each look-up reads files for a millisecond, and a task waits
-def installed_airflow() -> tuple[int, int] | None:
-    """Return ``(major, minor)`` of the installed ``apache-airflow-core`` or ``None`` where there is none."""
+def _installed_release() -> tuple[int, ...]:
     for distribution in ("apache-airflow-core", "apache-airflow"):
         try:
-            text = importlib.metadata.version(distribution)
+            return tuple(map(int, re.findall(r"\d+", importlib.metadata.version(distribution))[:3]))
         except importlib.metadata.PackageNotFoundError:
             continue
-        major, minor = text.split(".")[:2]
-        return int(major), int(minor)
-    return None
+    return ()
+
+
+def installed_airflow() -> tuple[int, int] | None:
+    """Return ``(major, minor)`` of the installed ``apache-airflow-core`` or ``None`` where there is none."""
+    release = _installed_release()
+    return (release[0], release[1]) if release else None
 
 
 def require_airflow(what: str) -> None:
@@ -44,6 +49,12 @@ def require_airflow(what: str) -> None:
 
 _VERSION = installed_airflow() or (0, 0)
 
+#: Every feature that Handoff uses should exist in this Airflow version.
+IS_LATEST_OR_NEWER = _VERSION >= LATEST_TESTED
+#: This Airflow version is newer than any that Handoff was tested with.
+IS_UNTESTED = _VERSION > LATEST_TESTED
+#: Reading a HITL request also requires access to its task instance (3.4.1 and later).
+HITL_READ_NEEDS_TASK_ACCESS = _installed_release() >= (3, 4, 1)
 #: Airflow parks a waiting task in the scheduler-owned state ``awaiting_input`` (3.3 and later).
 HAS_AWAITING_INPUT = _VERSION >= (3, 3)
 #: Task instances live in regions: task groups loop, and two passes differ in nothing else (3.4 and later).

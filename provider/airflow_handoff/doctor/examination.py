@@ -8,13 +8,16 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from airflow_handoff._airflow import accounts
-from airflow_handoff._store import inbox
+from airflow_handoff._store import inbox, keys, variables
+from airflow_handoff.compat.versions import IS_UNTESTED, LATEST_TESTED
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.doctor import deployment, runtimes
 from airflow_handoff.doctor.finding import Finding
+from airflow_handoff.doctor.imports import check_imports
 from airflow_handoff.doctor.patches import check_dag_parsers, check_patches
 from airflow_handoff.doctor.probe import probe
 from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl import delegation, revocations
 
 _SHORTEST_KEY = 16
 #: The maximum number of bundles to start per runtime.
@@ -32,7 +35,7 @@ def configuration() -> tuple[list[Finding], dict[str, Any]]:
     findings += runtimes.queues(routes, coordinators)
     made, problems = runtimes.make("sdk", "coordinators", coordinators)
     ours, more = runtimes.make("handoff", "runtimes", own)
-    return [*findings, *problems, *more, *server(), *requests()], {**made, **ours}
+    return [*findings, *problems, *more, *server(), *requests(), *stored_variables()], {**made, **ours}
 
 
 def server() -> Iterator[Finding]:
@@ -91,8 +94,27 @@ def requests() -> Iterator[Finding]:
             yield Finding(check, "warning", name, message, advice)
 
 
+def stored_variables() -> Iterator[Finding]:
+    """Check that the Variables that authorization depends on can be decrypted and parsed."""
+    for name, read in (
+        (keys.Variable.REVOKED_LINKS, revocations.read),
+        (keys.Variable.DELEGATIONS, delegation.read),
+    ):
+        try:
+            read(variables.stored(name))
+        except HandoffError as error:
+            yield Finding(
+                "unreadable-variable", "error", f"Variable {name}", str(error), "repair the Variable"
+            )
+        except Exception:
+            return  # Workers have no database access.
+
+
 def _limits(versions: dict[str, str]) -> Iterator[Finding]:
     airflow, fastapi = versions.get("apache-airflow-core", ""), versions.get("fastapi", "")
+    if IS_UNTESTED:
+        message = f"Handoff was tested up to Airflow {'.'.join(map(str, LATEST_TESTED))}, not with {airflow}"
+        yield Finding("untested-version", "warning", "Airflow", message, "upgrade Handoff")
     parts = fastapi.split(".")
     if airflow.startswith("3.2.") and len(parts) > 1 and parts[1].isdigit() and int(parts[1]) >= 137:
         message = f"Airflow {airflow} does not start with fastapi {fastapi}"
@@ -110,7 +132,7 @@ def examine(*, probing: bool = True, progress: Callable[[str], None] = lambda li
     routes, _ = runtimes.load("sdk", "queue_to_coordinator")
     progress("reading task queues")
     findings += runtimes.used_queues(routes, made)
-    findings += [*check_patches(), *check_dag_parsers(), *runtimes.left_behind()]
+    findings += [*check_imports(), *check_patches(), *check_dag_parsers(), *runtimes.left_behind()]
     for name, coordinator in made.items():
         findings += runtimes.interpreters(name, coordinator)
         findings += runtimes.modules(name, coordinator)

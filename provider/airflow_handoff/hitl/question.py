@@ -265,7 +265,12 @@ def _json_problems(value: Any, depth: int) -> Iterator[str]:
     elif isinstance(value, (list, tuple)):
         for item in value:
             yield from _json_problems(item, depth + 1)
-    elif isinstance(value, str):
+    else:
+        yield from _scalar_problems(value)
+
+
+def _scalar_problems(value: Any) -> Iterator[str]:
+    if isinstance(value, str):
         if "\0" in value:
             yield "contains a NUL character, which cannot be stored in the database"
         if re.search("[\ud800-\udfff]", value):

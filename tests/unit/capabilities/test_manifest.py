@@ -76,7 +76,7 @@ def test_the_published_schema_completes_dimensions() -> None:
         **schema["properties"]["states"]["properties"],
         **schema["properties"]["capabilities"]["properties"],
     }
-    assert set(offered) == {name.removesuffix(".stub") for name in known_dimensions().by_name}
+    assert set(offered) == set(known_dimensions().by_name)
     assert offered["task-logging"]["description"].startswith("MUST: ")
     jsonschema.validate({**sound(), "$schema": "x.json"}, schema)
     for wrong in ({"task-loging": {"supported": True}}, {"task-logging": {"supported": "yes"}}):

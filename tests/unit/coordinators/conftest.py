@@ -73,6 +73,9 @@ class FakeApi:
             and body.get("task_outlets") is None
         ):
             return httpx.Response(422, json={"detail": "task_outlets: a list was expected"})
+        return self._resource(request, path, body)
+
+    def _resource(self, request: httpx.Request, path: str, body: Any) -> httpx.Response:
         if path.startswith("/variables/"):
             return self._found(
                 self.variables, path.split("/")[2], lambda key, value: {"key": key, "value": value}

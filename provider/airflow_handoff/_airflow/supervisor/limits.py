@@ -13,10 +13,9 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from airflow_handoff._airflow.supervisor.native import is_native
+from airflow_handoff._store.keys import Call
 from airflow_handoff.exceptions import HandoffError
 
-#: The key of the virtual XCom. Its value is a list of the timeout followed by the ignored options.
-KEY = "handoff_execution_timeout"
 #: The entry in the ignored options for the arguments of ``expand()`` and ``partial()``.
 MAPPED_ARGUMENTS = "mapped arguments"
 #: Attribute names in a serialized task.
@@ -47,7 +46,7 @@ def ask_limit(client: Any, what: Any) -> tuple[float | None, list[str]]:
     :param what: The task instance.
     :raises LimitUnknown: If Handoff is not installed on the API server. Client errors also propagate.
     """
-    options = client.xcoms.get(what.dag_id, what.run_id, what.task_id, KEY).value
+    options = client.xcoms.get(what.dag_id, what.run_id, what.task_id, Call.TASK_OPTIONS).value
     if not isinstance(options, list):
         raise LimitUnknown("Handoff is not installed on the API server")
     return None if options[0] is None else float(options[0]), [str(name) for name in options[1:]]
@@ -55,23 +54,13 @@ def ask_limit(client: Any, what: Any) -> tuple[float | None, list[str]]:
 
 def read_limit(attempt: str) -> list[Any]:
     """
-    Read the value of the virtual XCom from the serialized Dag. This runs on the API server.
+    Return the timeout followed by the ignored options. This runs on the API server.
 
     :param attempt: The task instance ID.
     """
-    from airflow.models.serialized_dag import SerializedDagModel
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
+    from airflow_handoff._store import dags
 
-    from airflow_handoff._store.records import native
-
-    query = select(TI.task_id, SerializedDagModel).where(
-        TI.id == native(TI.id, attempt), SerializedDagModel.dag_version_id == TI.dag_version_id
-    )
-    with create_session(scoped=False) as session:
-        task_id, model = session.execute(query).one()
-        task = model.dag.get_task(task_id)
+    task = dags.read_task(attempt)
     limit = task.execution_timeout
     return [None if limit is None else float(limit.total_seconds()), *ignored_options(task)]
 
@@ -116,15 +105,11 @@ def used_queues() -> dict[str, list[Stub]]:
 
     :raises Exception: If the database cannot be read.
     """
-    from airflow.models.serialized_dag import SerializedDagModel
-    from airflow.utils.session import create_session
+    from airflow_handoff._store import dags
 
     found: dict[str, list[Stub]] = {}
-    with create_session() as session:
-        for dag_id, dag in SerializedDagModel.read_all_dags(session=session).items():
-            for task in dag.tasks:
-                named: Any = getattr(task, "operator_name", None) or getattr(task, "task_type", "")
-                if named in ("@task.stub", "_StubOperator"):
-                    stub = Stub(str(dag_id), task.task_id, ignored_options(task))
-                    found.setdefault(str(task.queue or "default"), []).append(stub)
+    for task in dags.read_all_tasks():
+        if (getattr(task, "operator_name", None) or task.task_type) in ("@task.stub", "_StubOperator"):
+            stub = Stub(task.dag_id, task.task_id, ignored_options(task))
+            found.setdefault(str(task.queue or "default"), []).append(stub)
     return found

@@ -35,7 +35,7 @@ class HandoffMiddleware:
     """Intercepts the following requests and passes all others through unchanged.
 
     * ``PATCH /api/v2/.../hitlDetails`` for a Handoff task goes to the answer service.
-    * ``GET /api/v2/.../hitlDetails`` from a browser is extended; see :mod:`.page`.
+    * ``GET /api/v2/.../hitlDetails`` from a browser is extended; see :mod:`.airflow_ui`.
     * ``PATCH /api/v2/.../dagRuns/...`` is checked for Mark Success; see :mod:`.marks`.
     * ``POST /execution/hitlDetails/{ti_id}`` updates the stored question.
     * ``GET /execution/xcoms/...`` serves virtual XComs; see :mod:`.worker_calls`.
@@ -186,12 +186,19 @@ def _place(scope: Scope) -> Coordinates | None:
 async def _is_ours(place: Coordinates) -> bool:
     from starlette.concurrency import run_in_threadpool
 
-    from airflow_handoff._store import records
+    from airflow_handoff._store import dags, records
     from airflow_handoff.exceptions import HandoffError
+    from airflow_handoff.server.services.approval_keys import is_handoff_task
     from airflow_handoff.server.services.request import is_ours
 
     def look() -> bool:
-        record = records.read_request(*place)
+        try:
+            record = records.read_request(*place)
+        except (ImportError, AttributeError):
+            # Airflow's HITL models have changed. Other providers' requests must keep working.
+            if dags.any_instance(*place[:3], is_handoff_task):
+                raise
+            return False
         try:
             return record is not None and is_ours(record)
         except HandoffError:
