@@ -48,6 +48,7 @@ for _version in SEVERAL["all"]:
 PINS["3.1.0"], PYTHONS["3.1.0"], GROUPS["3.1.0"] = ["apache-airflow==3.1.0"], PYTHONS["3.1"], ["test"]
 # It has no upper bounds for these dependencies, so use the same versions as Airflow 3.1.8.
 PINS["3.1.0"] += ["fastapi<0.118", "cadwyn<6", "aiosqlite<0.22", "universal-pathlib<0.3", "httpx<0.29"]
+PINS["3.1.0"] += ["structlog<25.5", "pyjwt<2.11"]  # Airflow 3.1.0 fails with later versions.
 SEVERAL["minimum"] = ["3.1.0"]
 GROUPS[f"{NEWEST}-fab"].append("sso")
 

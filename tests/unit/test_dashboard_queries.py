@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -12,7 +14,9 @@ DASHBOARD = Path(__file__).parents[2] / "docs" / "observability" / "handoff.json
 
 
 @pytest.mark.slow
-@pytest.mark.needs("promtool")
+@pytest.mark.skipif(
+    not shutil.which("promtool") and os.environ.get("CI") != "true", reason="Requires promtool"
+)
 @pytest.mark.parametrize("name", ["requests", "untold", "foreign_tasks"])
 @pytest.mark.parametrize(
     "series",
