@@ -160,7 +160,12 @@ class Excluded(_Rule):
 
     def means(self, person: Respondent) -> bool:
         """Match *person* by ID or name, because Airflow records only the name of the triggering user."""
-        return bool({person.id, person.name} & ({self.person.id, self.person.name} - {""}))
+        # Email addresses are not case-sensitive.
+        theirs, own = (
+            {name.lower() if "@" in name else name for name in (one.id, one.name) if name}
+            for one in (person, self.person)
+        )
+        return bool(theirs & own)
 
 
 class Rules(_Rule):
