@@ -91,7 +91,7 @@ class Stack(AirflowApi):
         self.plugins_folder = plugins_folder
         self.dag_files = tuple(dag_files)
         self.path = path
-        self.parked_state = "deferred" if version in ("3.1", "3.2") else "awaiting_input"
+        self.parked_state = "deferred" if version in ("3.1.0", "3.1", "3.2") else "awaiting_input"
         self.auth_manager = auth_manager
         self._fab = auth_manager.partition(":")[0] == "fab"
         self.venv = ROOT / f".venv-{version}"

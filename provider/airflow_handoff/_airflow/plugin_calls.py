@@ -33,6 +33,8 @@ class RequesterInfo(TypedDict):
     users: list[dict[str, str]]
     #: Whether a user triggered the run whose account cannot be determined.
     unknown: bool
+    #: The Dag run's ``triggering_user_name``, which Airflow 3.1.0 does not send to tasks.
+    name: str | None
 
 
 def attempts(ti: Any) -> AttemptsInfo | None:

@@ -53,10 +53,18 @@ def unverifiable(state: RequestState, answer: Answer, context: Context) -> str |
 
 
 def _requester_name(context: Context) -> str | None:
-    return getattr(context.get("dag_run"), "triggering_user_name", None)
+    if comms.has_triggering_user():
+        return getattr(context.get("dag_run"), "triggering_user_name", None)
+    found = plugin_calls.requester(context["ti"])
+    return found["name"] if found else None
 
 
 def _requesters(task: HITLOperator, context: Context) -> Iterator[Excluded]:
+    if not comms.has_triggering_user() and plugin_calls.requester(context["ti"]) is None:
+        raise InvalidQuestion(
+            "allow_self_approval=False requires the Handoff plugin on the API server, because this Airflow "
+            "version does not identify the triggering user to tasks."
+        )
     if not (name := _requester_name(context)):
         task.log.info("This Dag run has no triggering user, so allow_self_approval has no effect.")
         return

@@ -116,6 +116,13 @@ def keeps_xcoms_elsewhere() -> bool:
     return XCom is not BaseXCom
 
 
+def has_triggering_user() -> bool:
+    """Return whether a task's Dag run has ``triggering_user_name``. It does not on Airflow 3.1.0."""
+    from airflow.sdk.api.datamodels._generated import DagRun
+
+    return "triggering_user_name" in DagRun.model_fields
+
+
 def push_plainly(ti: RuntimeTaskInstanceProtocol, key: str, value: Any) -> None:
     """Push JSON values past any XCom backend, into the database."""
     from airflow.sdk.execution_time.xcom import XCom

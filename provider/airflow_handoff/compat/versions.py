@@ -53,6 +53,8 @@ _VERSION = installed_airflow() or (0, 0)
 IS_LATEST_OR_NEWER = _VERSION >= LATEST_TESTED
 #: This Airflow version is newer than any that Handoff was tested with.
 IS_UNTESTED = _VERSION > LATEST_TESTED
+#: HITL params include their schemas, not only their values (3.1.3 and later).
+HAS_PARAM_SCHEMAS = _installed_release() >= (3, 1, 3)
 #: Reading a HITL request also requires access to its task instance (3.4.1 and later).
 HITL_READ_NEEDS_TASK_ACCESS = _installed_release() >= (3, 4, 1)
 #: Airflow parks a waiting task in the scheduler-owned state ``awaiting_input`` (3.3 and later).

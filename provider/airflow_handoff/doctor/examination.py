@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 from airflow_handoff._airflow import accounts
 from airflow_handoff._store import inbox, keys, variables
-from airflow_handoff.compat.versions import IS_UNTESTED, LATEST_TESTED
+from airflow_handoff.compat.versions import HAS_PARAM_SCHEMAS, IS_UNTESTED, LATEST_TESTED
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.doctor import deployment, runtimes
 from airflow_handoff.doctor.finding import Finding
@@ -112,6 +112,13 @@ def stored_variables() -> Iterator[Finding]:
 
 def _limits(versions: dict[str, str]) -> Iterator[Finding]:
     airflow, fastapi = versions.get("apache-airflow-core", ""), versions.get("fastapi", "")
+    if not HAS_PARAM_SCHEMAS:
+        message = (
+            "before 3.1.3, the Airflow UI does not support Handoff's form fields. On 3.1.0, the inbox and "
+            "other pages that need a login do not work either (signed links, the API and the CLI do), and "
+            "allow_self_approval=False requires the plugin"
+        )
+        yield Finding("version-limit", "warning", f"Airflow {airflow}", message, "upgrade to the latest 3.1")
     if IS_UNTESTED:
         message = f"Handoff was tested up to Airflow {'.'.join(map(str, LATEST_TESTED))}, not with {airflow}"
         yield Finding("untested-version", "warning", "Airflow", message, "upgrade Handoff")

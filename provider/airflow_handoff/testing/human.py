@@ -403,13 +403,18 @@ def asked_request(one: dagtest.Waiting, state: RequestState | None, rounds: int)
             round=rounds,
             answers_next=_answers_next(state) if question.assigned_users else None,
         )
+    # Before Airflow 3.1.3, the standard operators store plain values.
+    params = {
+        name: value if isinstance(value, dict) and "value" in value else {"value": value}
+        for name, value in (row["params"] or {}).items()
+    }
     fields = {
         name: {
             "schema": value.get("schema") or {},
             "description": value.get("description"),
             "default": value.get("value"),
         }
-        for name, value in (row["params"] or {}).items()
+        for name, value in params.items()
     }
     return AskedRequest(
         task_id=one.task_id,

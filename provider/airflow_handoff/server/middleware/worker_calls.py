@@ -30,7 +30,7 @@ log = logging.getLogger(__name__)
 def _requester(record: RequestRecord) -> RequesterInfo:
     found = identity.requester_of(record)
     users = [alias.model_dump() for account in found.candidates for alias in identity.aliases(account)]
-    return RequesterInfo(users=users, unknown=found.unknown)
+    return RequesterInfo(users=users, unknown=found.unknown, name=record.started_by)
 
 
 def _requester_contacts(record: RequestRecord) -> list[dict[str, str]]:
