@@ -12,6 +12,7 @@ ARGS ?=
 ready = $(1:%=.venv-%/ready)
 ALL := $(call ready,$(VERSIONS))
 FAB := $(call ready,$(VERSIONS:%=%-fab))
+MINIMUM := $(call ready,3.1.0)
 BIN := .venv-$(NEWEST)/bin
 # Tests run in random order; the output shows the seed.
 TESTS = -m pytest -q -p randomly $(ARGS)
@@ -27,7 +28,7 @@ help: ## List the targets
 
 # -- environments
 
-$(ALL) $(FAB): .venv-%/ready: pyproject.toml constraints/airflow-%.txt scripts/environment.py
+$(ALL) $(FAB) $(MINIMUM): .venv-%/ready: pyproject.toml constraints/airflow-%.txt scripts/environment.py
 	@$(PYTHON) scripts/environment.py $*
 
 venv: $(call ready,$(AIRFLOW)) ## Create the environment for one Airflow version, such as AIRFLOW=3.1 (default: latest)
@@ -51,7 +52,7 @@ test: environments ## Run linters, type checks, unit tests and one system test (
 test-system: environments $(call ready,$(NEWEST)-fab) tools ## Run system, compatibility and SDK tests
 	@$(BUDGET) "make test-system" 2000 $(call TOGETHER,2) system slow fab model
 
-test-full: environments $(FAB) tools ## Run all tests on all versions, databases and executors
+test-full: environments $(FAB) $(MINIMUM) tools ## Run all tests on all versions, databases and executors
 	@$(call TOGETHER,2) full-unit full-system
 
 test-language: environments ## Test one language SDK (LANGUAGE=rust|node|java|go|...)
@@ -106,7 +107,7 @@ full-unit: $(ALL) $(FAB)
 			.venv-$$version-fab/bin/python $(TESTS) tests/model || failed=1; \
 		.venv-$$version-fab/bin/python $(TESTS) tests/unit/fab || failed=1; done; exit $$failed
 
-full-system: $(ALL) $(FAB)
+full-system: $(ALL) $(FAB) $(MINIMUM)
 	@failed=0; \
 	HANDOFF_DATABASE=postgresql $(BIN)/python $(TESTS) tests/system || failed=1; \
 	$(BIN)/python $(TESTS) -m "$(DIFFERS)" tests/system || failed=1; \
