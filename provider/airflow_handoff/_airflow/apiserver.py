@@ -112,13 +112,6 @@ def admits(user: Any, assigned_ids: Collection[Any]) -> bool:
     return bool(get_auth_manager().is_authorized_hitl_task(assigned_users=set(assigned_ids), user=user))
 
 
-def readable_dag_ids(user: Any) -> set[str]:
-    """Return the IDs of the Dags that *user* may read."""
-    from airflow.api_fastapi.app import get_auth_manager
-
-    return set(get_auth_manager().get_authorized_dag_ids(user=user, method="GET"))
-
-
 def known_users(names: Collection[str]) -> frozenset[str] | None:
     """Return the *names* that identify active users, or ``None`` if the auth manager cannot tell."""
     from airflow.api_fastapi.app import create_auth_manager, get_auth_manager

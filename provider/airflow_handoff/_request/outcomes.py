@@ -195,3 +195,13 @@ def automatic_answer(state: RequestState, option: str) -> Answer:
     """Build an automatic answer, which has no respondent."""
     values = {name: field.value for name, field in state.question.form.items()}
     return Answer(chosen_options=(option,), params_input=values, responded_at=datetime.now(timezone.utc))
+
+
+def voters(state: RequestState, answer: Answer | None) -> list[dict[str, Any]]:
+    """Return the user and options of each answer that counted, for the audit log."""
+    answers = state.votes or ([answer] if answer else [])
+    return [
+        {"name": one.respondent.name, "options": list(one.chosen_options)}
+        for one in answers
+        if one.respondent
+    ]

@@ -302,11 +302,11 @@ class RequestRunner:
         """Record the outcome and send notifications. Must be called before raising."""
         ti, kept_answer = self.context["ti"], answer if self.task.do_xcom_push else None
         kept = outcomes.record(state, outcome, code, kept_answer, timedout=timedout)
+        kept["voters"] = outcomes.voters(state, answer)
         ti.xcom_push(key=keys.XCom.OUTCOME, value=kept)
         if comms.keeps_xcoms_elsewhere():
-            facts = {
-                name: kept[name] for name in ("approval_key", "outcome", "code", "subject") if name in kept
-            }
+            names = ("approval_key", "outcome", "code", "subject", "timedout", "voters")
+            facts = {name: kept[name] for name in names if name in kept}
             comms.push_plainly(ti, keys.XCom.OUTCOME_SUMMARY, facts)
         if self.task.note_on_run:
             ended = outcomes.sentence(state, outcome, answer, timedout=timedout)

@@ -16,6 +16,7 @@ from airflow_handoff._store.records import (
     iteration_column,
     native,
 )
+from airflow_handoff._store.sql import equals, fetch
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 #: The size of ``log.extra`` on MySQL.
@@ -38,6 +39,7 @@ class LogEntry:
     try_number: int | None
     extra: str | None = field(default=None, repr=False)
     iteration: int | None = None
+    id: int = 0
 
     @functools.cached_property
     def facts(self) -> Mapping[str, Any]:
@@ -138,7 +140,7 @@ def read_audited_dags(events: Sequence[str]) -> set[str]:
 def read_audit(
     events: Sequence[str],
     *,
-    dag_ids: Sequence[str],
+    dag_ids: Sequence[str] | None,
     own: tuple[str, Sequence[str]] | None = None,
     run_id: str | None = None,
     task_id: str | None = None,
@@ -146,51 +148,52 @@ def read_audit(
     iteration: int | None = None,
     after_try: int | None = None,
     since: datetime | None = None,
+    after: tuple[datetime, int] | None = None,
     limit: int,
     offset: int = 0,
 ) -> list[LogEntry]:
-    """Read the entries of *events* for the given Dags, oldest first.
+    """Read the entries of *events* for the given Dags (``None`` for all), oldest first.
 
     :param own: A username, and further Dags for which only that user's entries are read.
     :param map_index: -1 for an unmapped task.
     :param iteration: The loop iteration. Defaults to all.
     :param after_try: Read only the entries of later attempts.
+    :param after: Read only the entries after this time and ID.
     """
     from airflow.models.log import Log
-    from airflow.utils.session import create_session
-    from sqlalchemy import and_, func, or_, select
+    from sqlalchemy import and_, func, or_
 
-    readable: Any = Log.dag_id.in_(dag_ids)
+    readable: Any = Log.dag_id.is_not(None) if dag_ids is None else Log.dag_id.in_(dag_ids)
     if own is not None:
         readable = or_(readable, and_(Log.owner == own[0], Log.dag_id.in_(own[1])))
-    number = _audited_iteration()
-    query = select(Log, number.label("iteration")).where(Log.event.in_(events), readable)
-    for column, value in ((Log.run_id, run_id), (Log.task_id, task_id), (number, iteration)):
-        if value is not None:
-            query = query.where(column == value)
-    if map_index is not None:
-        query = query.where(func.coalesce(Log.map_index, -1) == map_index)
+    conditions = [Log.event.in_(events), readable]
+    for column, value in ((Log.run_id, run_id), (Log.task_id, task_id)):
+        conditions += [] if value is None else [equals(column, value)]
+    for expression, number in (
+        (_audited_iteration(), iteration),
+        (func.coalesce(Log.map_index, -1), map_index),
+    ):
+        conditions += [] if number is None else [expression == number]
     if after_try is not None:
-        query = query.where(Log.try_number > after_try)
+        conditions.append(Log.try_number > after_try)
     if since is not None:
-        query = query.where(Log.dttm >= since)
-    query = query.order_by(Log.dttm, Log.id).limit(limit).offset(offset)
-    with create_session(scoped=False) as session:
-        return [
-            LogEntry(
-                line.dttm or datetime.now(timezone.utc),
-                line.event,
-                line.owner,
-                line.dag_id,
-                line.run_id,
-                line.task_id,
-                line.map_index,
-                line.try_number,
-                line.extra,
-                found,
-            )
-            for line, found in session.execute(query.execution_options(include_all_attempts=True))
-        ]
+        conditions.append(Log.dttm >= since)
+    if after is not None:
+        conditions += [Log.dttm >= after[0], or_(Log.dttm > after[0], Log.id > after[1])]
+    return read_where(*conditions, limit=limit, offset=offset)
+
+
+def read_where(*conditions: Any, limit: int | None = None, offset: int = 0) -> list[LogEntry]:
+    """Read the entries that match SQL conditions, oldest first."""
+    from airflow.models.log import Log
+    from sqlalchemy import select
+
+    page = select(Log.id).where(*conditions).order_by(Log.dttm, Log.id).limit(limit).offset(offset).subquery()
+    task = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number)
+    query = select(Log.dttm, Log.event, Log.owner, *task, Log.extra, _audited_iteration(), Log.id)
+    rows = fetch(query.join(page, page.c.id == Log.id).execution_options(include_all_attempts=True))
+    entries = (LogEntry(when or datetime.now(timezone.utc), *rest) for when, *rest in rows)
+    return sorted(entries, key=lambda entry: (entry.when, entry.id))
 
 
 def _audited_iteration() -> Any:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from datetime import timedelta
 from typing import Any
 
 from airflow_handoff._store.records import (
     native,
 )
+from airflow_handoff._store.sql import fetch
 
 
 def read_dag(dag_id: str, dag_version_id: str | None = None) -> dict[str, dict[str, Any]]:
@@ -85,3 +86,15 @@ def any_instance(dag_id: str, run_id: str, task_id: str, matches: Callable[[Any]
     query = select(TI).where(TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id)
     with create_session(scoped=False) as session:
         return any(map(matches, session.scalars(query).unique()))
+
+
+def read_teams(dag_ids: Collection[str]) -> dict[str, str | None]:
+    """Return the team of each Dag, omitting Dags that do not exist."""
+    from airflow.models.dag import DagModel
+    from airflow.models.dagbundle import DagBundleModel
+    from airflow.models.team import Team
+    from sqlalchemy import select
+
+    query = select(DagModel.dag_id, Team.name).select_from(DagModel).where(DagModel.dag_id.in_(dag_ids))
+    query = query.join(DagBundleModel, DagBundleModel.name == DagModel.bundle_name)
+    return {dag_id: team for dag_id, team in fetch(query.outerjoin(DagBundleModel.teams))}

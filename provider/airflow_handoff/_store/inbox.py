@@ -1,215 +1,190 @@
-"""Lists of requests, filtered, sorted and cut into pages by Airflow's database."""
+"""Filter and sort requests.
+
+Queries select narrow keys first and load full rows only for one page. Sorting full rows is slow, and exceeds
+MySQL's sort buffer if a request is large.
+"""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
 from datetime import datetime, timezone
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
-from airflow_handoff._airflow import apiserver
+from airflow_handoff._store import keys as names
 from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord, as_record, native, request_columns
+from airflow_handoff._store.sql import contains, equals, fetch
 
 Order = Literal["oldest", "newest", "deadline", "dag", "subject"]
-#: Of a search; more would only slow the database down.
-MOST_WORDS = 12
+#: Further search terms are ignored.
+MAX_WORDS = 12
+#: The states of a task that is waiting for an answer or processing one.
+ACTIVE_STATES = sorted({*SUSPENDED_STATES, "scheduled", "queued", "running"})
 
 
 @dataclass(frozen=True)
 class Filters:
-    """Which requests.
+    """Conditions on requests.
 
-    :param dag_ids: of these Dags only.
-    :param answered: those that are answered, or those that wait; ``None`` for all.
-    :param started_by: only of runs that somebody of this name has started.
-    :param dag: part of the Dag's id, whatever its case.
-    :param run_id: the whole id of the run.
-    :param text: words, whatever their case; each is in the subject, the body, the Dag's id or the run's.
-    :param assignees: only with one of these lists of assignees, as :func:`assignee_lists` has them.
-    :param only: only these attempts.
-    :param without: not these attempts.
+    :param dag_ids: The allowed Dags, or ``None`` for all.
+    :param dag: A case-insensitive part of the Dag ID.
+    :param text: Case-insensitive words, each of which must occur in the subject, body, Dag ID or run ID.
+    :param started_by: The allowed names of the user who triggered the run.
     """
 
-    dag_ids: Sequence[str]
-    answered: bool | None = False
-    started_by: Sequence[str] | None = None
+    dag_ids: Collection[str] | None = None
     dag: str = ""
     run_id: str = ""
+    task_id: str = ""
     text: str = ""
-    assignees: Sequence[str] | None = None
-    only: Sequence[str] | None = None
-    without: Sequence[str] = ()
+    started_by: Sequence[str] | None = None
+
+    def conditions(self, table: Any) -> list[Any]:
+        """Return the conditions on the Dag, run and task columns of a model."""
+        found = [] if self.dag_ids is None else [table.dag_id.in_(sorted(self.dag_ids))]
+        found += [contains(table.dag_id, self.dag)] if self.dag else []
+        exact = ((table.run_id, self.run_id), (table.task_id, self.task_id))
+        return found + [equals(column, value) for column, value in exact if value]
+
+    @property
+    def words(self) -> list[str]:
+        """The search terms."""
+        return self.text.split()[:MAX_WORDS]
 
 
-def waiting_dag_ids(*, answered: bool | None = False) -> set[str]:
-    """Return the ids of the Dags that have requests of this kind."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
+class Key(NamedTuple):
+    """The columns that determine whether a request belongs in a user's list.
 
-    query = _narrowed(
-        _joined(select(TI.dag_id).distinct()), Filters(dag_ids=(), answered=answered), all_dags=True
-    )
-    with create_session(scoped=False) as session:
-        return set(session.scalars(query))
-
-
-def waiting_by_dag(filters: Filters | None = None) -> dict[str, tuple[int, datetime]]:
-    """Return, by Dag, how many requests wait and since when the oldest of them does.
-
-    :param filters: of all Dags where left out.
+    :param assignees: JSON text, which is cheap to use as a cache key.
+    :param is_open: Whether the task is suspended and has no unprocessed answer.
     """
-    from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import func, select
 
-    columns = select(TI.dag_id, func.count(TI.id), func.min(HITLDetail.created_at))
-    query = _narrowed(_joined(columns), filters or Filters(dag_ids=()), all_dags=filters is None)
-    query = query.group_by(TI.dag_id)
-    with create_session(scoped=False) as session:
-        return {dag_id: (number, _aware(oldest)) for dag_id, number, oldest in session.execute(query)}
+    ti_id: str
+    dag_id: str
+    assignees: str
+    is_open: bool
 
 
-def _aware(at: datetime) -> datetime:
-    """SQLite's ``min`` gives the time back without its zone."""
-    return at if at.tzinfo else at.replace(tzinfo=timezone.utc)
-
-
-def assignee_lists(filters: Filters) -> dict[str, list[dict[str, Any]]]:
-    """Return the different lists of assignees among the requests: as stored, and read."""
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
-    query = _narrowed(_joined(select(_assignees()).distinct()), filters)
-    with create_session(scoped=False) as session:
-        return {text: json.loads(text) or [] for text in session.scalars(query)}
-
-
-def abandoned(dag_ids: Sequence[str]) -> Filters:
-    """Return what finds the requests that nobody is left to answer, as far as the auth manager can tell."""
-    found = Filters(dag_ids=dag_ids)
-    lists = {text: people for text, people in assignee_lists(found).items() if people}
-    gone = [text for text, left in zip(lists, have_left(list(lists.values())), strict=True) if left]
-    return replace(found, assignees=gone)
-
-
-def have_left(lists: Sequence[Sequence[Mapping[str, Any]]]) -> list[bool]:
-    """Say of each list of assignees whether none of them may log in any more."""
-    called = [{str(one.get(part)) for one in people for part in ("id", "name")} for people in lists]
-    known = apiserver.known_users(set().union(*called)) if any(called) else None
-    if known is None:
-        return [False] * len(called)
-    # A system that answers has no account.
-    return [bool(names) and not names & known and not any(":" in name for name in names) for names in called]
-
-
-def with_state(filters: Filters, limit: int, has: str, has_not: str = "") -> list[RequestRecord]:
-    """Return the requests whose state has a text as our operators write it, the oldest first."""
-    from airflow.utils.session import create_session
-    from sqlalchemy import Text, cast, literal_column
-
-    kwargs = cast(literal_column("task_instance.next_kwargs"), Text)
-    query = _narrowed(request_columns(), filters)
-    query = query.where(kwargs.contains(has), *([~kwargs.contains(has_not)] if has_not else ()))
-    with create_session(scoped=False) as session:
-        by = _by("oldest", False, session.get_bind().dialect.name)
-        return [as_record(found) for found in session.execute(query.order_by(*by).limit(limit))]
-
-
-def count(filters: Filters) -> int:
-    """Count the requests."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import func, select
-
-    with create_session(scoped=False) as session:
-        return int(session.scalar(_narrowed(_joined(select(func.count(TI.id))), filters)) or 0)
-
-
-def page(filters: Filters, order: Order, limit: int, offset: int) -> list[RequestRecord]:
-    """Return one page of the requests."""
-    from airflow.utils.session import create_session
-
-    query = _narrowed(request_columns(), filters)
-    with create_session(scoped=False) as session:
-        by = _by(order, filters.answered, session.get_bind().dialect.name)
-        return [
-            as_record(found) for found in session.execute(query.order_by(*by).limit(limit).offset(offset))
-        ]
-
-
-def _joined(query: Any) -> Any:
-    from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
-
-    return query.select_from(TI).join(HITLDetail, HITLDetail.ti_id == TI.id)
-
-
-def _assignees() -> Any:
-    from airflow.models.hitl import HITLDetail
-    from sqlalchemy import Text, cast, func
-
-    return func.coalesce(cast(HITLDetail.assignees, Text), "null")
-
-
-def _narrowed(query: Any, filters: Filters, *, all_dags: bool = False) -> Any:
+def select_requests(filters: Filters, *columns: Any) -> Any:
+    """Select columns of the task instances that have a matching request."""
     from airflow.models.dagrun import DagRun
     from airflow.models.hitl import HITLDetail
     from airflow.models.taskinstance import TaskInstance as TI
     from sqlalchemy import or_, select
 
+    query = select(*columns).select_from(TI).join(HITLDetail, HITLDetail.ti_id == TI.id)
     if filters.started_by is not None:
-        mine = select(DagRun.id).where(DagRun.dag_id == TI.dag_id, DagRun.run_id == TI.run_id)
-        mine = mine.where(DagRun.triggering_user_name.in_(filters.started_by)).correlate(TI)
-        query = query.where(mine.exists())
-    if filters.answered is None:
-        query = query.where(HITLDetail.ti_id.is_not(None))
-    elif filters.answered:
-        query = query.where(HITLDetail.responded_at.is_not(None))
-    else:
-        query = query.where(HITLDetail.responded_at.is_(None), TI.state.in_(sorted(SUSPENDED_STATES)))
-    if not all_dags:
-        query = query.where(TI.dag_id.in_(sorted(filters.dag_ids)))
-    if filters.dag:
-        query = query.where(TI.dag_id.icontains(filters.dag, autoescape=True))
-    if filters.run_id:
-        query = query.where(TI.run_id == filters.run_id)
-    for word in filters.text.split()[:MOST_WORDS]:
-        searched = (HITLDetail.subject, HITLDetail.body, TI.dag_id, TI.run_id)
-        query = query.where(or_(*(column.icontains(word, autoescape=True) for column in searched)))
-    if filters.assignees is not None:
-        query = query.where(_assignees().in_(list(filters.assignees)))
-    if filters.only is not None:
-        query = query.where(TI.id.in_([native(TI.id, ti_id) for ti_id in filters.only]))
-    if filters.without:
-        query = query.where(TI.id.not_in([native(TI.id, ti_id) for ti_id in filters.without]))
-    return query
+        run = select(DagRun.id).where(DagRun.dag_id == TI.dag_id, DagRun.run_id == TI.run_id)
+        run = run.where(DagRun.triggering_user_name.in_(filters.started_by)).correlate(TI)
+        query = query.where(run.exists())
+    searched = (HITLDetail.subject, HITLDetail.body, TI.dag_id, TI.run_id)
+    words = (or_(*(contains(column, word) for column in searched)) for word in filters.words)
+    return query.where(*filters.conditions(TI), *words)
 
 
-def _by(order: Order, answered: bool | None, dialect: str) -> tuple[Any, ...]:
+def keys(filters: Filters, order: Order, *, active: bool = True) -> list[Key]:
+    """Return the sorted keys of all matching requests.
+
+    :param active: Whether to include only tasks in :data:`ACTIVE_STATES`.
+    """
+    return [Key._make(row) for row in fetch(_select_keys(filters, active).order_by(*_sort_columns(order)))]
+
+
+def keys_after(filters: Filters, ti_id: str | None, limit: int) -> list[Key]:
+    """Return a page of active requests in the order of their IDs, the only order that has an index."""
     from airflow.models.hitl import HITLDetail
     from airflow.models.taskinstance import TaskInstance as TI
 
-    at = HITLDetail.responded_at if answered else HITLDetail.created_at
-    return {
-        "oldest": (at.asc(), TI.id),
-        "newest": (at.desc(), TI.id),
-        "deadline": (*_deadline(dialect), at.asc(), TI.id),
-        "dag": (TI.dag_id.asc(), at.asc(), TI.id),
-        "subject": (HITLDetail.subject.asc(), at.asc(), TI.id),
-    }[order]
+    query = _select_keys(filters, True)
+    if ti_id is not None:
+        query = query.where(TI.id > native(TI.id, ti_id), HITLDetail.ti_id > native(TI.id, ti_id))
+    return [Key._make(row) for row in fetch(query.order_by(TI.id).limit(limit))]
 
 
-def _deadline(dialect: str) -> tuple[Any, ...]:
-    """Sort by the deadline in the resume kwargs, which our operators write in UTC; without one comes last."""
-    from sqlalchemy import Text, case, cast, func, literal_column
+def load(ti_ids: Sequence[str]) -> dict[str, RequestRecord]:
+    """Read requests in the given order, omitting any that have been deleted since."""
+    rows = _by_id(request_columns(), ti_ids)
+    return {ti_id: as_record(row) for ti_id, row in rows.items() if row.row_id is not None}
 
-    kwargs = func.coalesce(cast(literal_column("task_instance.next_kwargs"), Text), "")
-    start = '"deadline": "'
-    found = (func.strpos if dialect == "postgresql" else func.instr)(kwargs, start)
-    return (
-        case((found > 0, 0), else_=1),
-        func.substr(kwargs, found + len(start), len("2026-01-01T00:00:00")),
+
+def votes(ti_ids: Sequence[str]) -> dict[str, Any]:
+    """Read the serialized votes of requests, without the rest of their state."""
+    from airflow.models.taskinstance import TaskInstance as TI
+    from sqlalchemy import select
+
+    rows = _by_id(select(TI.id, _state_field("votes")), ti_ids)
+    return {ti_id: json.loads(row[1] or "null") for ti_id, row in rows.items()}
+
+
+def waiting_by_dag() -> dict[str, tuple[int, datetime]]:
+    """Return the number of open requests and the creation time of the oldest, by Dag."""
+    from airflow.models.hitl import HITLDetail
+    from airflow.models.taskinstance import TaskInstance as TI
+    from sqlalchemy import func
+
+    query = select_requests(Filters(), TI.dag_id, func.count(TI.id), func.min(HITLDetail.created_at))
+    rows = fetch(query.where(_is_open()).group_by(TI.dag_id))
+    # SQLite's min() drops the time zone.
+    return {dag_id: (count, at.replace(tzinfo=at.tzinfo or timezone.utc)) for dag_id, count, at in rows}
+
+
+def undelivered(limit: int) -> list[RequestRecord]:
+    """Return the oldest open requests for which no notification was delivered."""
+    query = _select_keys(Filters(), True).where(
+        _is_open(), _state_field("untold", "nobody").in_(["true", "1"])
     )
+    return list(
+        load([row[0] for row in fetch(query.order_by(*_sort_columns("oldest")).limit(limit))]).values()
+    )
+
+
+def _by_id(query: Any, ti_ids: Sequence[str]) -> dict[str, Any]:
+    """Run a query in batches, and key its rows by the given spelling of each ID."""
+    from airflow.models.taskinstance import TaskInstance as TI
+
+    found = {}
+    for start in range(0, len(ti_ids), 1000):
+        batch = {ti_id: native(TI.id, ti_id) for ti_id in ti_ids[start : start + 1000]}
+        rows = {row.id: row for row in fetch(query.where(TI.id.in_(batch.values())))}
+        found |= {ti_id: rows[value] for ti_id, value in batch.items() if value in rows}
+    return found
+
+
+def _is_open() -> Any:
+    from airflow.models.hitl import HITLDetail
+    from airflow.models.taskinstance import TaskInstance as TI
+
+    return HITLDetail.responded_at.is_(None) & TI.state.in_(sorted(SUSPENDED_STATES))
+
+
+def _select_keys(filters: Filters, active: bool) -> Any:
+    from airflow.models.hitl import HITLDetail
+    from airflow.models.taskinstance import TaskInstance as TI
+    from sqlalchemy import Text, cast, func
+
+    assignees = func.coalesce(cast(HITLDetail.assignees, Text), "null")
+    query = select_requests(filters, cast(TI.id, Text), TI.dag_id, assignees, _is_open())
+    return query.where(TI.state.in_(ACTIVE_STATES)) if active else query
+
+
+def _state_field(*path: str) -> Any:
+    """Select a field of the request state as text, with or without the envelopes of Airflow 3.1."""
+    from sqlalchemy import JSON, Text, cast, func, literal_column
+
+    kwargs, plain = literal_column("task_instance.next_kwargs", JSON), (names.STATE, *path)
+    wrapped = tuple(part for name in plain for part in ("__var", name))
+    return cast(func.coalesce(kwargs[plain].as_string(), kwargs[wrapped].as_string()), Text)
+
+
+def _sort_columns(order: Order) -> tuple[Any, ...]:
+    from airflow.models.hitl import HITLDetail
+    from airflow.models.taskinstance import TaskInstance as TI
+    from sqlalchemy import func
+
+    if order == "newest":
+        return HITLDetail.created_at.desc(), TI.id
+    # Deadlines are stored in UTC. Requests without one come last.
+    deadline = func.substr(func.coalesce(_state_field("deadline"), "9999"), 1, len("2026-01-01T00:00:00"))
+    first = {"deadline": [deadline], "dag": [TI.dag_id], "subject": [func.substr(HITLDetail.subject, 1, 200)]}
+    return *first.get(order, ()), HITLDetail.created_at, TI.id

@@ -73,6 +73,7 @@ class RequestRow:
     responded_by: dict[str, Any] | None
     chosen_options: tuple[str, ...]
     params_input: dict[str, Any]
+    defaults: Sequence[str] | None = None
 
     @property
     def fields(self) -> dict[str, dict[str, Any]]:
@@ -239,6 +240,7 @@ def request_columns() -> Any:
         HITLDetail.subject,
         HITLDetail.body,
         HITLDetail.options,
+        HITLDetail.defaults,
         HITLDetail.multiple,
         HITLDetail.params,
         HITLDetail.assignees,
@@ -277,6 +279,7 @@ def as_row(found: Any) -> RequestRow:
         responded_by=found.responded_by,
         chosen_options=tuple(found.chosen_options or ()),
         params_input=found.params_input or {},
+        defaults=found.defaults,
     )
 
 

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 from typing import Any
 from urllib.parse import urlsplit
 
-from airflow_handoff._airflow import accounts
+from airflow_handoff._airflow import accounts, assignees
 from airflow_handoff._store import inbox, keys, variables
 from airflow_handoff.compat.versions import HAS_PARAM_SCHEMAS, IS_UNTESTED, LATEST_TESTED
 from airflow_handoff.coordinators.languages import Language
@@ -68,9 +68,8 @@ def server() -> Iterator[Finding]:
 def requests() -> Iterator[Finding]:
     """Find unanswerable requests, undelivered notifications and roles that cannot see the inbox."""
     try:
-        waiting = list(inbox.waiting_by_dag())
-        alone = inbox.page(inbox.abandoned(waiting), "oldest", _MAX_REQUESTS, 0)
-        undelivered = inbox.with_state(inbox.Filters(dag_ids=waiting), _MAX_REQUESTS, '"nobody": true')
+        alone = inbox.load([key.ti_id for key in assignees.abandoned()[:_MAX_REQUESTS]]).values()
+        undelivered = inbox.undelivered(_MAX_REQUESTS)
         hidden = accounts.roles_without_inbox()
     except Exception:
         return  # Workers have no database access. The API server reports these at /v1/health.

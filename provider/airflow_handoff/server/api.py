@@ -208,6 +208,12 @@ async def list_requests(request: Request, user: User, airflow: Client) -> models
     return await listing.listed(request.query_params.multi_items(), user, airflow)
 
 
+@router.get("/pending", responses=_READ)
+def list_pending(user: User, query: Annotated[listing.PendingQuery, Query()]) -> models.PendingRequests:
+    """List pending requests by cursor, including those whose latest vote is still being counted."""
+    return listing.pending(user, query)
+
+
 @router.get("/dags/{dag_id}/runs/{run_id}/requests/{task_id}", responses=_READ)
 async def show_request(
     dag_id: Name,

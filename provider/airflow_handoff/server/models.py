@@ -340,6 +340,8 @@ class AuditEntry(_InLoop):
     channel: str | None = Field(description="How it was submitted, such as airflow, approve, answer or link.")
     digest: str | None
     for_whom: str | None = Field(None, description="The delegator, if the user answered as a delegate.")
+    requester: str | None = Field(None, description="The user who triggered the Dag run.")
+    question: dict[str, Any] | None = Field(None, description="The recorded subject, body and form values.")
 
     @computed_field(description="An alias of `channel`, kept for compatibility.")  # type: ignore[prop-decorator]
     @property
@@ -353,6 +355,9 @@ class Audit(BaseModel):
 
     entries: list[AuditEntry]
     next_offset: int | None = Field(description="The offset of the next page, or null on the last page.")
+    next_cursor: str | None = Field(
+        None, description="A faster alternative to the offset. Pages read by cursor can be short or empty."
+    )
     withheld: str | None = Field(
         None, description="Names the Dags for which only the caller's answers are listed."
     )
@@ -367,6 +372,13 @@ class Requests(BaseModel):
 
     hitl_details: list[dict[str, Any]]
     total_entries: int
+
+
+class PendingRequests(BaseModel):
+    """A page of pending requests, with the question and task instance fields of :class:`Requests`."""
+
+    hitl_details: list[dict[str, Any]]
+    next_cursor: str | None = Field(description="Null on the last page. Other pages can be short or empty.")
 
 
 class Finding(BaseModel):

@@ -19,6 +19,7 @@ from tests.unit.fab import accounts
 from tests.unit.server.conftest import Api
 from tests.unit.server.test_pages import form_of, send
 
+from airflow_handoff._airflow.assignees import abandoned
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys
 
@@ -92,7 +93,6 @@ async def test_case_links_end_with_their_person(
 async def test_case_nobody_is_left(api: Api, dag_id: str) -> None:
     """Accounts are known by number and by name; once the only one asked is gone, an editor hands over."""
     from airflow_handoff._airflow import apiserver
-    from airflow_handoff._store import inbox
 
     assert apiserver.known_users({"4", "carol", "99", "craol"}) == {"4", "carol"}
     rows.add_task(
@@ -100,10 +100,10 @@ async def test_case_nobody_is_left(api: Api, dag_id: str) -> None:
     )
     path = f"/handoff/v1/dags/{dag_id}/runs/run/requests/gate/hand-over"
     body = {"from": "carol", "to": "alice"}
-    assert inbox.count(inbox.abandoned([dag_id])) == 0
+    assert [key.dag_id for key in abandoned()].count(dag_id) == 0
     assert (await api.call("POST", path, json=body, user="bob")).status_code == 403
     with accounts.deleted("carol"):
-        assert inbox.count(inbox.abandoned([dag_id])) == 1
+        assert [key.dag_id for key in abandoned()].count(dag_id) == 1
         given = await api.call("POST", path, json=body, user="bob")
         assert given.status_code == 200, given.text
     assert (await api.approve(dag_id, "gate", user="alice")).status_code == 200

@@ -11,6 +11,7 @@ from airflow.sdk import DAG
 from dev import rows
 from dev.harness import supervised
 
+from airflow_handoff._airflow.assignees import abandoned
 from airflow_handoff._store import audit_log, records, variables
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.delegation import HANDED_OVER, VARIABLE
@@ -198,12 +199,11 @@ async def test_case_delegates_are_told(api, dag_id):
 
 async def test_case_nobody_is_left(api, dag_id):
     """Page, inbox, metric and doctor name what waits for somebody who has left; an editor hands it over."""
-    from airflow_handoff._store import inbox
 
     carol = Respondent.of("carol")
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(carol,)))
     rows.add_task(dag_id, "run", "fine", asked=rows.question(assigned_users=(carol, ALICE)))
-    assert inbox.count(inbox.abandoned([dag_id])) == 1
+    assert [key.dag_id for key in abandoned()].count(dag_id) == 1
     rows.add_task(dag_id, "run", "untold", untold=Undelivered(reasons=("no connection",), nobody=True))
     health = (await api.call("GET", "/handoff/v1/health")).json()["findings"]
     found = {one["check"]: one["subject"] for one in health if one["subject"].startswith(dag_id)}
@@ -221,5 +221,5 @@ async def test_case_nobody_is_left(api, dag_id):
     )
     given = await hand_over(api, dag_id, "alice", to="bob", **{"from": "carol"})
     assert given.status_code == 200, given.text
-    assert inbox.count(inbox.abandoned([dag_id])) == 0
+    assert [key.dag_id for key in abandoned()].count(dag_id) == 0
     assert (await api.approve(dag_id, "gate", user="bob")).status_code == 200

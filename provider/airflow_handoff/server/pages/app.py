@@ -22,7 +22,7 @@ from airflow_handoff._store import records
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.server.caller import Client, InLoop, User
 from airflow_handoff.server.errors import ApiError, handle_database_errors
-from airflow_handoff.server.pages import forms, link, lists, users, view
+from airflow_handoff.server.pages import forms, history, link, lists, users, view
 from airflow_handoff.server.pages.html import SecurityHeaders, home, page_of, render
 from airflow_handoff.server.pages.localization import formats_of
 from airflow_handoff.server.services import delegations, withdrawal
@@ -73,10 +73,18 @@ def _page(request: Request, asked: OpenRequest, user: Any, status: int = 200, **
 @router.get("/answer")
 def answer_page(request: Request, place: ThePlace, user: User, sent: str = "") -> Response:
     """Show a request and its form. *sent* is the signed confirmation of the user's previous action."""
+    if records.read_request(*place) is None:
+        return history.record_page(request, place, user)
     notice = forms.read_notice(sent, user)
     if notice and "list" in request.query_params:
         notice["lines"] = [("The next request is shown below.", "")]
     return _page(request, _found(place, user), user, notice=notice)
+
+
+@router.get("/record")
+def show_record(request: Request, place: ThePlace, user: User) -> Response:
+    """Show a task instance's requests from the audit log."""
+    return history.record_page(request, place, user)
 
 
 @router.post("/withdraw")

@@ -34,7 +34,7 @@ from airflow_handoff.server.services.respondents import barred
 
 router = APIRouter()
 _OFF = "Signed links are not enabled. Please log in to answer this request."
-_GONE = "The request in this link has been answered or replaced by a newer one."
+_GONE = "The request in this link has been answered or replaced, or its Dag run was deleted."
 
 
 #: Cached because the key may come from a command, which anonymous requests must not trigger repeatedly.

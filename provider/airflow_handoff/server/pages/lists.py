@@ -14,18 +14,21 @@ from fastapi.routing import APIRouter
 from starlette.datastructures import QueryParams
 from starlette.responses import RedirectResponse
 
-from airflow_handoff._store.inbox import Filters, Order, have_left
+from airflow_handoff._airflow.assignees import have_left
+from airflow_handoff._store.inbox import Filters, Order
 from airflow_handoff.hitl.fields import Formats, field_type
 from airflow_handoff.hitl.markdown import preview
 from airflow_handoff.hitl.values import shortened
 from airflow_handoff.hitl.votes import corrections
 from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.pages import batch, forms
+from airflow_handoff.server.pages.history import rows as history_rows
 from airflow_handoff.server.pages.html import home, markdown, page_of, render, render_template
 from airflow_handoff.server.pages.localization import formats_of
 from airflow_handoff.server.pages.status import answer_status, requester, status_of, task_result
-from airflow_handoff.server.services import inbox
+from airflow_handoff.server.services import history, inbox
 from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.respondents import Delegations, read_delegations
 from airflow_handoff.server.services.runs import Outcome, outcomes_of
 from airflow_handoff.server.services.validation import obstacle
 
@@ -61,6 +64,16 @@ class ListQuery:
     per_page: int = 25
     page: int = 1
 
+    @property
+    def filters(self) -> Filters:
+        """The filters for the database query."""
+        return Filters(dag=self.dag, run_id=self.run_id, text=self.text)
+
+    @property
+    def offset(self) -> int:
+        """The number of requests before this page."""
+        return (self.page - 1) * self.per_page
+
     def encode(self, **changed: Any) -> str:
         """Return the query of this list, with some values changed."""
         values = {**asdict(self), **changed}
@@ -89,7 +102,7 @@ def show_inbox(request: Request, user: User, sent: str = "", results: str = "") 
 
 @router.get("/history")
 def show_history(request: Request, user: User) -> Response:
-    """Show the answered requests."""
+    """Show the closed requests."""
     return _list(request, user, _read(request.query_params, view="history"))
 
 
@@ -134,27 +147,12 @@ def _read(query: QueryParams, **fixed: Any) -> ListQuery:
     return ListQuery(**{**values, **fixed})
 
 
-def _found(user: Any, asked: ListQuery) -> inbox.Listed:
-    filters = Filters(dag_ids=(), dag=asked.dag, run_id=asked.run_id, text=asked.text)
-    return inbox.listed(
-        user, asked.view, filters, asked.order, asked.per_page, (asked.page - 1) * asked.per_page
-    )
+def _found(user: Any, query: ListQuery) -> inbox.Listed:
+    return inbox.listed(user, query.view, query.filters, query.order, query.per_page, query.offset)
 
 
 def _list(request: Request, user: Any, query: ListQuery, **content: Any) -> Response:
-    found, first = _found(user, query), (query.page - 1) * query.per_page + 1
-    selectable, formats = query.view not in ("asked", "history"), formats_of(request)
-    outcomes = {} if selectable else outcomes_of(found.requests)
-    abandoned = have_left([one.record.row.assignees if one.record.row else () for one in found.requests])
-    rows = []
-    for index, one in enumerate(found.requests):
-        row = _row(one.once_counted(), formats, abandoned[index]) | {"url": page_of(request, one.record)}
-        if selectable:
-            row |= _selection(one, user) | {"url": f"{row['url']}&{query.at(first + index)}"}
-        elif row["status"].kind != "pending" or query.view == "history":
-            row |= _answer(one, outcomes.get(one.record.ti_id))
-        rows.append(row)
-    options = Counter(option for one in found.requests for option in one.question.options)
+    content |= _closed(request, user, query) if query.view == "history" else _current(request, user, query)
     return render(
         request,
         "list.html",
@@ -162,13 +160,33 @@ def _list(request: Request, user: Any, query: ListQuery, **content: Any) -> Resp
         titles=_TITLES,
         orders=_ORDERS,
         query=query,
-        rows=rows,
-        total=found.total,
-        first=first,
-        options=[option for option, _ in options.most_common()],
+        first=query.offset + 1,
         mark=forms.mark(_batch_of(user)),
         **content,
     )
+
+
+def _closed(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
+    found = history.listed(user, query.filters, query.order, query.per_page, query.offset)
+    return {"rows": list(history_rows(request, found.attempts)), "total": found.total, "capped": found.capped}
+
+
+def _current(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
+    found, first = _found(user, query), query.offset + 1
+    selectable, formats = query.view != "asked", formats_of(request)
+    outcomes = {} if selectable else outcomes_of(found.requests)
+    abandoned = have_left([one.record.row.assignees if one.record.row else () for one in found.requests])
+    rows, delegations = [], read_delegations()
+    for index, one in enumerate(found.requests):
+        row = _row(one.once_counted(), formats, abandoned[index]) | {"url": page_of(request, one.record)}
+        if selectable:
+            row |= _selection(one, user, delegations) | {"url": f"{row['url']}&{query.at(first + index)}"}
+        elif row["status"].kind != "pending":
+            row |= _answer(one, outcomes.get(one.record.ti_id))
+        rows.append(row)
+    counts = Counter(option for one in found.requests for option in one.question.options)
+    options = [option for option, _ in counts.most_common()]
+    return {"rows": rows, "total": found.total, "capped": found.capped, "options": options}
 
 
 def _batch_of(user: Any) -> str:
@@ -206,8 +224,8 @@ def _preview(request: OpenRequest, formats: Formats) -> str:
     return shortened(" · ".join(filter(None, parts)), batch.MAX_BODY)
 
 
-def _selection(request: OpenRequest, user: Any) -> dict[str, Any]:
-    denied, reason = obstacle(request, user), batch.needs_review(request)
+def _selection(request: OpenRequest, user: Any, delegations: Delegations) -> dict[str, Any]:
+    denied, reason = obstacle(request, user, delegations), batch.needs_review(request)
     return {
         "selection": batch.pack(request),
         "needs_review": reason,

@@ -11,8 +11,8 @@ from urllib.parse import urlencode
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._airflow import apiserver
+from airflow_handoff._airflow.assignees import have_left
 from airflow_handoff._store import records
-from airflow_handoff._store.inbox import have_left
 from airflow_handoff.hitl import links, text
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.markdown import MAX_CHARS

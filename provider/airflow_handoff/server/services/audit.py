@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import functools
 import json
 from collections.abc import Mapping
-from datetime import datetime, timezone
+from datetime import datetime, timedelta, timezone
 from typing import Any
 
 from pydantic import BaseModel, Field
 
-from airflow_handoff._airflow import apiserver
+from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store import audit_log, keys, requesters
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import secrets, settings
@@ -27,6 +28,7 @@ ANSWER = keys.Event.ANSWER
 #: The size limits of a snapshot's subject, and of its body and its values.
 MAX_SUBJECT_CHARS, MAX_SNAPSHOT_CHARS = 500, 4_000
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_MICROSECOND = timedelta(microseconds=1)
 
 
 class AuditQuery(BaseModel):
@@ -41,6 +43,9 @@ class AuditQuery(BaseModel):
     since: datetime | None = Field(None, description="Interpreted as UTC if it has no time zone.")
     limit: int = Field(100, ge=1, le=1000)
     offset: int = Field(0, ge=0, le=2**31 - 1)
+    cursor: str | None = Field(
+        None, pattern="^[0-9]{1,17}-[0-9]{1,10}$", description="The `next_cursor` of the previous page."
+    )
 
 
 def lines_of(place: Place, *events: str, limit: int, **narrower: Any) -> list[audit_log.LogEntry]:
@@ -56,36 +61,49 @@ def facts_of(line: audit_log.LogEntry) -> Mapping[str, Any]:
 
 def read(user: Any, query: AuditQuery) -> Audit:
     """List answers. Without audit log permission on a Dag, callers see only their own."""
-    dag_ids, others = _readable(user, query.dag_id)
-    lines = audit_log.read_audit(
+    name, after = str(user.get_name()), _position(query.cursor)
+    select = functools.partial(
+        audit_log.read_audit,
         (ANSWER,),
-        dag_ids=dag_ids,
-        own=(str(user.get_name()), others),
         run_id=query.run_id,
         task_id=query.task_id,
         iteration=query.iteration,
         since=_utc(query.since),
+        after=after,
         limit=query.limit + 1,
         offset=query.offset,
     )
+    if after and query.dag_id is None:
+        # Listing the Dags scans all answers. Authorize only this page's, so that an export takes linear time.
+        lines = select(dag_ids=None)
+        dag_ids, others = _readable(user, {line.dag_id or "" for line in lines})
+    else:
+        named = audit_log.read_audited_dags((ANSWER,)) if query.dag_id is None else {query.dag_id}
+        dag_ids, others = _readable(user, named)
+        if query.dag_id is not None and not dag_ids | others:
+            raise ApiError(403, f"You do not have permission to read Dag {query.dag_id}.")
+        lines = select(dag_ids=sorted(dag_ids), own=(name, sorted(others)))
+    page, has_more = lines[: query.limit], len(lines) > query.limit
+    visible = (one for one in page if one.dag_id in dag_ids or (one.dag_id in others and one.who == name))
     return Audit(
-        entries=[_entry(line) for line in lines[: query.limit]],
-        next_offset=query.offset + query.limit if len(lines) > query.limit else None,
-        withheld=_withheld(others) if others else None,
+        entries=[_entry(line) for line in visible],
+        next_offset=query.offset + query.limit if has_more and not after else None,
+        next_cursor=f"{(page[-1].when - _EPOCH) // _MICROSECOND}-{page[-1].id}" if has_more else None,
+        withheld=_withheld(sorted(others)) if others else None,
     )
 
 
-def _readable(user: Any, dag_id: str | None) -> tuple[list[str], list[str]]:
+def _position(cursor: str | None) -> tuple[datetime, int] | None:
+    if cursor is None:
+        return None
+    microseconds, entry_id = map(int, cursor.split("-"))
+    return _EPOCH + microseconds * _MICROSECOND, entry_id
+
+
+def _readable(user: Any, dag_ids: set[str]) -> tuple[set[str], set[str]]:
     """Split the readable Dags into those with and without audit log permission."""
-    known = apiserver.readable_dag_ids(user)
-    if dag_id is None:
-        known &= audit_log.read_audited_dags((ANSWER,))
-    elif dag_id in known:
-        known = {dag_id}
-    else:
-        raise ApiError(403, f"You do not have permission to read Dag {dag_id}.")
-    may = {dag: apiserver.may_access(user, "GET", "AUDIT_LOG", dag) for dag in sorted(known)}
-    return [dag for dag in may if may[dag]], [dag for dag in may if not may[dag]]
+    audited = permitted_dags(user, dag_ids, ("GET", "AUDIT_LOG"))
+    return audited, permitted_dags(user, dag_ids - audited)
 
 
 def _withheld(dag_ids: list[str]) -> str:
@@ -112,7 +130,7 @@ def _entry(line: audit_log.LogEntry) -> AuditEntry:
         run_id=line.run_id,
         task_id=line.task_id,
         map_index=-1 if line.map_index is None else line.map_index,
-        iteration=line.iteration,
+        iteration=line.iteration or facts.get("iteration"),
         try_number=line.try_number,
         approval_key=facts.get("approval_key"),
         chosen_options=facts.get("chosen_options") or [],
@@ -122,6 +140,8 @@ def _entry(line: audit_log.LogEntry) -> AuditEntry:
         channel=facts.get("channel", facts.get("door")),
         digest=facts.get("digest"),
         for_whom=(facts.get("on_behalf_of") or {}).get("name"),
+        requester=(facts.get("requester") or {}).get("name"),
+        question=facts.get("question"),
     )
 
 
@@ -172,7 +192,7 @@ def record_outcome(record: RequestRecord, pushed: Any) -> None:
         question = Question(subject=outcome["subject"], options=())
     kind = outcome.get("kind") or (request.state and request.state.kind)
     values = {} if kind == "callback" else answer.get("params_input") or {}
-    facts = {name: outcome.get(name) for name in ("approval_key", "outcome", "code")}
+    facts = {name: outcome.get(name) for name in ("approval_key", "outcome", "code", "timedout", "voters")}
     audit_log.append(
         keys.Event.OUTCOME, record, "handoff", {**facts, "kind": kind, **_context(record, question, values)}
     )

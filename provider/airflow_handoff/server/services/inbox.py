@@ -3,30 +3,38 @@
 from __future__ import annotations
 
 import dataclasses
+import json
 import time
 from collections import OrderedDict
-from typing import Any, Literal, NamedTuple
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Any, Final, Literal, NamedTuple
 
 from airflow_handoff._airflow import apiserver
+from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store import inbox
 from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.state import unwrapped
 from airflow_handoff.server.services.identity import respondent
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.respondents import may_answer
 
 View = Literal["mine", "votes", "all", "asked", "history"]
 VIEWS: tuple[View, ...] = ("mine", "votes", "all", "asked", "history")
-#: The maximum number of requests checked for the user's votes. Later ones stay listed after a vote.
-MAX_VOTED = 2_000
+READ: Final = ("GET", "HITL_DETAIL")
+ANSWER: Final = ("PUT", "HITL_DETAIL")
+#: Views that depend on votes stop counting here, because they must read each request's state.
+MAX_COUNT = 500
 #: The lifetime in seconds and the size of the cache for the navigation badge.
 REMEMBERED, READERS = 10.0, 4_096
 
 
 class Listed(NamedTuple):
-    """One page of a list."""
+    """One page of a list. If *capped*, there are more than *total* requests."""
 
     requests: tuple[OpenRequest, ...]
     total: int
+    capped: bool = False
 
 
 def listed(
@@ -35,38 +43,63 @@ def listed(
     """List the requests that *user* may read. Blocks on the database.
 
     :param view: ``mine`` (waiting for the user), ``votes`` (those that already have votes), ``all``
-        (pending), ``asked`` (from runs that the user triggered) or ``history`` (answered).
-    :param filters: Additional filters. The Dags and assignees are set by this function.
+        (pending) or ``asked`` (from runs that the user triggered).
     """
-    found = _seen_by(user, view, filters)
-    total = inbox.count(found)
-    records = inbox.page(found, order, limit, offset) if total > offset else []
-    return Listed(tuple(OpenRequest.leniently(record) for record in records), total)
-
-
-def _seen_by(user: Any, view: View, filters: inbox.Filters) -> inbox.Filters:
-    """Narrow *filters* to the requests that *user* sees in a view."""
-    answers, answered = view in ("mine", "votes"), None if view == "asked" else view == "history"
-    known = sorted(inbox.waiting_dag_ids(answered=answered) & apiserver.readable_dag_ids(user))
-    method: apiserver.Method = "PUT" if answers else "GET"
-    dag_ids = [dag_id for dag_id in known if apiserver.may_access(user, method, "HITL_DETAIL", dag_id)]
-    found = dataclasses.replace(filters, dag_ids=dag_ids, answered=answered)
+    personal = view in ("mine", "votes")
     if view == "asked":
-        return dataclasses.replace(found, started_by=apiserver.names(user))
-    if not answers:
-        return found
-    lists = inbox.assignee_lists(found)
-    mine = [text for text, people in lists.items() if may_answer(user, map(Respondent.of, people))]
-    if len(mine) < len(lists):
-        found = dataclasses.replace(found, assignees=mine)
-    person = respondent(user)
-    voted, open_votes = list[str](), list[str]()
-    for record in inbox.with_state(found, MAX_VOTED, '"votes": [', '"votes": []'):
-        state = OpenRequest.leniently(record).state
-        (voted if state is not None and state.vote_of(person) else open_votes).append(record.ti_id)
-    if view == "votes":
-        return dataclasses.replace(found, only=open_votes)
-    return dataclasses.replace(found, without=voted)
+        filters = dataclasses.replace(filters, started_by=apiserver.names(user))
+    keys = inbox.keys(filters, order, active=view != "asked")
+    dag_ids = permitted_dags(user, {key.dag_id for key in keys}, ANSWER if personal else READ)
+    keys = [key for key in keys if key.dag_id in dag_ids]
+    processing = {} if view == "asked" else _still_pending(keys)
+    keys = [key for key in keys if key.is_open or key.ti_id in processing or view == "asked"]
+    cap = max(MAX_COUNT, offset + limit) if personal else len(keys)
+    if personal:
+        keys = list(islice(_waiting_for(user, keys, processing, view == "votes"), cap + 1))
+    records = inbox.load([key.ti_id for key in keys[offset : offset + limit]])
+    return Listed(tuple(map(OpenRequest.leniently, records.values())), min(len(keys), cap), len(keys) > cap)
+
+
+def is_pending(request: OpenRequest) -> bool:
+    """Return whether a request is open, or will be once its task has processed a vote or a timer."""
+    if request.status is RequestStatus.BUSY:
+        return request.state is not None
+    return request.status is RequestStatus.OPEN or request.vote_being_counted is not None
+
+
+def _still_pending(keys: Sequence[inbox.Key]) -> dict[str, OpenRequest]:
+    """Return the pending requests whose task has been resumed. In a paused Dag, they stay in that state."""
+    records = inbox.load([key.ti_id for key in keys if not key.is_open])
+    requests = {ti_id: OpenRequest.leniently(record) for ti_id, record in records.items()}
+    return {ti_id: request.once_counted() for ti_id, request in requests.items() if is_pending(request)}
+
+
+def _waiting_for(
+    user: Any, keys: Sequence[inbox.Key], processing: dict[str, OpenRequest], with_votes: bool
+) -> Iterator[inbox.Key]:
+    """Yield the requests that *user* may answer and has not voted on."""
+    identities = {}
+    for text in {key.assignees for key in keys}:
+        assignees = [Respondent.of(one) for one in json.loads(text) or ()]
+        if may_answer(user, assignees):
+            identities[text] = respondent(user, assignees)
+    assigned = (key for key in keys if key.assignees in identities)
+    while batch := list(islice(assigned, MAX_COUNT + 1)):
+        stored = inbox.votes([key.ti_id for key in batch])
+        for key in batch:
+            state = processing[key.ti_id].state if key.ti_id in processing else None
+            voters = _voters([vote.model_dump() for vote in state.votes] if state else stored.get(key.ti_id))
+            if not identities[key.assignees].is_one_of(voters) and (voters or not with_votes):
+                yield key
+
+
+def _voters(votes: Any) -> list[Respondent]:
+    """Return the users who voted or were voted for. An unreadable state counts as having no votes."""
+    try:
+        users = (vote.get(role) for vote in unwrapped(votes) or () for role in ("respondent", "on_behalf_of"))
+        return [Respondent.of(user) for user in users if user]
+    except (AttributeError, KeyError, TypeError, ValueError):
+        return []
 
 
 #: The cached timestamp and count for each user ID.
@@ -78,7 +111,7 @@ def number_for(user: Any) -> int:
     name, now = str(user.get_id()), time.monotonic()
     then, number = _counted.get(name, (now - 2 * REMEMBERED, 0))
     if now - then > REMEMBERED:
-        number = inbox.count(_seen_by(user, "mine", inbox.Filters(dag_ids=())))
+        number = listed(user, "mine", inbox.Filters(), "oldest", 0, 0).total
         _counted[name] = (now, number)
         _counted.move_to_end(name)
         while len(_counted) > READERS:

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timezone
-from typing import Any
+from typing import Any, cast
+from uuid import UUID
 
+from pydantic import BaseModel, Field
 from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import records
+from airflow_handoff._airflow.permissions import permitted_dags
+from airflow_handoff._store import inbox, records
 from airflow_handoff.compat.park import settle_time
 from airflow_handoff.compat.versions import HAS_ANSWER_HISTORY, HAS_REGIONS
 from airflow_handoff.exceptions import HandoffError
@@ -20,10 +24,11 @@ from airflow_handoff.hitl.votes import describe_vote, progress
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse
-from airflow_handoff.server.models import HandoffFacts, Person, Requests, Vote
+from airflow_handoff.server.models import HandoffFacts, PendingRequests, Person, Requests, Vote
 from airflow_handoff.server.services import shown_question
 from airflow_handoff.server.services.identity import respondent
-from airflow_handoff.server.services.request import Place
+from airflow_handoff.server.services.inbox import ANSWER, READ, is_pending
+from airflow_handoff.server.services.request import OpenRequest, Place
 from airflow_handoff.server.services.respondents import eligibility_of, unknown_people, unknown_warning
 
 #: Filters of Airflow's list in all supported versions. Newer ones are passed on undocumented.
@@ -65,6 +70,60 @@ async def listed(filters: Sequence[tuple[str, str]], user: Any, airflow: Airflow
     page = _content(await airflow.call(*path, query=[pair for pair in filters if pair[0] not in ours]))
     await run_in_threadpool(_enrich, page["hitl_details"], user)
     return Requests(hitl_details=page["hitl_details"], total_entries=page["total_entries"])
+
+
+class PendingQuery(BaseModel):
+    """Filters for pending requests."""
+
+    dag_id: str = Field("", max_length=1000)
+    run_id: str = Field("", max_length=1000)
+    task_id: str = Field("", max_length=1000)
+    limit: int = Field(100, ge=1, le=1000)
+    cursor: UUID | None = Field(None, description="The `next_cursor` of the previous page.")
+
+
+def pending(user: Any, query: PendingQuery) -> PendingRequests:
+    """List pending requests directly from the database. Blocks on it."""
+    if not apiserver.may_access(user, *READ, query.dag_id or None):
+        raise ApiError(403, "You do not have permission to read these requests.")
+    filters = inbox.Filters([query.dag_id] if query.dag_id else None, "", query.run_id, query.task_id)
+    keys = inbox.keys_after(filters, str(query.cursor) if query.cursor else None, query.limit)
+    readable = permitted_dags(user, {key.dag_id for key in keys}, READ)
+    writable = permitted_dags(user, readable, ANSWER)
+    found = inbox.load([key.ti_id for key in keys if key.dag_id in readable])
+    viewer, items = _Viewer(user), []
+    for request in filter(is_pending, map(OpenRequest.leniently, found.values())):
+        record, item = request.record, _detail(request.record)
+        state = request.once_counted().state
+        items.append(item | _additions(item, state, record.updated_at, viewer, record.dag_id in writable))
+    return PendingRequests(
+        hitl_details=items, next_cursor=keys[-1].ti_id if len(keys) == query.limit else None
+    )
+
+
+def _detail(record: records.RequestRecord) -> dict[str, Any]:
+    """Return the fields of Airflow's HITL detail that describe a pending request."""
+    row = cast("records.RequestRow", record.row)
+    task = {name: getattr(record, name) for name in ("dag_id", "task_id", "map_index", "state", "try_number")}
+    task |= {"id": record.ti_id, "dag_run_id": record.run_id}
+    task |= record.region._asdict() if record.region else {}
+    task |= {"loop_iteration": {"iteration": record.iteration}} if record.iteration else {}
+    question = ("subject", "body", "options", "defaults", "multiple", "created_at")
+    return {name: getattr(row, name) for name in question} | {
+        "task_instance": task,
+        "params": {name: {"description": None, "schema": {}, **field} for name, field in row.fields.items()},
+        "assigned_users": row.assignees,
+        "pending": True,
+    }
+
+
+class _Viewer:
+    """The caller, with lookups that are shared by all requests in one response."""
+
+    def __init__(self, user: Any) -> None:
+        self.user, self.respondent = user, respondent(user)
+        self.resume_delay = settle_time()
+        self.unknown_people = functools.cache(unknown_people)
 
 
 async def shown(place: Place, try_number: int | None, user: Any, airflow: AirflowClient) -> dict[str, Any]:
@@ -109,6 +168,7 @@ def _enrich(items: list[dict[str, Any]], user: Any) -> None:
     places = [shown_question.place_of(item) for item in items]
     known = records.read_kwargs([place for place in places if place is not None])
     may: dict[str, bool] = {}
+    viewer = _Viewer(user)
     for place, item in zip(places, items, strict=True):
         item.update(handoff=None, mine=False)
         if place is None:
@@ -116,13 +176,17 @@ def _enrich(items: list[dict[str, Any]], user: Any) -> None:
         kwargs, updated_at = known.get(place, (None, None))
         if place[0] not in may:
             may[place[0]] = apiserver.may_access(user, "PUT", "HITL_DETAIL", place[0])
-        if (state := _state(kwargs)) is None:
-            # Airflow itself compares ids only.
-            people = [person["id"] for person in item.get("assigned_users") or ()]
-            item["mine"] = may[place[0]] and (not people or apiserver.admits(user, people))
-            continue
-        facts = _facts(state, updated_at, user, may[place[0]])
-        item.update(handoff=facts.model_dump(mode="json"), mine=facts.mine)
+        item.update(_additions(item, _state(kwargs), updated_at, viewer, may[place[0]]))
+
+
+def _additions(
+    item: Mapping[str, Any], state: RequestState | None, at: datetime | None, viewer: _Viewer, may_write: bool
+) -> dict[str, Any]:
+    if state is None:
+        ids = [person["id"] for person in item.get("assigned_users") or ()]  # Airflow compares only IDs.
+        return {"handoff": None, "mine": may_write and (not ids or apiserver.admits(viewer.user, ids))}
+    facts = _facts(state, at, viewer, may_write)
+    return {"handoff": facts.model_dump(mode="json"), "mine": facts.mine}
 
 
 def _state(kwargs: Any) -> RequestState | None:
@@ -133,12 +197,12 @@ def _state(kwargs: Any) -> RequestState | None:
         return None
 
 
-def _facts(state: RequestState, parked_at: datetime | None, user: Any, may_write: bool) -> HandoffFacts:
-    """Build the ``handoff`` field of a request for *user*."""
+def _facts(state: RequestState, parked_at: datetime | None, viewer: _Viewer, may_write: bool) -> HandoffFacts:
+    """Build the ``handoff`` field of a request."""
     now = datetime.now(timezone.utc)
     people = open_to(state, now)
-    found, decision = eligibility_of(user, state), progress(state, now)
-    unknown = unknown_people(people)
+    found, decision = eligibility_of(viewer.user, state), progress(state, now)
+    unknown = viewer.unknown_people(tuple(people))
     return HandoffFacts(
         approval_key=state.approval_key,
         kind=state.kind,
@@ -146,7 +210,7 @@ def _facts(state: RequestState, parked_at: datetime | None, user: Any, may_write
         level=state.level,
         asked_at=state.asked_at,
         expires_at=state.deadline,
-        answerable_at=None if parked_at is None else parked_at + settle_time(),
+        answerable_at=None if parked_at is None else parked_at + viewer.resume_delay,
         mine=may_write and isinstance(found, MayAnswer),
         assigned=_people(people),
         assigned_checked=unknown is not None,
@@ -164,7 +228,7 @@ def _facts(state: RequestState, parked_at: datetime | None, user: Any, may_write
             for vote in state.votes
         ],
         progress=decision,
-        voted=describe_vote(state, respondent(user)),
+        voted=describe_vote(state, viewer.respondent),
         refused=[
             Vote(
                 by=refusal.respondent.name if refusal.respondent else None,

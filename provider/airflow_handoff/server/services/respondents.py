@@ -22,6 +22,8 @@ from airflow_handoff.server.services.request import OpenRequest
 
 log = logging.getLogger(__name__)
 
+Delegations = tuple[delegation.Delegated, ...]
+
 
 def barred(user: SignedUser, dag_id: str) -> str | None:
     """Return why a link is no longer valid for its user, or ``None``. Blocks on the database.
@@ -92,22 +94,26 @@ def unknown_warning(person: Respondent) -> str:
     return f"Unknown user {called} is assigned to this request. Check the username."
 
 
-def with_live_rules(request: OpenRequest, user: Any) -> OpenRequest:
+def with_live_rules(request: OpenRequest, user: Any, delegations: Delegations | None = None) -> OpenRequest:
     """Update a request's state with the current delegations and the requester's identity.
 
     The copies in the resume kwargs may be outdated. Blocks on the database.
+
+    :param delegations: The result of :func:`read_delegations`, to share it between requests.
     """
     if (state := request.state) is None:
         return request
     if state.question.assigned_users:
-        active = delegation.concerning(_delegations(), state, datetime.now(timezone.utc))
+        delegations = read_delegations() if delegations is None else delegations
+        active = delegation.concerning(delegations, state, datetime.now(timezone.utc))
         state = state.model_copy(update={"delegations": active})
     if state.policy is not None:
         state = _excluding(state, _further_exclusions(request, state.policy, user))
     return replace(request, state=with_exclusions(user, state))
 
 
-def _delegations() -> tuple[delegation.Delegated, ...]:
+def read_delegations() -> Delegations:
+    """Read all delegations from the database or a secrets backend."""
     try:
         name = delegation.VARIABLE
         return delegation.read(variables.stored(name) or variables.of_secrets_backend(name))

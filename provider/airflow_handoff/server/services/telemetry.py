@@ -5,9 +5,10 @@ from __future__ import annotations
 import functools
 import logging
 import threading
+from collections import Counter
 from datetime import datetime, timezone
 
-from airflow_handoff._airflow import metrics
+from airflow_handoff._airflow import assignees, metrics
 from airflow_handoff._store import answers, inbox
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.question import APPROVE
@@ -107,9 +108,7 @@ def gauge(known: frozenset[str]) -> frozenset[str]:
     ages = {dag_id: max((now - oldest).total_seconds(), 0.0) for dag_id, (_, oldest) in found.items()}
     metrics.gauge(PENDING, sum(number for number, _ in found.values()), {})
     metrics.gauge(OLDEST, max(ages.values(), default=0.0), {})
-    left = {
-        dag_id: number for dag_id, (number, _) in inbox.waiting_by_dag(inbox.abandoned(list(found))).items()
-    }
+    left = Counter(key.dag_id for key in assignees.abandoned())
     metrics.gauge(ABANDONED, sum(left.values()), {})
     for dag_id in {*found, *known}:
         tags = {"dag_id": dag_id}

@@ -21,7 +21,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import shown_question
 from airflow_handoff.server.services.identity import SignedUser, respondent
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.respondents import barred, may_answer, with_live_rules
+from airflow_handoff.server.services.respondents import Delegations, barred, may_answer, with_live_rules
 
 #: The HTTP status for each validation failure.
 STATUS = {"answer": 400, "voted": 409, "excluded": 403, "not_assigned": 403, "person": 403}
@@ -224,10 +224,10 @@ class Obstacle:
     options: tuple[str, ...] = ()
 
 
-def obstacle(request: OpenRequest, user: Any) -> Obstacle:
+def obstacle(request: OpenRequest, user: Any, delegations: Delegations | None = None) -> Obstacle:
     """Find the options that *user* cannot choose with any form values. Blocks on the database."""
     question, dag_id = request.question, request.record.dag_id
-    state = with_live_rules(request, user).state
+    state = with_live_rules(request, user, delegations).state
     by_link, person, now = (
         isinstance(user, SignedUser),
         respondent(user, open_to(state) if state else ()),

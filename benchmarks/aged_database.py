@@ -1,0 +1,84 @@
+"""Make an Airflow 3.4 database on PostgreSQL look two years old, by multiplying real requests with SQL."""
+
+from __future__ import annotations
+
+from sqlalchemy import Connection, create_engine, text
+
+#: Each answered request also adds ``TASKS`` task instances and ``LOG_ROWS`` unrelated audit log entries.
+DAGS, TASKS, LOG_ROWS = 100, 10, 40
+RUN = {"dag_id": "n.dag_id", "run_id": "n.run_id"}
+
+
+def clone(db: Connection, table: str, source: str, **changes: str) -> None:
+    """Insert a copy of each row ``t`` that *source* selects, replacing columns with SQL expressions."""
+    columns = list(db.execute(text(f"SELECT * FROM {table} LIMIT 0")).keys())
+    values = ", ".join(changes.get(name, f't."{name}"') for name in columns)
+    db.execute(text(f"INSERT INTO {table} SELECT {values} FROM {table} t, {source}"))
+
+
+def backdated(*columns: str) -> dict[str, str]:
+    """Shift timestamps to the age of the copy, preserving their order."""
+    return {name: f't."{name}" - n.age' for name in columns}
+
+
+def multiply(url: str, kind: str, numbers: range, days: int) -> None:
+    """Add one run per number, spread over *days*, cycling through the runs of the Dag ``scale``.
+
+    :param kind: The run ID prefix of the originals: ``answered`` or ``pending``.
+    """
+    engine = create_engine(url, isolation_level="AUTOCOMMIT")
+    with engine.connect() as db:
+        db.execute(text("SET session_replication_role = replica"))  # Skip the foreign key checks.
+        plan = f"""
+            CREATE TEMPORARY TABLE n AS
+            SELECT i, gen_random_uuid() AS id, 'aged_' || i % {DAGS} AS dag_id, '{kind}_' || i AS run_id,
+                   interval '{days} days' * ({numbers.stop} - i) / {len(numbers)} AS age, o.*
+            FROM generate_series({numbers.start}, {numbers.stop - 1}) i
+            JOIN (SELECT id AS original, run_id AS original_run, row_number() OVER () - 1 AS position,
+                         count(*) OVER () AS total
+                  FROM task_instance WHERE dag_id = 'scale' AND run_id LIKE '{kind}%') o
+            ON position = i / {DAGS} % total ORDER BY i
+        """
+        db.execute(text(plan))
+        db.execute(text("ANALYZE n"))
+        _add_requests(db, other_rows=LOG_ROWS if kind == "answered" else 0)
+        if kind == "answered":
+            others = f"n, generate_series(2, {TASKS}) k WHERE t.id = n.id"
+            clone(db, "task_instance", others, id="gen_random_uuid()", task_id="'step_' || k")
+        db.execute(text("VACUUM ANALYZE"))
+        db.execute(text("CHECKPOINT"))
+    engine.dispose()
+
+
+def _add_requests(db: Connection, other_rows: int) -> None:
+    clone(
+        db, "dag", "(SELECT DISTINCT dag_id FROM n) n WHERE t.dag_id = 'scale' ON CONFLICT DO NOTHING", **RUN
+    )
+    times = backdated("queued_at", "queued_dttm", "start_date", "end_date", "run_after", "updated_at")
+    runs = "n WHERE t.dag_id = 'scale' AND t.run_id = n.original_run"
+    clone(db, "dag_run", runs, id="nextval('dag_run_id_seq')", **RUN, **times)
+    clone(db, "task_instance", "n WHERE t.id = n.original", id="n.id", **RUN, **times)
+    changes = {"subject": "'Pay invoice ' || i || '?'", **backdated("created_at", "responded_at")}
+    clone(db, "hitl_detail", "n WHERE t.ti_id = n.original", ti_id="n.id", **changes)
+    of_task = "n WHERE t.task_instance_id = n.original"
+    clone(db, "xcom_v2", of_task, id="gen_random_uuid()", task_instance_id="n.id")
+    # Insert in time order, so that Handoff's entries are scattered through the table as they are in practice.
+    log = f"""
+        INSERT INTO log (dttm, dag_id, run_id, task_id, map_index, try_number, event, owner, extra,
+                         task_instance_id)
+        SELECT dttm - age, n.dag_id, n.run_id, task_id, -1, 1, event, owner,
+               replace(extra, original::text, n.id::text), n.id
+        FROM log t, {of_task} AND event LIKE 'handoff%'
+        UNION ALL
+        SELECT now() - age, dag_id, run_id, 'step_' || k % {TASKS}, -1, 1, 'success', 'airflow',
+               '{{"host_name": "worker"}}', NULL
+        FROM n, generate_series(1, {other_rows}) k
+        ORDER BY 1
+    """
+    db.execute(text(log))
+
+
+def count_answers(url: str) -> int:
+    """Return the number of answers in the audit log."""
+    with create_engine(url).connect() as db:
+        return db.scalar(text("SELECT count(*) FROM log WHERE event = 'handoff_answer'"))

@@ -1,0 +1,149 @@
+"""Find closed requests.
+
+They come from two disjoint sources. ``hitl_detail`` has the answered requests of current attempts, including
+those of other providers. The audit log has all the others: unanswered requests, automatic approvals, earlier
+attempts and deleted runs.
+"""
+
+from __future__ import annotations
+
+import heapq
+import json
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from airflow_handoff._store import audit_log
+from airflow_handoff._store.inbox import ACTIVE_STATES, Filters, Order, select_requests
+from airflow_handoff._store.keys import Event
+from airflow_handoff._store.records import iteration_column, map_index_column
+from airflow_handoff._store.sql import contains, dialect, fetch, text_after
+from airflow_handoff.compat.versions import HAS_REGIONS
+
+#: The events whose entries describe the request.
+_DESCRIBED = (Event.REQUESTED, Event.ANSWER, Event.OUTCOME)
+EVENTS = (*_DESCRIBED, Event.WITHDRAWN, Event.REASSIGNED)
+
+
+class Key(NamedTuple):
+    """A closed request.
+
+    :param at: The time of its answer or its last audit log entry.
+    :param subject: The start of the subject, for sorting.
+    :param is_active: Whether its task is still processing the answer, and so might reopen the request.
+    """
+
+    ti_id: Any
+    dag_id: str
+    run_id: str
+    task_id: str
+    at: datetime
+    subject: str
+    is_active: bool
+
+
+def keys(filters: Filters, order: Order, limit: int) -> list[Key]:
+    """Return the first *limit* keys in the given order."""
+    from airflow.models.log import Log
+
+    answered, query = _sorted(_select_answered(filters), order, limit), _select_logged(filters)
+    if len(answered) == limit and order in ("newest", "oldest"):
+        # Entries beyond this time cannot be in the result, so the rest of the log is not scanned.
+        query = query.where(Log.dttm >= answered[-1].at if order == "newest" else Log.dttm <= answered[-1].at)
+
+    def sort_key(key: Key) -> tuple[str, datetime]:
+        return {"dag": key.dag_id, "subject": key.subject}.get(order, ""), key.at
+
+    logged = _sorted(query, order, limit)
+    return list(heapq.merge(answered, logged, key=sort_key, reverse=order == "newest"))[:limit]
+
+
+def dag_ids() -> set[str]:
+    """Return the Dags that have any request."""
+    from airflow.models.taskinstance import TaskInstance as TI
+
+    rows = fetch(select_requests(Filters(), TI.dag_id).distinct())
+    return {dag_id for (dag_id,) in rows} | audit_log.read_audited_dags(EVENTS)
+
+
+def entries(attempts: Sequence[Key]) -> list[audit_log.LogEntry]:
+    """Read the audit log entries of the given attempts, oldest first."""
+    from airflow.models.log import Log
+    from sqlalchemy import tuple_
+
+    tasks = tuple_(Log.dag_id, Log.run_id, Log.task_id).in_({key[1:4] for key in attempts})
+    ids = _attempt(Log).in_([str(key.ti_id) for key in attempts])
+    return audit_log.read_where(Log.event.in_(EVENTS), tasks, ids) if attempts else []
+
+
+def _sorted(query: Any, order: Order, limit: int) -> list[Key]:
+    ti_id, dag_id, _, _, at, subject, _ = query.selected_columns
+    first = {"dag": [dag_id], "subject": [subject]}.get(order, [])
+    query = query.order_by(*first, at.desc() if order == "newest" else at, ti_id).limit(limit)
+    return [Key._make(row) for row in fetch(query)]
+
+
+def _select_answered(filters: Filters) -> Any:
+    from airflow.models.hitl import HITLDetail
+    from airflow.models.taskinstance import TaskInstance as TI
+    from sqlalchemy import func
+
+    task = (HITLDetail.ti_id, TI.dag_id, TI.run_id, TI.task_id)
+    rest = (HITLDetail.responded_at, func.substr(HITLDetail.subject, 1, 100), TI.state.in_(ACTIVE_STATES))
+    return select_requests(filters, *task, *rest).where(HITLDetail.responded_at.is_not(None))
+
+
+def _select_logged(filters: Filters) -> Any:
+    """Select the last entry of each attempt that has no pending or answered row in ``hitl_detail``."""
+    from airflow.models.log import Log
+    from sqlalchemy import false, or_, select
+    from sqlalchemy.orm import aliased
+
+    other = aliased(Log)
+    superseded = select(other.id).where(
+        *_same_task(other, Log),
+        other.map_index == Log.map_index,
+        other.event.in_(_DESCRIBED),
+        _attempt(other) == _attempt(Log),
+        # A withdrawal has no question, so it is used only if an older version recorded nothing else.
+        (other.id > Log.id) | (Log.event == Event.WITHDRAWN),
+    )
+    question = text_after(Log.extra, '"question": {"subject": "')
+    subject = text_after(Log.extra, '"question": {"subject": "', 100)
+    query = select(_attempt(Log), Log.dag_id, Log.run_id, Log.task_id, Log.dttm, subject, false())
+    for word in filters.words:
+        # Escaped characters have no case in SQL, so try the common spellings.
+        spellings = {word, *(json.dumps(one)[1:-1] for one in (word, word.lower(), word.capitalize()))}
+        matches = [contains(question, spelling) for spelling in sorted(spellings)]
+        query = query.where(or_(*matches, contains(Log.dag_id, word), contains(Log.run_id, word)))
+    query = query.where(Log.event.in_((*_DESCRIBED, Event.WITHDRAWN)), *filters.conditions(Log))
+    return query.where(~_has_row(), ~superseded.exists())
+
+
+def _has_row() -> Any:
+    from airflow.models.hitl import HITLDetail
+    from airflow.models.log import Log
+    from airflow.models.taskinstance import TaskInstance as TI
+    from sqlalchemy import Text, cast, func
+
+    ti_id: Any = cast(TI.id, Text) if dialect() == "postgresql" else TI.id
+    is_same = func.replace(ti_id, "-", "") == func.replace(_attempt(Log), "-", "")
+    is_answered = HITLDetail.responded_at.is_not(None)
+    # Before Airflow 3.4, a cleared or retried task gets a new ID and keeps its row until it asks again.
+    is_inherited = is_answered & (HITLDetail.created_at <= Log.dttm) & (map_index_column() == Log.map_index)
+    query = select_requests(Filters(), TI.id).where(
+        *_same_task(TI, Log),
+        (is_same & (is_answered | TI.state.in_(ACTIVE_STATES)))
+        | (is_inherited & iteration_column().is_(None)),
+    )
+    if HAS_REGIONS:
+        query = query.where(TI.working_set.is_(True))
+    return query.correlate(Log).exists()
+
+
+def _same_task(one: Any, other: Any) -> tuple[Any, ...]:
+    return one.dag_id == other.dag_id, one.run_id == other.run_id, one.task_id == other.task_id
+
+
+def _attempt(log: Any) -> Any:
+    return text_after(log.extra, '"ti_id": "', 36)

@@ -1,0 +1,49 @@
+"""SQL helpers that behave the same on PostgreSQL, MySQL and SQLite."""
+
+from __future__ import annotations
+
+from typing import Any
+
+
+def dialect() -> str:
+    """Return the name of the metadata database's dialect."""
+    from airflow import settings
+
+    return str(settings.engine.dialect.name) if settings.engine else ""
+
+
+def fetch(query: Any) -> list[Any]:
+    """Return all rows of a query, using a separate session."""
+    from airflow.utils.session import create_session
+
+    with create_session(scoped=False) as session:
+        return list(session.execute(query).all())
+
+
+def is_storable(column: Any, text: str) -> bool:
+    """Return whether *text* can be compared with a column. On MySQL, ID columns cannot hold emoji."""
+    return (
+        "utf8mb3" not in (getattr(column.type, "collation", None) or "") or max(text, default="") <= "\uffff"
+    )
+
+
+def contains(column: Any, text: str) -> Any:
+    """Match a case-insensitive substring."""
+    from sqlalchemy import false
+
+    return column.icontains(text, autoescape=True) if is_storable(column, text) else false()
+
+
+def equals(column: Any, text: str) -> Any:
+    """Match a string from user input."""
+    from sqlalchemy import false
+
+    return column == text if is_storable(column, text) else false()
+
+
+def text_after(column: Any, marker: str, *length: int) -> Any:
+    """Select the text after the first *marker*, or an empty string. Invalid JSON cannot make this fail."""
+    from sqlalchemy import Text, case, func
+
+    position = (func.strpos if dialect() == "postgresql" else func.instr)(column, marker)
+    return case((position > 0, func.substr(column, position + len(marker), *length, type_=Text)), else_="")

@@ -1,0 +1,145 @@
+"""Describe closed requests, for the history list and for the record of a task instance."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from fastapi import Request, Response
+
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._store import records
+from airflow_handoff._store.keys import Event
+from airflow_handoff.hitl.links import request_query
+from airflow_handoff.hitl.text import starter
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.pages.html import home, markdown, page_of, render
+from airflow_handoff.server.pages.status import (
+    Status,
+    answer_status,
+    requester,
+    task_result,
+    verb,
+    why_closed,
+)
+from airflow_handoff.server.pages.timeline import Entry
+from airflow_handoff.server.services import history
+from airflow_handoff.server.services.history import Attempt
+from airflow_handoff.server.services.request import Place
+from airflow_handoff.server.services.runs import outcomes_of
+
+
+def rows(request: Request, attempts: Sequence[Attempt]) -> Iterator[dict[str, Any]]:
+    """Yield the rows of the history list."""
+    outcomes = outcomes_of([one.request for one in attempts if one.request])
+    for attempt in attempts:
+        row, place = _summary(attempt) | {"notes": list(_notes(attempt))}, attempt.place
+        if (current := attempt.request) and current.record.row:
+            yield row | {
+                "subject": current.record.row.subject,
+                "requester": requester(current),
+                "url": page_of(request, current.record),
+                "result": task_result(current, outcomes.get(attempt.ti_id)),
+            }
+        else:
+            query = request_query(*place[:4], place.iteration if isinstance(place.iteration, int) else None)
+            yield row | {"url": f"{home(request)}/record?{query}#{attempt.ti_id}"}
+
+
+def record_page(request: Request, place: Place, user: Any) -> Response:
+    """Render everything that the audit log has about a task instance's requests."""
+    if not apiserver.may_access(user, "GET", "HITL_DETAIL", place.dag_id):
+        raise ApiError(403, f"You may not read requests of the Dag {place.dag_id}.")
+    if not (attempts := history.recorded(user, place)):
+        raise ApiError(404, f"There is no record of {place}. Its Dag run may have been deleted.")
+    current = records.read_request(*place)
+    if current and current.state in records.SUSPENDED_STATES:
+        attempts = [one for one in attempts if one.ti_id != current.ti_id]
+    only = None if apiserver.may_access(user, "GET", "AUDIT_LOG", place.dag_id) else str(user.get_name())
+    return render(
+        request,
+        "record.html",
+        who=user.get_name(),
+        place=place,
+        sections=[_summary(one) | _details(one, only) for one in attempts],
+        current=current and current.row and page_of(request, current),
+        deleted=not records.read_runs(place.run_id, place.dag_id),
+        withheld=only is not None,
+    )
+
+
+def _summary(attempt: Attempt) -> dict[str, Any]:
+    started = attempt.fact("requester")
+    return {
+        "subject": (attempt.fact("question") or {}).get("subject") or attempt.place.task_id,
+        "place": attempt.place,
+        "requester": starter(started.get("name"), started.get("run_type")) if started else "",
+        "status": _status(attempt),
+        "answered_at": attempt.at,
+    }
+
+
+def _status(attempt: Attempt) -> Status:
+    if withdrawals := attempt.events(Event.WITHDRAWN):
+        return Status("closed", f"Withdrawn by {withdrawals[-1].who}")
+    if attempt.outcome:
+        return _outcome_status(attempt.outcome)
+    if not (attempt.request and (row := attempt.request.record.row)):
+        return Status("closed", "Closed without a recorded outcome")
+    if row.responded_at is None:
+        return Status("closed", why_closed(attempt.request))
+    return answer_status(row.chosen_options, (row.responded_by or {}).get("name"))
+
+
+def _outcome_status(facts: Mapping[str, Any]) -> Status:
+    """Credit only the votes that were counted and agree with the outcome."""
+    outcome, voters = str(facts.get("outcome")), facts.get("voters") or ()
+    text = outcome.replace("_", " ").capitalize()
+    kind = next((kind for kind in ("approved", "rejected") if kind in outcome), "closed")
+    if facts.get("timedout"):
+        return Status(kind, text if outcome == "timed_out" else f"{text} on timeout")
+    if kind == "closed" and voters and facts.get("kind") != "callback":
+        return answer_status(voters[-1]["options"], voters[-1]["name"])
+    names = ", ".join(voter["name"] for voter in voters if verb(voter["options"]) == kind)
+    return Status(kind, f"{text} by {names}" if names else text)
+
+
+def _notes(attempt: Attempt) -> Iterator[str]:
+    """Yield the answers and reassignments that the status line does not mention."""
+    answers = attempt.events(Event.ANSWER)
+    credited = _status(attempt).text.partition(" by ")[2].partition(":")[0].split(", ")
+    if any(entry.who not in credited for entry in answers):
+        yield "Answers: " + ", ".join(f"{entry.who} {_action(entry.facts)}" for entry in answers)
+    for entry in attempt.events(Event.REASSIGNED):
+        yield f"Reassigned to {entry.facts.get('to')} by {entry.who}"
+
+
+def _action(facts: Mapping[str, Any]) -> str:
+    action, delegator = verb(facts.get("chosen_options") or ()), facts.get("on_behalf_of")
+    return f"{action} on behalf of {delegator['name']}" if delegator else action
+
+
+def _details(attempt: Attempt, only: str | None) -> dict[str, Any]:
+    """Return the question and timeline. With *only*, other users' comments and channels are omitted."""
+    question, timeline = attempt.fact("question") or {}, []
+    for entry in attempt.entries:
+        facts, visible = entry.facts, only in (None, entry.who)
+        actions = {
+            Event.ANSWER: _action(facts),
+            Event.WITHDRAWN: "withdrew the request",
+            Event.REASSIGNED: f"reassigned the request to {facts.get('to')}",
+        }
+        if entry.event not in actions:
+            continue
+        subject = (facts.get("question") or question).get("subject")
+        notes = [f"via {facts['channel']}"] if visible and facts.get("channel") else []
+        notes += [f"in answer to: {subject}"] if subject != question.get("subject") else []
+        comment = facts.get("note") or (facts.get("comment") if visible else None)
+        timeline.append(Entry(entry.when, entry.who or "", actions[entry.event], comment, notes=notes))
+    return {
+        "id": attempt.ti_id,
+        "try_number": attempt.entries[0].try_number,
+        "body": markdown(question.get("body")),
+        "form": question.get("values"),
+        "timeline": timeline,
+    }

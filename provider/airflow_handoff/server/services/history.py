@@ -1,0 +1,118 @@
+"""The record of closed requests, kept as long as the audit log. All functions block on the database."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from airflow_handoff._airflow.permissions import permitted_dags
+from airflow_handoff._store import history, inbox
+from airflow_handoff._store.audit_log import LogEntry
+from airflow_handoff._store.keys import Event
+from airflow_handoff.server.services import audit
+from airflow_handoff.server.services.inbox import READ, is_pending
+from airflow_handoff.server.services.request import OpenRequest, Place
+
+#: Counting stops here, because an exact count would scan the whole audit log.
+MAX_COUNT = 200
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """The record of one task attempt's request.
+
+    :param entries: Its audit log entries, oldest first.
+    :param request: Its database rows, if it is the task's current attempt.
+    """
+
+    ti_id: str
+    at: datetime
+    entries: Sequence[LogEntry]
+    request: OpenRequest | None = None
+
+    @property
+    def place(self) -> Place:
+        """The task instance."""
+        if self.request:
+            return self.request.place
+        entry = self.entries[-1]
+        index = -1 if entry.map_index is None else entry.map_index
+        iteration = entry.iteration or self.fact("iteration")
+        return Place(entry.dag_id or "", entry.run_id or "", entry.task_id or "", index, iteration)
+
+    @property
+    def outcome(self) -> Mapping[str, Any]:
+        """The outcome that the task reported, or an empty mapping."""
+        return next((entry.facts for entry in reversed(self.events(Event.OUTCOME))), {})
+
+    def events(self, event: str) -> list[LogEntry]:
+        """Return the entries of one event type."""
+        return [entry for entry in self.entries if entry.event == event]
+
+    def fact(self, name: str) -> Any:
+        """Return the latest recorded value of a field, such as ``question`` or ``requester``."""
+        return next((entry.facts[name] for entry in reversed(self.entries) if entry.facts.get(name)), None)
+
+
+class Page(NamedTuple):
+    """One page of the history. If *capped*, there are more than *total* requests."""
+
+    attempts: list[Attempt]
+    total: int
+    capped: bool
+
+
+def listed(user: Any, filters: inbox.Filters, order: inbox.Order, limit: int, offset: int) -> Page:
+    """List the closed requests that *user* may read."""
+    cap = max(MAX_COUNT, offset + limit)
+    keys = _closed(filters, order, cap + 1)
+    dag_ids = {key.dag_id for key in keys}
+    if permitted_dags(user, dag_ids, READ) != dag_ids:
+        # Listing all Dags with requests is expensive, so it is done only for users with restricted access.
+        keys = _closed(
+            replace(filters, dag_ids=permitted_dags(user, history.dag_ids(), READ)), order, cap + 1
+        )
+    page = keys[offset : offset + limit]
+    entries = _by_attempt(history.entries(page))
+    records = inbox.load([str(key.ti_id) for key in page if key.ti_id])
+    attempts = []
+    for key in page:
+        ti_id = str(key.ti_id)
+        request = OpenRequest.leniently(records[ti_id]) if ti_id in records else None
+        if request or entries[ti_id]:
+            attempts.append(Attempt(ti_id, key.at, entries[ti_id], request))
+    return Page(attempts, min(len(keys), cap), len(keys) > cap)
+
+
+def recorded(user: Any, place: Place) -> list[Attempt]:
+    """Return all recorded attempts of a task instance that *user* may read, latest first."""
+    if not permitted_dags(user, [place.dag_id], READ):
+        return []
+    # After a run is deleted, only the entries themselves record their iteration.
+    entries = _by_attempt(audit.lines_of(place._replace(iteration=None), *history.EVENTS, limit=5_000))
+    attempts = [Attempt(ti_id, found[-1].when, found) for ti_id, found in reversed(entries.items())]
+    wanted = place.iteration
+    return [one for one in attempts if not isinstance(wanted, int) or one.place.iteration in (None, wanted)]
+
+
+def _closed(filters: inbox.Filters, order: inbox.Order, limit: int) -> list[history.Key]:
+    """Return up to *limit* keys, excluding requests that reopen once their latest vote is counted."""
+    wanted = limit
+    while True:
+        keys = history.keys(filters, order, wanted)
+        active = inbox.load([str(key.ti_id) for key in keys if key.is_active])
+        pending = {ti_id for ti_id, record in active.items() if is_pending(OpenRequest.leniently(record))}
+        closed = [key for key in keys if str(key.ti_id) not in pending]
+        if len(closed) >= limit or len(keys) < wanted:
+            return closed[:limit]
+        wanted *= 2
+
+
+def _by_attempt(entries: Iterable[LogEntry]) -> defaultdict[str, list[LogEntry]]:
+    grouped = defaultdict(list)
+    for entry in entries:
+        grouped[entry.facts.get("ti_id") or ""].append(entry)
+    return grouped
