@@ -2,17 +2,35 @@
 
 from __future__ import annotations
 
+import os
+
 import pytest
+from dev.mysql import mysql
+from dev.services import Postgres
 
 pytest.importorskip("airflow.providers.fab", reason="requires an environment with the FAB auth manager")
 
 
 @pytest.fixture(scope="session")
-def airflow(tmp_path_factory):
+def database_url(tmp_path_factory):
+    """An empty database of the kind that ``HANDOFF_DATABASE`` names (default: SQLite)."""
+    kind = os.environ.get("HANDOFF_DATABASE")
+    if kind == "mysql":
+        with mysql() as url:
+            yield url
+    elif kind == "postgresql":
+        with Postgres() as server:
+            yield server.create("airflow")
+    else:
+        yield f"sqlite:///{tmp_path_factory.mktemp('deployment') / 'airflow.db'}"
+
+
+@pytest.fixture(scope="session")
+def airflow(database_url):
     """The deployment. Each test uses its own Dag."""
     from tests.model.deployment import start
 
-    with start(tmp_path_factory.mktemp("deployment")) as deployment:
+    with start(database_url) as deployment:
         yield deployment
 
 

@@ -13,7 +13,6 @@ import json
 import secrets
 from collections.abc import Iterator
 from datetime import datetime, timedelta, timezone
-from pathlib import Path
 from unittest import mock
 
 import pytest
@@ -48,8 +47,8 @@ class WorkerKilled(BaseException):
 
 
 @contextlib.contextmanager
-def start(folder: Path) -> Iterator[Deployment]:
-    """Start a deployment whose files are in *folder*."""
+def start(database_url: str) -> Iterator[Deployment]:
+    """Start a deployment on an empty database."""
     from airflow.api_fastapi.app import create_app
     from airflow.dag_processing.bundles.manager import DagBundlesManager
     from airflow.utils.db import initdb
@@ -63,7 +62,7 @@ def start(folder: Path) -> Iterator[Deployment]:
             "CORE__LOAD_EXAMPLES": "False",
             "CORE__DAGS_ARE_PAUSED_AT_CREATION": "False",
             "CORE__MIN_SERIALIZED_DAG_UPDATE_INTERVAL": "0",
-            "DATABASE__SQL_ALCHEMY_CONN": f"sqlite:///{folder / 'airflow.db'}",
+            "DATABASE__SQL_ALCHEMY_CONN": database_url,
             "DATABASE__EXTERNAL_DB_MANAGERS": "airflow.providers.fab.auth_manager.models.db.FABDBManager",
             "API__BASE_URL": BASE_URL,
             "API_AUTH__JWT_SECRET": secrets.token_hex(32),

@@ -44,12 +44,11 @@ class Key(NamedTuple):
 
 def keys(filters: Filters, order: Order, limit: int) -> list[Key]:
     """Return the first *limit* keys in the given order."""
-    from airflow.models.log import Log
 
     answered, query = _sorted(_select_answered(filters), order, limit), _select_logged(filters)
-    if len(answered) == limit and order in ("newest", "oldest"):
-        # Entries beyond this time cannot be in the result, so the rest of the log is not scanned.
-        query = query.where(Log.dttm >= answered[-1].at if order == "newest" else Log.dttm <= answered[-1].at)
+    if len(answered) == limit:
+        # Entries that sort after the last answered request cannot be in the result.
+        query = query.where(_up_to(query, order, answered[-1]))
 
     def sort_key(key: Key) -> tuple[str, datetime]:
         return {"dag": key.dag_id, "subject": key.subject}.get(order, ""), key.at
@@ -81,6 +80,12 @@ def _sorted(query: Any, order: Order, limit: int) -> list[Key]:
     first = {"dag": [dag_id], "subject": [subject]}.get(order, [])
     query = query.order_by(*first, at.desc() if order == "newest" else at, ti_id).limit(limit)
     return [Key._make(row) for row in fetch(query)]
+
+
+def _up_to(query: Any, order: Order, last: Key) -> Any:
+    _, dag_id, _, _, at, subject, _ = query.selected_columns
+    bounds = {"newest": at >= last.at, "dag": dag_id <= last.dag_id, "subject": subject <= last.subject}
+    return bounds.get(order, at <= last.at)
 
 
 def _select_answered(filters: Filters) -> Any:

@@ -325,8 +325,8 @@ def read_request(
         TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id, _is_at(map_index, iteration)
     )
     with create_session(scoped=False) as session:
-        # IDs are ordered by time.
-        found = session.execute(query.order_by(TI.id.desc()).limit(1)).one_or_none()
+        # IDs are ordered by time. Sorting in SQL would exceed MySQL's sort buffer for a large request.
+        found = max(session.execute(query), key=lambda row: row.id, default=None)
         return None if found is None else as_record(found)
 
 
@@ -364,10 +364,12 @@ def read_run_requests(dag_id: str, run_id: str, task_ids: Sequence[str] = ()) ->
         request_columns()
         .where(TI.dag_id == dag_id, TI.run_id == run_id)
         .where(or_(HITLDetail.ti_id.is_not(None), TI.task_id.in_(task_ids)))
-        .order_by(HITLDetail.created_at, TI.task_id, map_index_column())
     )
     with create_session(scoped=False) as session:
-        return [as_record(found) for found in session.execute(query)]
+        found = [as_record(row) for row in session.execute(query)]
+    return sorted(
+        found, key=lambda one: (not one.row, one.row and one.row.created_at, one.task_id, one.map_index)
+    )
 
 
 def read_kwargs(keys: Sequence[Coordinates]) -> dict[Coordinates, Any]:

@@ -1,0 +1,93 @@
+"""Values that MySQL stores differently or cannot store. ``make mysql`` runs these tests on it."""
+
+from __future__ import annotations
+
+import pytest
+from airflow.sdk import DAG, Param, task
+from tests.model import scenarios
+from tests.model.run import Run
+from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM
+from tests.model.test_history import request_page, rows
+
+from airflow_handoff.decorators import ask, once
+
+ORDERS = ("oldest", "newest", "deadline", "dag", "subject")
+
+
+@pytest.mark.parametrize("value", [9 * 1.19, 1e22, 2**70, {"long_key": 0.1 + 0.2, "b": [9 * 1.19]}], ids=str)
+def test_approved_numbers_are_exact(airflow, monkeypatch, value):
+    monkeypatch.setitem(scenarios.INVOICE, "total", value)
+    run = Run(airflow, RESULT_QUORUM)
+    run.approve()
+    assert run.state("pay") == "success"
+    assert run.received[0]["total"] == value
+
+
+def test_float_in_form(airflow):
+    run = Run(airflow, QUORUM, params={"quantity": Param(9 * 1.19, type="number")})
+    run.approve()
+    assert run.received == [{"quantity": pytest.approx(10.71)}]
+
+
+def test_large_request_can_be_listed_and_answered(airflow):
+    choices = [f"supplier {number:040}" for number in range(8000)]
+    run = Run(airflow, QUORUM, params={"supplier": Param(choices[0], enum=choices)})
+    run.approve("ada")
+    assert request_page(run).status_code == 200
+    run.ok("admin", "GET", run.handoff_path)
+    assert all(rows(run, "inbox", "bob", order=order) for order in ORDERS)
+    run.approve("bob")
+    assert run.state("pay") == "success"
+    assert rows(run)
+    assert request_page(run).status_code == 200
+
+
+@pytest.mark.parametrize(
+    "body", ["x" * 66_000, "я" * 33_000, "🎉" * 16_000], ids=["ascii", "cyrillic", "emoji"]
+)
+def test_long_body(airflow, body):
+    run = Run(airflow, QUORUM, body=body)
+    run.approve()
+    assert run.state("pay") == "success"
+    assert "Approved by ada, bob" in rows(run)[0]
+
+
+@pytest.mark.parametrize("channel", ["rest", "page", "airflow"])
+def test_long_answer(airflow, channel):
+    run = Run(airflow, APPROVAL, params={"quantity": Param("", type="string")})
+    run.advance()
+    response = run.answer("ada", quantity="я" * 12_000, channel=channel)
+    assert response.status_code < 400, response.text
+    run.advance()
+    assert run.received == [{"quantity": "я" * 12_000}]
+
+
+def test_emoji_in_filters(airflow):
+    run = Run(airflow, APPROVAL, subject="Release 🎉")
+    run.advance()
+    assert rows(run, "inbox", "ada", text="🎉")
+    run.approve()
+    assert rows(run, text="🎉")
+    assert rows(run, dag="🎉") == rows(run, run_id="🎉") == []
+
+
+def test_large_result_of_once(airflow):
+    run, results = Run(airflow, APPROVAL), []
+
+    def report():
+        results.append("x" * 70_000)
+        return results[-1]
+
+    with DAG(run.dag_id) as dag:
+
+        @task.asking(task_id="ask", retries=1, retry_delay=0)
+        def publish():
+            ask(f"Publish {len(once('report', report))} characters?", options=["Approve"])
+
+        publish()
+    airflow.deploy(dag)
+    run.advance()
+    run.answer("ada")
+    assert run.advance(kill_after=1)
+    assert len(results) == 1
+    assert run.state() == "success"

@@ -1,0 +1,141 @@
+"""The history lists every closed request, for as long as the audit log is kept."""
+
+from __future__ import annotations
+
+import html
+import re
+
+import pytest
+from airflow.providers.fab.auth_manager.models import Role
+from airflow.utils.session import create_session
+from sqlalchemy import select
+from tests.model.run import Forms, Run
+from tests.model.scenarios import APPROVAL, QUORUM, TIMEOUT, Scenario
+
+
+def text(markup):
+    return " ".join(html.unescape(re.sub(r"<[^>]+>", " ", markup)).split())
+
+
+def rows(run, page="history", user="admin", **query):
+    """Return the text of the run's rows in a list."""
+    response = run.airflow.call(user, "GET", f"/handoff/{page}", params={"dag": run.dag_id, **query})
+    assert response.status_code == 200, response.text
+    found = re.findall(r"<tr.*?</tr>", response.text, re.DOTALL)
+    return [text(row) for row in found if f"dag_id={run.dag_id}&" in row]
+
+
+def request_page(run, user="admin"):
+    query = {"dag_id": run.dag_id, "run_id": "R", "task_id": "ask"}
+    return run.airflow.call(user, "GET", "/handoff/answer", params=query, follow_redirects=True)
+
+
+@pytest.fixture
+def deleted(airflow):
+    run = Run(airflow, QUORUM, subject="Pay Müller?", body="Invoice 17")
+    run.approve()
+    run.ok("rita", "DELETE", run.path)
+    return run
+
+
+def test_lists_all_approvers(airflow):
+    run = Run(airflow, QUORUM)
+    run.approve("ada")
+    assert rows(run) == []
+    run.approve("bob")
+    (row,) = rows(run)
+    assert "Approved by ada, bob" in row
+
+
+def test_rejection_does_not_hide_earlier_approval(airflow):
+    run = Run(airflow, QUORUM)
+    run.approve("ada")
+    run.answer("bob", "Reject")
+    run.advance()
+    (row,) = rows(run)
+    assert "Rejected by bob" in row
+    assert "ada approved" in row
+
+
+def test_record_survives_run_deletion(deleted):
+    (row,) = rows(deleted)
+    assert all(part in row for part in ("Pay Müller?", "Approved by ada, bob", "Rita"))
+    page = text(request_page(deleted).text)
+    assert all(part in page for part in ("was deleted", "Invoice 17", "ada approved", "Quantity 3"))
+    assert "deleted" in deleted.airflow.call(None, "GET", deleted.links("ada")[0]).text
+    audit = deleted.ok("admin", "GET", f"/handoff/v1/audit?dag_id={deleted.dag_id}")
+    assert [entry["question"]["subject"] for entry in audit["entries"]] == ["Pay Müller?"] * 2
+
+
+def test_deleted_run_can_be_searched_and_sorted(deleted):
+    for order in ("newest", "oldest", "dag", "subject"):
+        assert len(rows(deleted, text="müller invoice", order=order)) == 1
+    assert rows(deleted, text="absent") == []
+
+
+def test_record_requires_access_to_the_dag(airflow, deleted):
+    with create_session() as session:
+        viewer = session.scalars(select(Role).filter_by(name="Viewer")).first()
+        permissions = [one for one in viewer.permissions if not one.resource.name.startswith("DAG")]
+        session.add(Role(name="No Dags", permissions=permissions))
+    airflow.user_ids["outsider"] = airflow.add_user("outsider", "No Dags")
+    assert rows(deleted, user="outsider") == []
+    url = f"/handoff/record?dag_id={deleted.dag_id}&run_id=R&task_id=ask"
+    assert airflow.call("outsider", "GET", url).status_code == 403
+
+
+@pytest.mark.parametrize("restart", [Run.clear, Run.recreate])
+def test_attempts_are_listed_separately(airflow, restart):
+    run = Run(airflow, APPROVAL)
+    run.approve("ada")
+    restart(run)
+    assert len(rows(run)) == 1
+    run.advance()
+    run.answer("bob", "Reject")
+    run.advance()
+    latest, first = rows(run)
+    assert "Rejected by bob" in latest
+    assert "ada" not in latest
+    assert "Approved by ada" in first
+
+
+def test_lists_reassignment_and_withdrawal(airflow):
+    run = Run(airflow, APPROVAL)
+    run.advance()
+    assert run.reassign("ada", "dan").is_success
+    run.advance()
+    action, values = next(
+        form for form in Forms(request_page(run, "rita").text).forms if "withdraw" in form[0]
+    )
+    assert airflow.call("rita", "POST", action, data=values | {"note": "Duplicate"}).status_code == 303
+    run.advance()
+    (row,) = rows(run)
+    assert "Withdrawn by rita" in row
+    assert "Reassigned to dan by admin" in row
+
+
+@pytest.mark.parametrize(("defaults", "status"), [(None, "Timed out"), ("Approve", "Approved on timeout")])
+def test_lists_timeout(airflow, defaults, status):
+    run = Run(airflow, APPROVAL, retries=0, defaults=defaults)
+    run.advance()
+    airflow.clock.shift(TIMEOUT * 2)
+    run.advance()
+    (row,) = rows(run)
+    assert status in row
+
+
+def test_lists_automatic_approval(airflow):
+    run = Run(airflow, Scenario("task.approval", "Approve"), approve_if=lambda result: True)
+    run.advance()
+    (row,) = rows(run)
+    assert "Pay?" in row
+    assert "approved" in row.lower()
+
+
+def test_quorum_in_paused_dag_stays_in_the_inbox(airflow):
+    run = Run(airflow, QUORUM)
+    run.advance()
+    run.ok("admin", "PATCH", f"/api/v2/dags/{run.dag_id}", is_paused=True)
+    assert run.answer("ada").is_success
+    assert len(rows(run, "inbox", "bob")) == 1
+    assert rows(run, "inbox", "ada") == rows(run) == []
