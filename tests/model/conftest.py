@@ -8,6 +8,10 @@ import pytest
 from dev.mysql import mysql
 from dev.services import Postgres
 
+if os.environ.get("HANDOFF_DATABASE") == "mysql":
+    # Airflow chooses this default when its models are imported, which is before the database is started.
+    os.environ["AIRFLOW__DATABASE__SQL_ENGINE_COLLATION_FOR_IDS"] = "utf8mb3_bin"
+
 pytest.importorskip("airflow.providers.fab", reason="requires an environment with the FAB auth manager")
 
 

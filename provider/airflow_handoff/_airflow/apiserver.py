@@ -51,7 +51,7 @@ def access_dependency(method: Method, entity: Entity) -> Callable[..., Any]:
     from fastapi import Depends
 
     required = requires_access_dag(method=method, access_entity=DagAccessEntity[entity])
-    if not _needs_task_access(method, entity):
+    if not needs_task_access(method, entity):
         return required
     tasks = access_dependency("GET", "TASK_INSTANCE")
 
@@ -61,7 +61,8 @@ def access_dependency(method: Method, entity: Entity) -> Callable[..., Any]:
     return both
 
 
-def _needs_task_access(method: Method, entity: Entity) -> bool:
+def needs_task_access(method: Method, entity: Entity) -> bool:
+    """Return whether Airflow also requires permission to read task instances for this access."""
     return HITL_READ_NEEDS_TASK_ACCESS and (method, entity) == ("GET", "HITL_DETAIL")
 
 
@@ -90,7 +91,7 @@ def may_access(user: Any, method: Method, entity: Entity, dag_id: str | None) ->
     from airflow.api_fastapi.auth.managers.models.resource_details import DagAccessEntity, DagDetails
     from airflow.models.dag import DagModel
 
-    if _needs_task_access(method, entity) and not may_access(user, "GET", "TASK_INSTANCE", dag_id):
+    if needs_task_access(method, entity) and not may_access(user, "GET", "TASK_INSTANCE", dag_id):
         return False
     details = None if dag_id is None else DagDetails(id=dag_id, team_name=DagModel.get_team_name(dag_id))
     return bool(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any
 
-from airflow_handoff._airflow.apiserver import Entity, Method
+from airflow_handoff._airflow.apiserver import Entity, Method, needs_task_access
 from airflow_handoff._store import dags
 
 
@@ -15,6 +15,8 @@ def permitted_dags(user: Any, dag_ids: Collection[str], *access: tuple[Method, E
     from airflow.api_fastapi.auth.managers.base_auth_manager import BaseAuthManager
     from airflow.api_fastapi.auth.managers.models.resource_details import DagAccessEntity, DagDetails
 
+    if any(needs_task_access(*one) for one in access):
+        access += (("GET", "TASK_INSTANCE"),)
     manager, teams = get_auth_manager(), dags.read_teams(dag_ids)
     checks: list[tuple[Method, Any]] = [(method, DagAccessEntity[entity]) for method, entity in access]
     found = set(teams)

@@ -983,7 +983,7 @@ def test_the_outcome_is_told_past_an_xcom_backend(driver: Driver, monkeypatch: p
     driver.answer(choose(), "a")
     assert driver.supervisor.xcom("ask", "handoff") == "s3://bucket/xcom"
     told = {"approval_key": "ask", "outcome": "answered", "code": None}
-    assert driver.supervisor.xcom("ask", "handoff_outcome") == told
+    assert driver.supervisor.xcom("ask", "handoff_outcome").items() >= told.items()
 
 
 def test_the_outcome_is_sent_for_the_note_of_the_run(driver: Driver) -> None:

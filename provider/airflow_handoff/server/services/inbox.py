@@ -49,7 +49,7 @@ def listed(
     if view == "asked":
         filters = dataclasses.replace(filters, started_by=apiserver.names(user))
     keys = inbox.keys(filters, order, active=view != "asked")
-    dag_ids = permitted_dags(user, {key.dag_id for key in keys}, ANSWER if personal else READ)
+    dag_ids = permitted_dags(user, {key.dag_id for key in keys}, *((READ, ANSWER) if personal else (READ,)))
     keys = [key for key in keys if key.dag_id in dag_ids]
     processing = {} if view == "asked" else _still_pending(keys)
     keys = [key for key in keys if key.is_open or key.ti_id in processing or view == "asked"]
