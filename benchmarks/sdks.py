@@ -17,6 +17,7 @@ import argparse
 import json
 import os
 import platform
+import random
 import re
 import socket
 import statistics
@@ -215,7 +216,8 @@ def interleaved(contestants: dict[str, Command], runs: int, measure: Callable[[C
     """Return every contestant's figures, taken in turns; the first turn warms up and does not count."""
     figures: dict[str, list[float]] = {name: [] for name in contestants}
     for turn in range(runs + 1):
-        for name, command in contestants.items():
+        # The previous process affects the next one's launch, so the order varies.
+        for name, command in random.sample(list(contestants.items()), len(contestants)):
             figure = measure(command)
             if turn:
                 figures[name].append(figure)

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"strings"
 
+	"airflowhandoff/internal/codec"
 	"airflowhandoff/messages"
 )
 
@@ -14,9 +15,22 @@ func Ask[R any](ctx *Context, request messages.Request[R]) (R, error) {
 	if err != nil {
 		return reply, err
 	}
-	body, err := raw.decode()
-	fill(reflect.ValueOf(&reply).Elem(), body)
-	return reply, err
+	into := reflect.ValueOf(&reply).Elem()
+	if into.Kind() != reflect.Struct {
+		body, err := raw.decode()
+		fill(into, body)
+		return reply, err
+	}
+	for _, field := range codec.Fields(into.Type()) {
+		value, err := raw[field.Name].Any()
+		if err != nil {
+			return reply, err
+		}
+		if target, err := field.In(into); err == nil {
+			fill(target, value)
+		}
+	}
+	return reply, nil
 }
 
 // send sends a struct of the messages package and returns the undecoded reply.

@@ -4,6 +4,7 @@
 package airflowhandoff
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -104,6 +105,9 @@ func (t *Tasks) Run() int {
 }
 
 func (t *Tasks) serve(comm, logs string) error {
+	// Installing a signal handler starts threads, so it overlaps with the handshake.
+	parent := make(chan context.Context, 1)
+	go func() { parent <- cancelOnSIGTERM(t.grace) }()
 	commConn, err := net.Dial("tcp", comm)
 	if err != nil {
 		return err
@@ -116,7 +120,6 @@ func (t *Tasks) serve(comm, logs string) error {
 	if err := connectLogs(logsConn); err != nil {
 		return err
 	}
-	parent := cancelOnSIGTERM(t.grace)
 	channel := newChannel(commConn)
 	client := &client{exchange: channel.exchange}
 	first, err := channel.read()
@@ -136,7 +139,7 @@ func (t *Tasks) serve(comm, logs string) error {
 	if startup["type"] != "StartupDetails" {
 		return fmt.Errorf("expected StartupDetails as the first frame, got %v", startup["type"])
 	}
-	ctx := newContext(parent, client, startup)
+	ctx := newContext(<-parent, client, startup)
 	for _, dag := range t.dags {
 		if dag.id == ctx.DagID {
 			ctx.dag = dag

@@ -21,11 +21,38 @@ import (
 func Append(out []byte, value any) (Raw, error) { return encodeAny(out, value, 0) }
 
 func encodeAny(out []byte, value any, depth int) ([]byte, error) {
-	if value == nil {
+	switch value := value.(type) {
+	case nil:
 		return msgp.AppendNil(out), nil
+	case string:
+		return encodeString(out, value)
+	case map[string]any:
+		return encodeEntries(out, value, depth+1)
 	}
 	v := reflect.ValueOf(value)
 	return encode(out, v, infoOf(v.Type()), depth)
+}
+
+// encodeEntries encodes a map with sorted keys, as encoding/json does.
+func encodeEntries(out []byte, entries map[string]any, depth int) (_ []byte, err error) {
+	if depth > maxDepth {
+		return nil, errTooDeep
+	}
+	keys := make([]string, 0, 16)
+	for key := range entries {
+		keys = append(keys, key)
+	}
+	slices.Sort(keys)
+	out = msgp.AppendMapHeader(out, uint32(len(keys)))
+	for _, key := range keys {
+		if out, err = encodeString(out, key); err != nil {
+			return nil, err
+		}
+		if out, err = encodeAny(out, entries[key], depth); err != nil {
+			return nil, atKey(key, err)
+		}
+	}
+	return out, nil
 }
 
 func encode(out []byte, v reflect.Value, info *typeInfo, depth int) ([]byte, error) {
@@ -89,7 +116,7 @@ func encodeKind(out []byte, v reflect.Value, info *typeInfo, depth int) ([]byte,
 	case reflect.Slice, reflect.Array:
 		return encodeList(out, v, info.elem, depth+1)
 	case reflect.Map:
-		return encodeMap(out, v, info.elem, depth+1)
+		return encodeMap(out, v, depth+1)
 	case reflect.Struct:
 		return encodeStruct(out, v, info.fields, depth+1)
 	}
@@ -166,30 +193,16 @@ func encodeList(out []byte, v reflect.Value, elem *typeInfo, depth int) (_ []byt
 	return out, nil
 }
 
-func encodeMap(out []byte, v reflect.Value, elem *typeInfo, depth int) (_ []byte, err error) {
-	type entry struct {
-		key   string
-		value reflect.Value
-	}
-	entries := make([]entry, 0, v.Len())
+func encodeMap(out []byte, v reflect.Value, depth int) ([]byte, error) {
+	entries := make(map[string]any, v.Len())
 	for iter := v.MapRange(); iter.Next(); {
 		key, err := formatKey(iter.Key())
 		if err != nil {
 			return nil, err
 		}
-		entries = append(entries, entry{key, iter.Value()})
+		entries[key] = iter.Value().Interface()
 	}
-	slices.SortFunc(entries, func(a, b entry) int { return strings.Compare(a.key, b.key) })
-	out = msgp.AppendMapHeader(out, uint32(len(entries)))
-	for _, entry := range entries {
-		if out, err = encodeString(out, entry.key); err != nil {
-			return nil, err
-		}
-		if out, err = encode(out, entry.value, elem, depth); err != nil {
-			return nil, atKey(entry.key, err)
-		}
-	}
-	return out, nil
+	return encodeEntries(out, entries, depth)
 }
 
 func formatKey(key reflect.Value) (string, error) {
