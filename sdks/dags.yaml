@@ -38,7 +38,7 @@ task:
 stored:
   # Airflow accepts any string for these, and then never runs the task or the Dag.
   rules: [all_success, all_failed, all_done, all_done_min_one_success, all_done_setup_success, one_success, one_failed, one_done, none_failed, none_skipped, always, none_failed_min_one_success, all_skipped]
-  presets: ["@once", "@continuous", "@hourly", "@daily", "@weekly", "@monthly", "@quarterly", "@yearly"]
+  presets: ["@once", "@continuous", "@hourly", "@daily", "@weekly", "@monthly", "@quarterly", "@yearly", "@annually", "@midnight"]
   param: {__class: airflow.sdk.definitions.param.Param, default: $value, description: $description, schema: $schema, source: null}
   # Any task can call `follow`. The scheduler reads its decision after a clear only with `_can_skip_downstream`.
   task: {task_id: $id, task_type: $kind, _task_module: airflow_handoff_sdk, ui_color: "#fff", ui_fgcolor: "#000", template_fields: [], is_stub: true, _can_skip_downstream: true, downstream_task_ids: $downstream}

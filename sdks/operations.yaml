@@ -192,3 +192,7 @@
   python: [TestContext]
   rust: [TestContext::new, TestContext::param, TestContext::xcom, TestContext::keyed_xcom, TestContext::variable, TestContext::connection, TestContext::build]
   go: [NewTestContext]
+- do: Request an approval with a policy
+  python: [approval]
+  rust: [Dag::approval_with, ApprovalPolicy, Notifier, EscalationStep]
+  go: [Dag.ApprovalWith, ApprovalPolicy, Notifier, EscalationStep]

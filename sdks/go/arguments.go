@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"airflowhandoff/internal/codec"
 )
@@ -127,12 +128,26 @@ func (c *Context) addMappedArguments(arguments object) (err error) {
 				return err
 			}
 		}
-		var items []codec.Raw
-		if convert(source, &items, codec.Exact) != nil || len(items) == 0 {
+		items, _ := mappedItems(source)
+		if len(items) == 0 {
 			return fmt.Errorf("%s: expected a list to expand over", each.name)
 		}
 		arguments[each.name] = items[index%len(items)]
 		index /= len(items)
 	}
 	return nil
+}
+
+// mappedItems returns the items of a list, or the [key, value] pairs of a map, sorted by key.
+func mappedItems(source any) (items []codec.Raw, valid bool) {
+	var entries map[string]codec.Raw
+	if convert(source, &items, codec.Exact) == nil || convert(source, &entries, codec.Exact) != nil {
+		return items, items != nil
+	}
+	var pairs [][2]any
+	for key, value := range entries {
+		pairs = append(pairs, [2]any{key, value})
+	}
+	slices.SortFunc(pairs, func(a, b [2]any) int { return strings.Compare(a[0].(string), b[0].(string)) })
+	return mappedItems(pairs)
 }

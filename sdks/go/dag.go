@@ -17,16 +17,18 @@ type object = map[string]any
 // Dag defines a native Dag: its schedule, tasks and dependencies. Airflow shows errors in the definition as import
 // errors, with their source line.
 type Dag struct {
-	id       string
-	options  object
-	schedule object
-	assets   []string
-	timezone string
-	params   []any
-	defaults object
-	groups   []string
-	tasks    []*DagTask
-	problems []string
+	id        string
+	options   object
+	schedule  object
+	assets    []string
+	timezone  string
+	params    []any
+	defaults  object
+	groups    []string
+	tasks     []*DagTask
+	problems  []string
+	location  string
+	approvals object // ApprovalOperator arguments by task ID
 }
 
 // DagTask is a task of a Dag. As an argument of another task, it represents the task's return value.
@@ -60,7 +62,8 @@ type Asset string
 
 // NewDag creates a Dag with no tasks and no schedule.
 func NewDag(id string) *Dag {
-	dag := &Dag{id: id, options: object{}, schedule: storedNever(), defaults: object{}, timezone: "UTC", params: []any{}}
+	dag := &Dag{id: id, options: object{}, schedule: storedNever(), defaults: object{}, timezone: "UTC", params: []any{},
+		location: callerLocation(), approvals: object{}}
 	dag.checkID(id)
 	return dag
 }
@@ -89,7 +92,7 @@ func (d *Dag) ScheduleEvery(pause time.Duration) *Dag {
 
 // ScheduleAssets schedules the Dag to run when all of the assets have been updated.
 func (d *Dag) ScheduleAssets(assets ...Asset) *Dag {
-	var objects []any
+	objects := []any{}
 	for _, asset := range assets {
 		d.assets = append(d.assets, string(asset))
 		objects = append(objects, storedAwaited(string(asset)))
@@ -120,6 +123,7 @@ func (d *Dag) ParamWith(name string, value any, schema map[string]any) *Dag {
 		return d
 	}
 	param := plain.(object)
+	delete(param["schema"].(object), "description") // Airflow cannot load a param that has it twice
 	d.defaults[name] = param["default"]
 	d.params = append(d.params,
 		[]any{name, storedParam(encoded(param["default"]), schema["description"], encoded(param["schema"]))})
@@ -161,7 +165,7 @@ func branching(function Function) Function {
 
 // Approval adds an approval task. If the request is rejected, its direct downstream tasks are skipped.
 //
-// The question can include upstream results. It is built again when the task resumes.
+// The question can include upstream results. For a quorum, reminders or notifications, use ApprovalWith.
 func (d *Dag) Approval(id string, question func(*Context) (Question, error)) *DagTask {
 	return d.Task(id, func(ctx *Context) (any, error) {
 		asked, err := question(ctx)
@@ -169,6 +173,10 @@ func (d *Dag) Approval(id string, question func(*Context) (Question, error)) *Da
 			return nil, err
 		}
 		asked.Options = []string{"Approve", "Reject"}
+		if ctx.answered < len(ctx.answers) { // a new build may have reworded the pending question
+			stored, _ := ctx.answers[ctx.answered].(object)
+			asked.Subject, _ = stored["subject"].(string)
+		}
 		answer, err := ctx.AskHuman(asked)
 		if err == nil && answer.Choice() != "Approve" {
 			err = ctx.Follow()
@@ -179,6 +187,7 @@ func (d *Dag) Approval(id string, question func(*Context) (Question, error)) *Da
 
 // Group adds a task group.
 func (d *Dag) Group(id string) *Group {
+	d.checkID(id)
 	d.groups = append(d.groups, id)
 	return &Group{d, id}
 }
@@ -207,7 +216,7 @@ func (d *DagTask) Arg(name string, value any) *DagTask {
 	return d
 }
 
-// Expand maps the task over a list or over the result of another task. Multiple calls create the cross product, in
+// Expand maps the task over a list, a map or the result of another task. Multiple calls create the cross product, in
 // which the last list varies fastest.
 func (d *DagTask) Expand(name string, items any) *DagTask {
 	if other, _ := items.(*DagTask); other != nil {
@@ -216,7 +225,7 @@ func (d *DagTask) Expand(name string, items any) *DagTask {
 		plain, err := codec.Normalize(items)
 		if err != nil {
 			d.dag.problem("invalid argument " + name + ": " + err.Error())
-		} else if _, list := plain.([]any); !list {
+		} else if _, valid := mappedItems(plain); !valid {
 			d.dag.problem(name + ": expected a list to expand over")
 		}
 		items = plain
@@ -366,14 +375,16 @@ func (d *DagTask) set(name string, value any) *DagTask {
 
 func seconds(at time.Time) float64 { return float64(at.UnixMicro()) / 1e6 }
 
-// problem records an import error with the line of the first caller outside this package.
-func (d *Dag) problem(text string) {
+// problem records an import error with its source line.
+func (d *Dag) problem(text string) { d.problems = append(d.problems, callerLocation()+": "+text) }
+
+// callerLocation returns the file and line of the first caller outside this package.
+func callerLocation() string {
 	_, here, _, _ := runtime.Caller(0)
 	for skip := 1; ; skip++ {
 		_, file, line, found := runtime.Caller(skip)
 		if !found || filepath.Dir(file) != filepath.Dir(here) {
-			d.problems = append(d.problems, fmt.Sprintf("%s:%d: %s", file, line, text))
-			return
+			return fmt.Sprintf("%s:%d", file, line)
 		}
 	}
 }
@@ -412,7 +423,7 @@ func (d *Dag) check() {
 	left := []string{}
 	for _, task := range d.tasks {
 		if slices.Contains(d.groups, task.id) {
-			d.problems = append(d.problems, "a task and a task group have the same ID "+task.id)
+			d.problems = append(d.problems, d.location+": a task and a task group have the same ID "+task.id)
 		}
 		left = append(left, task.id)
 	}
@@ -426,7 +437,7 @@ func (d *Dag) check() {
 		left = slices.Delete(left, free, free+1)
 	}
 	if len(left) > 0 {
-		d.problems = append(d.problems, "a dependency cycle blocks these tasks: "+strings.Join(left, ", "))
+		d.problems = append(d.problems, d.location+": a dependency cycle blocks these tasks: "+strings.Join(left, ", "))
 	}
 }
 

@@ -16,6 +16,8 @@ type Question struct {
 	Defaults []string // chosen on timeout; without them, a timeout fails the task
 	Timeout  time.Duration
 	Params   map[string]any // form fields and their initial values
+
+	AssignedUsers []messages.HITLUser // defaults to all users
 }
 
 // Answer is the user's response, or the defaults if the request timed out.
@@ -72,7 +74,8 @@ func (c *Context) AskHuman(question Question) (Answer, error) {
 		question.Options = []string{"OK"}
 	}
 	detail := messages.CreateHITLDetailPayload{TIID: c.id, Subject: question.Subject, Body: question.Body,
-		Options: question.Options, Defaults: question.Defaults, Params: map[string]any{}, AssignedUsers: []messages.HITLUser{}}
+		Options: question.Options, Defaults: question.Defaults, Params: map[string]any{},
+		AssignedUsers: append([]messages.HITLUser{}, question.AssignedUsers...)}
 	for name, value := range question.Params {
 		plain, err := codec.Normalize(value)
 		if err != nil {
@@ -104,5 +107,6 @@ func answerOf(question Question, event map[string]any) (Answer, error) {
 	for _, option := range options {
 		found.Options = append(found.Options, fmt.Sprint(option))
 	}
+	Logger(sdkLogger).Info("Received an answer.", "subject", question.Subject, "options", found.Options, "user", found.By)
 	return found, nil
 }

@@ -1,7 +1,7 @@
 package airflowhandoff
 
 import (
-	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,18 +14,31 @@ func (t *Tasks) parsed(file, relative string) object {
 	if queue == "" {
 		queue = "go"
 	}
-	dags, problems := []any{}, []string{}
+	problems, invalid := t.validate()
+	dags := []any{}
 	for _, dag := range t.dags {
-		dag.check()
-		problems = append(problems, dag.problems...)
-		dags = append(dags, object{"data": dag.serialized(file, relative, queue)})
+		if !invalid[dag.id] {
+			dags = append(dags, object{"data": dag.serialized(file, relative, queue), "location": dag.location,
+				"approvals": dag.approvals})
+		}
 	}
 	result := object{"fileloc": file, "serialized_dags": dags}
-	if len(problems) > 0 {
-		result["serialized_dags"] = []any{}
-		result["import_errors"] = object{relative: strings.Join(problems, "\n")}
+	if problems != "" {
+		result["import_errors"] = object{relative: problems}
 	}
 	return result
+}
+
+// validate returns the errors of all Dags, one per line, and the IDs of the invalid Dags.
+func (t *Tasks) validate() (string, map[string]bool) {
+	lines, invalid := []string{}, map[string]bool{}
+	for _, dag := range t.dags {
+		dag.check()
+		for _, problem := range dag.problems {
+			lines, invalid[dag.id] = append(lines, problem+" (Dag "+dag.id+")"), true
+		}
+	}
+	return strings.Join(lines, "\n"), invalid
 }
 
 func relativeTo(bundle, file string) string {
@@ -64,6 +77,9 @@ func (d *DagTask) serialized(queue string) object {
 		body["_arg_bindings"] = d.bindings
 	}
 	if d.expanded == nil {
+		if options["wait_for_downstream"] == true { // as in BaseOperator
+			options["depends_on_past"] = true
+		}
 		return merged(body, options)
 	}
 	lists := object{}
@@ -81,14 +97,18 @@ func (d *DagTask) serialized(queue string) object {
 	return merged(body, storedMapped(encoded(lists), partial))
 }
 
-func (d *Dag) group(id string) object {
-	inside := func(other string) bool {
-		parent := other[:max(0, strings.LastIndex(other, "."))]
-		if !slices.Contains(d.groups, parent) {
-			parent = ""
+// parentGroup returns the innermost group that contains a task or group, or "" for the root.
+func (d *Dag) parentGroup(id string) (parent string) {
+	for _, group := range d.groups {
+		if strings.HasPrefix(id, group+".") && len(group) > len(parent) {
+			parent = group
 		}
-		return parent == id
 	}
+	return parent
+}
+
+func (d *Dag) group(id string) object {
+	inside := func(other string) bool { return d.parentGroup(other) == id }
 	children := object{}
 	for _, task := range d.tasks {
 		if inside(task.id) {
@@ -102,7 +122,7 @@ func (d *Dag) group(id string) object {
 	}
 	var name any
 	if id != "" {
-		name = id
+		name = strings.TrimPrefix(id, d.parentGroup(id)+".") // Airflow adds the prefix again
 	}
 	return storedGroup(name, children)
 }
@@ -111,8 +131,8 @@ func (d *Dag) group(id string) object {
 func (d *Dag) dependencies() []any {
 	found := []any{}
 	edge := func(source, target, name string) {
-		key, _ := json.Marshal(object{"name": name, "uri": name})
-		found = append(found, storedDependency(source, target, name, string(key)))
+		key := fmt.Sprintf(`{"name": %q, "uri": %q}`, name, name)
+		found = append(found, storedDependency(source, target, name, key))
 	}
 	for _, asset := range d.assets {
 		edge("asset", d.id, asset)

@@ -7,7 +7,7 @@ func storedRules() []any {
 }
 
 func storedPresets() []any {
-	return []any{"@once", "@continuous", "@hourly", "@daily", "@weekly", "@monthly", "@quarterly", "@yearly"}
+	return []any{"@once", "@continuous", "@hourly", "@daily", "@weekly", "@monthly", "@quarterly", "@yearly", "@annually", "@midnight"}
 }
 
 func storedParam(value any, description any, schema any) object {

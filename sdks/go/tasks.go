@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
@@ -72,6 +73,10 @@ func (t *Tasks) Run() int {
 	var comm, logs string
 	for _, argument := range os.Args[1:] {
 		if argument == "--airflow-metadata" {
+			if problems, _ := t.validate(); problems != "" {
+				fmt.Fprintln(os.Stderr, problems)
+				return 1
+			}
 			fmt.Print(t.manifest())
 			return 0
 		}
@@ -225,6 +230,9 @@ func (t *Tasks) manifest() string {
 	schema, entrypoint := OldestSchemaVersion, ""
 	if len(t.dags) > 0 { // native Dags require Airflow 3.4, and task arguments require its schema
 		schema, entrypoint = SchemaVersion, "entrypoint_path: main.go\n"
+	}
+	if slices.ContainsFunc(t.dags, func(dag *Dag) bool { return len(dag.approvals) > 0 }) {
+		entrypoint += "approvals: true\n"
 	}
 	fmt.Fprintf(&text, "  supervisor_schema_version: %q\n  newest_schema_version: %q\n%sdags:\n", schema, SchemaVersion,
 		entrypoint)

@@ -128,3 +128,24 @@ func TestResultAboveMaxMapLengthIsStoredWithoutALength(t *testing.T) {
 	rows, _, _ := Pull[[]int](ctx, ctx.TaskID, XComQuery{})
 	expect(t, len(rows), 2000)
 }
+
+func TestApprovalSurvivesARewordedSubject(t *testing.T) {
+	ctx := NewTestContext(TestInputs{})
+	ctx.answers = []any{object{"subject": "Pay?", "event": object{"chosen_options": []any{"Approve"}}}}
+	task := NewDag("test").Approval("test", func(*Context) (Question, error) { return Question{Subject: "Pay now?"}, nil })
+	choice, err := task.function(ctx)
+	expect(t, []any{choice, err}, []any{"Approve", nil})
+}
+
+func TestTheProgramNeverApprovesAPolicyItself(t *testing.T) {
+	_, err := NewDag("test").ApprovalWith("test", ApprovalPolicy{Subject: "Pay?"}).function(NewTestContext(TestInputs{}))
+	expect(t, errors.Is(err, ErrFail), true)
+}
+
+func TestExpandingOverAMapYieldsPairs(t *testing.T) {
+	ctx := NewTestContext(TestInputs{})
+	ctx.dag, ctx.MapIndex = NewDag("test"), 1
+	echo := Typed(func(_ *Context, args struct{ Entry []any }) ([]any, error) { return args.Entry, nil })
+	entry, err := ctx.dag.Task("test", echo).Expand("entry", map[string]string{"b": "y", "a": "x"}).function(ctx)
+	expect(t, []any{entry, err}, []any{[]any{"b", "y"}, nil})
+}

@@ -170,9 +170,9 @@ SOURCES: Mapping[str, Mapping[str, str]] = {
 }
 #: The commands that pack the program into the Dags folder.
 _PACK = """{program} --airflow-metadata > {project}.yaml
-handoff bundle pack {program} --metadata {project}.yaml --source {source} -o dags/{project}"""
+handoff bundle pack {program} --metadata {project}.yaml --source {source} --force -o dags/{project}"""
 _BUILD: Mapping[str, str] = {
-    "rust": "cargo build\n" + _PACK,
+    "rust": "cargo build --release\n" + _PACK,
     "go": "CGO_ENABLED=0 go build -o {project} .\n" + _PACK,
     "python": "export PYTHONPATH=$(python -c "
     "'from airflow_handoff.sdk_path import python_sdk_path as p; print(p())')\n"

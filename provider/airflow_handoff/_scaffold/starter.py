@@ -90,6 +90,7 @@ edition = "2021"
 [dependencies]
 airflow-handoff-sdk = {{ path = "{sdk}" }}
 serde = {{ version = "1", features = ["derive"] }}
+serde_json = "1"
 tracing = {{ version = "0.1", default-features = false, features = ["std"] }}
 """
 _GO = """package main
@@ -171,11 +172,11 @@ _COMMANDS: Mapping[str, str] = {
 _PACK = """ Then pack the program into a bundle:
 
 ```shell
-{program} --airflow-metadata > {project}.yaml
-handoff bundle pack {program} --metadata {project}.yaml -o bundles/{project}
+{release}{program} --airflow-metadata > {project}.yaml
+handoff bundle pack {program} --metadata {project}.yaml --force -o bundles/{project}
 ```"""
-#: The executable that the commands build, for compiled languages.
-_PROGRAMS: Mapping[str, str] = {"rust": "target/debug/{project}", "go": "./{project}"}
+#: The executable to deploy, for compiled languages.
+_PROGRAMS: Mapping[str, str] = {"rust": "target/release/{project}", "go": "./{project}"}
 #: The coordinator class for each language, and the argument and path that locate the tasks.
 _COORDINATORS: Mapping[str, tuple[str, str, str]] = {
     "python": ("PythonCoordinator", "module", "tasks.py"),
@@ -221,6 +222,7 @@ def write_starter(
     }
     values["commands"] = _COMMANDS[language].format(**values)
     program = _PROGRAMS.get(language, "").format(**values)
+    values["release"] = "cargo build --release\n" if language == "rust" else ""
     values["pack"] = _PACK.format(program=program, **values) if program else ""
     values["coordinators"] = _coordinators(language, folder.resolve())
     files = {**_FILES[language], "dag.py": _DAG, "README.md": _README}

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::{json, Map, Value as Json};
 
+use crate::approval::ApprovalPolicy;
 use crate::assets::AssetRef;
 use crate::context::Context;
 use crate::handler::{Body, Handler};
@@ -51,6 +52,9 @@ struct Plan {
     groups: BTreeSet<String>,
     steps: Vec<Step>,
     problems: Vec<String>,
+    location: String,
+    /// `ApprovalOperator` arguments by task ID.
+    approvals: Map<String, Json>,
 }
 
 #[derive(Default)]
@@ -162,7 +166,8 @@ impl Dag {
     #[track_caller]
     pub fn new(id: impl Into<String>) -> Dag {
         crate::execute::report_early_panics();
-        let dag = Dag { id: id.into(), plan: RefCell::default() };
+        let plan = Plan { location: Location::caller().to_string(), ..Plan::default() };
+        let dag = Dag { id: id.into(), plan: plan.into() };
         dag.check_id(&dag.id);
         dag
     }
@@ -231,7 +236,8 @@ impl Dag {
 
     /// Adds an approval task. If the request is rejected, its direct downstream tasks are skipped.
     ///
-    /// The question can include upstream results. It is built again when the task resumes.
+    /// The question can include upstream results. For a quorum, reminders or notifications, use
+    /// [`Dag::approval_with`].
     #[track_caller]
     pub fn approval(
         &self,
@@ -239,7 +245,10 @@ impl Dag {
         question: impl Fn(&Context) -> TaskResult<Question> + Send + Sync + 'static,
     ) -> DagTask<'_> {
         self.task(id, move |context: &Context| {
-            let answer = context.ask_human(question(context)?.options(["Approve", "Reject"]))?;
+            let question = question(context)?.options(["Approve", "Reject"]);
+            // A new build may have reworded the pending question.
+            let answered = context.replay().answered_subject();
+            let answer = context.ask_human(answered.map_or(question, Question::new))?;
             if answer.choice() != "Approve" {
                 context.follow(&[])?;
             }
@@ -247,9 +256,20 @@ impl Dag {
         })
     }
 
+    /// Adds an approval task with a policy. It requires Handoff's `ExecutableCoordinator`.
+    #[track_caller]
+    pub fn approval_with(&self, id: &str, policy: ApprovalPolicy) -> DagTask<'_> {
+        const UNSUPPORTED: &str =
+            "An approval policy requires Handoff's ExecutableCoordinator and an up-to-date bundle manifest.";
+        self.plan.borrow_mut().approvals.insert(id.into(), policy.0);
+        self.task(id, |_: &Context| Err::<(), _>(TaskError::fail(UNSUPPORTED)))
+    }
+
     /// Adds a task group.
+    #[track_caller]
     pub fn group(&self, id: &str) -> Group<'_> {
-        self.plan.borrow_mut().groups.insert(id.into());
+        self.check_id(id);
+        self.plan.borrow_mut().groups.extend((!id.is_empty()).then(|| id.to_owned()));
         Group { dag: self, id: id.into() }
     }
 
@@ -289,7 +309,7 @@ impl Dag {
     }
 }
 
-const NO_VALUE: &str = "expected a number, or a date such as 2026-12-24 or 2026-12-24T09:00:00Z";
+const NO_VALUE: &str = "expected a valid date such as 2026-12-24 or 2026-12-24T09:00:00Z";
 
 impl Group<'_> {
     /// Adds a task to the group.
@@ -299,6 +319,7 @@ impl Group<'_> {
     }
 
     /// Adds a nested group.
+    #[track_caller]
     pub fn group(&self, id: &str) -> Group<'_> {
         self.dag.group(&format!("{}.{id}", self.id))
     }
@@ -325,13 +346,13 @@ impl<'a> DagTask<'a> {
         self
     }
 
-    /// Maps the task over a list or over the result of another task. Multiple calls create the cross product,
+    /// Maps the task over a list, a map or the result of another task. Multiple calls create the cross product,
     /// in which the last list varies fastest.
     #[track_caller]
     pub fn expand(self, name: &str, items: impl Argument) -> Self {
         let location = Location::caller();
         let Some(source) = self.from(name, items) else { return self };
-        if matches!(&source, Source::Literal(items) if !items.is_array()) {
+        if matches!(&source, Source::Literal(items) if !items.is_array() && !items.is_object()) {
             self.dag.problem(location, format!("{name}: expected a list to expand over"));
         }
         self.step(|step| step.expanded.push((name.into(), source)));
@@ -431,9 +452,15 @@ pub(crate) fn texts(values: impl IntoIterator<Item = impl Into<String>>) -> Vec<
 }
 
 /// Converts a date or an RFC 3339 timestamp to Unix time, or to null if it is invalid.
+///
+/// A value without an offset becomes `{"local": seconds}`. The coordinator interprets it in the Dag's time zone.
 pub(crate) fn moment(text: &str) -> Json {
-    let whole = if text.len() == 10 { format!("{text}T00:00:00Z") } else { text.to_owned() };
-    time::parse(&whole).map_or(Json::Null, |(seconds, nanos)| json!(seconds as f64 + f64::from(nanos) / 1e9))
+    let parse = |suffix: &str| {
+        time::parse(&format!("{text}{suffix}"))
+            .map(|(seconds, nanos)| json!(seconds as f64 + f64::from(nanos) / 1e9))
+    };
+    let local = parse("T00:00:00Z").or(parse("Z")).map(|seconds| json!({"local": seconds}));
+    parse("").or(local).unwrap_or_default()
 }
 
 /// Converts a value to Airflow's Dag serialization format, in which every map is tagged with its type.
@@ -465,7 +492,8 @@ impl Plan {
     /// Reports dependency cycles and conflicts between task and group IDs.
     fn check(&mut self) {
         for both in self.steps.iter().filter(|step| self.groups.contains(&step.id)) {
-            self.problems.push(format!("a task and a task group have the same ID {}", both.id));
+            self.problems
+                .push(format!("{}: a task and a task group have the same ID {}", self.location, both.id));
         }
         let mut left: BTreeSet<usize> = (0..self.steps.len()).collect();
         while let Some(&free) = left.iter().find(|at| self.steps[**at].upstream.is_disjoint(&left)) {
@@ -473,7 +501,11 @@ impl Plan {
         }
         if !left.is_empty() {
             let ids: Vec<_> = left.iter().map(|at| self.steps[*at].id.as_str()).collect();
-            self.problems.push(format!("a dependency cycle blocks these tasks: {}", ids.join(", ")));
+            self.problems.push(format!(
+                "{}: a dependency cycle blocks these tasks: {}",
+                self.location,
+                ids.join(", ")
+            ));
         }
     }
 }
@@ -484,7 +516,7 @@ impl Tasks {
         let mut plan = dag.plan.into_inner();
         plan.check();
         if self.dags.iter().any(|other| other.id == dag.id) {
-            plan.problems.push(format!("duplicate Dag ID {}", dag.id));
+            plan.problems.push(format!("{}: duplicate Dag ID {}", plan.location, dag.id));
         }
         let mut definition =
             Definition { id: dag.id, problems: std::mem::take(&mut plan.problems), ..Definition::default() };
@@ -520,11 +552,24 @@ fn serialized(id: &str, plan: &Plan) -> Json {
     dag.insert("task_group".into(), group(plan, ""));
     dag.insert("edge_info".into(), json!({}));
     dag.insert("dag_dependencies".into(), dependencies(id, plan));
-    json!({"__version": 3, "dag": dag})
+    let mut local_dates = Vec::new();
+    for (name, value) in &mut dag {
+        if let Some(seconds) = value.get("local") {
+            *value = seconds.clone();
+            local_dates.push(name.clone());
+        }
+    }
+    json!({
+        "data": {"__version": 3, "dag": dag},
+        "location": plan.location, "approvals": plan.approvals, "local_dates": local_dates,
+    })
 }
 
 fn param((name, default, schema): &(String, Json, Json)) -> Json {
-    json!([name, stored::param(encoded(default), schema.get("description"), encoded(schema))])
+    let mut schema = schema.clone();
+    // Airflow cannot load a param that has its description twice.
+    let description = schema.as_object_mut().and_then(|fields| fields.remove("description"));
+    json!([name, stored::param(encoded(default), description, encoded(&schema))])
 }
 
 fn task(plan: &Plan, at: usize) -> Json {
@@ -542,6 +587,9 @@ fn task(plan: &Plan, at: usize) -> Json {
     }
     let fields = task.as_object_mut().expect("a serialized task is an object");
     if step.expanded.is_empty() {
+        if options.get("wait_for_downstream") == Some(&Json::Bool(true)) {
+            options.insert("depends_on_past".into(), true.into()); // as in BaseOperator
+        }
         fields.extend(options);
     } else {
         let items = |(name, source): &(String, Source)| {
@@ -570,24 +618,26 @@ fn partial((name, value): (String, Json)) -> (String, Json) {
 }
 
 fn group(plan: &Plan, id: &str) -> Json {
-    let inside = |other: &str| other.rsplit_once('.').map_or("", |(parent, _)| parent) == id;
-    let tasks =
-        plan.steps.iter().filter(|step| inside(&step.id) || (id.is_empty() && !grouped(plan, &step.id)));
+    let inside = |other: &str| parent_group(plan, other) == id;
+    let tasks = plan.steps.iter().filter(|step| inside(&step.id));
     let mut children: Map<_, _> = tasks.map(|step| (step.id.clone(), json!(["operator", step.id]))).collect();
     for other in plan.groups.iter().filter(|other| inside(other)) {
         children.insert(other.clone(), json!(["taskgroup", group(plan, other)]));
     }
-    stored::group(Some(id).filter(|id| !id.is_empty()), children)
+    // Airflow adds the prefix again.
+    let name = id.strip_prefix(&format!("{}.", parent_group(plan, id))).unwrap_or(id);
+    stored::group(Some(name).filter(|id| !id.is_empty()), children)
 }
 
-fn grouped(plan: &Plan, task_id: &str) -> bool {
-    task_id.rsplit_once('.').is_some_and(|(parent, _)| plan.groups.contains(parent))
+/// Returns the innermost group that contains a task or group, or "" for the root.
+fn parent_group<'a>(plan: &Plan, id: &'a str) -> &'a str {
+    id.rmatch_indices('.').map(|(at, _)| &id[..at]).find(|prefix| plan.groups.contains(*prefix)).unwrap_or("")
 }
 
 /// Returns the edges of Airflow's asset graph.
 fn dependencies(id: &str, plan: &Plan) -> Json {
     let edge = |source: &str, target: &str, name: &str| {
-        stored::dependency(source, target, name, json!({"name": name, "uri": name}).to_string())
+        stored::dependency(source, target, name, format!(r#"{{"name": {0}, "uri": {0}}}"#, json!(name)))
     };
     let read = match &plan.schedule {
         Schedule::Assets(names) => names.iter().map(|name| edge("asset", id, name)).collect(),

@@ -46,6 +46,10 @@ fn main(tasks: &Tasks) -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let option = |name: &str| arguments.iter().find_map(|argument| argument.strip_prefix(name));
     if arguments.iter().any(|argument| argument == "--airflow-metadata") {
+        if let Some(problems) = tasks.problems() {
+            eprintln!("{problems}");
+            return ExitCode::FAILURE;
+        }
         let source = std::env::args().next().unwrap_or_default();
         let name = source.rsplit('/').next().unwrap_or_default();
         // A closed pipe is not an error.
@@ -110,13 +114,8 @@ fn catch_panics() {
 #[serde(tag = "type")]
 struct DagFileParsingResult {
     fileloc: String,
-    serialized_dags: Vec<Serialized>,
+    serialized_dags: Vec<serde_json::Value>,
     import_errors: Option<BTreeMap<String, String>>,
-}
-
-#[derive(Serialize)]
-struct Serialized {
-    data: serde_json::Value,
 }
 
 impl Request for DagFileParsingResult {
@@ -131,14 +130,16 @@ impl DagFileParsingResult {
 }
 
 fn parse(tasks: &Tasks, file: &str, relative: &str) -> DagFileParsingResult {
-    let problems: Vec<&str> = tasks.dags.iter().flat_map(|dag| &dag.problems).map(String::as_str).collect();
-    if !problems.is_empty() {
-        return DagFileParsingResult::failed(file, relative, problems.join("\n"));
-    }
     // The coordinator passes the queue that is routed to it.
     let queue = std::env::var("AIRFLOW_HANDOFF_QUEUE").unwrap_or_else(|_| "rust".into());
-    let serialized = tasks.dags.iter().map(|dag| Serialized { data: dag.in_file(file, relative, &queue) });
-    DagFileParsingResult { fileloc: file.into(), serialized_dags: serialized.collect(), import_errors: None }
+    let invalid: Vec<_> =
+        tasks.dags.iter().filter(|dag| !dag.problems.is_empty()).map(|dag| &dag.id).collect();
+    let valid = tasks.dags.iter().filter(|dag| !invalid.contains(&&dag.id));
+    DagFileParsingResult {
+        fileloc: file.into(),
+        serialized_dags: valid.map(|dag| dag.in_file(file, relative, &queue)).collect(),
+        import_errors: tasks.problems().map(|problems| [(relative.to_owned(), problems)].into()),
+    }
 }
 
 /// Returns the absolute and the bundle-relative path of the file, if the frame is a parse request.

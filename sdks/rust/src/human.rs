@@ -208,7 +208,11 @@ impl Context {
                 let timeout = HumanTimeout { subject: question.detail.subject, reason: error.to_owned() };
                 return Err(timeout.into());
             }
-            return Ok(Answer::from_event(&event)?);
+            let answer = Answer::from_event(&event)?;
+            let (subject, user) =
+                (question.detail.subject, answer.responded_by.as_ref().map(|(_, name)| name));
+            tracing::info!(subject, options = ?answer.chosen_options, user, "Received an answer.");
+            return Ok(answer);
         }
         if let Some(problem) = question.problem {
             return Err(problem.into());

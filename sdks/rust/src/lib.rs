@@ -21,6 +21,7 @@
 // Messages are built with `..Default::default()`, even if all of their fields are set.
 #![allow(clippy::needless_update)]
 
+mod approval;
 mod args;
 mod assets;
 pub mod bundle;
@@ -57,6 +58,7 @@ mod time;
 pub mod value;
 mod when;
 
+pub use approval::{ApprovalPolicy, EscalationStep, Notifier};
 pub use assets::{AssetEvents, AssetRef, AssetStore, Emission};
 pub use cancel::{CancellationToken, Cancelled};
 pub use client::Client;

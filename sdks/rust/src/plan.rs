@@ -51,18 +51,18 @@ impl Definition {
         Ok(left.filter(|id| !self.steps[*id].is_teardown).collect())
     }
 
-    /// Returns the serialized Dag, with its file location and default queue.
+    /// Returns the entry for `serialized_dags`, with its file location and default queue.
     pub(crate) fn in_file(&self, file: &str, relative: &str, queue: &str) -> Json {
-        let mut whole = self.serialized.clone();
-        whole["dag"]["fileloc"] = file.into();
-        whole["dag"]["relative_fileloc"] = relative.into();
-        for task in whole["dag"]["tasks"].as_array_mut().into_iter().flatten() {
+        let mut entry = self.serialized.clone();
+        entry["data"]["dag"]["fileloc"] = file.into();
+        entry["data"]["dag"]["relative_fileloc"] = relative.into();
+        for task in entry["data"]["dag"]["tasks"].as_array_mut().into_iter().flatten() {
             let task = &mut task["__var"];
             let options = if task["_is_mapped"] == true { &mut task["partial_kwargs"] } else { task };
             if options["queue"].is_null() {
                 options["queue"] = queue.into();
             }
         }
-        whole
+        entry
     }
 }

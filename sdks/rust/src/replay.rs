@@ -27,6 +27,11 @@ impl Replay {
         Replay { answers, used: 0 }
     }
 
+    /// Returns the subject of the next answer to replay.
+    pub(crate) fn answered_subject(&self) -> Option<String> {
+        self.answers.get(self.used)?.get("subject")?.as_str().map(str::to_owned)
+    }
+
     pub(crate) fn next(&mut self, subject: &str) -> TaskResult<Option<Value>> {
         let Some(answer) = self.answers.get(self.used) else { return Ok(None) };
         let asked = answer.get("subject").and_then(Value::as_str).unwrap_or_default();

@@ -7,7 +7,7 @@ pub(crate) fn rules() -> Json {
 }
 
 pub(crate) fn presets() -> Json {
-    json!(["@once", "@continuous", "@hourly", "@daily", "@weekly", "@monthly", "@quarterly", "@yearly"])
+    json!(["@once", "@continuous", "@hourly", "@daily", "@weekly", "@monthly", "@quarterly", "@yearly", "@annually", "@midnight"])
 }
 
 pub(crate) fn param(value: impl Serialize, description: impl Serialize, schema: impl Serialize) -> Json {

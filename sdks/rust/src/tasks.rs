@@ -83,6 +83,15 @@ impl Tasks {
         self
     }
 
+    /// Returns the errors of all Dags, one per line.
+    pub(crate) fn problems(&self) -> Option<String> {
+        let lines = self
+            .dags
+            .iter()
+            .flat_map(|dag| dag.problems.iter().map(|text| format!("{text} (Dag {})", dag.id)));
+        lines.reduce(|all, line| all + "\n" + &line)
+    }
+
     /// Returns the bundle manifest as YAML.
     ///
     /// `source` is the display name of the source.
@@ -118,6 +127,9 @@ impl Tasks {
             for task_id in tasks {
                 text += &format!("      - {}\n", quoted(task_id));
             }
+        }
+        if self.dags.iter().any(|dag| dag.serialized["approvals"] != serde_json::json!({})) {
+            text += "approvals: true\n";
         }
         text
     }

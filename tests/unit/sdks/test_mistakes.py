@@ -31,7 +31,7 @@ BOTH = [
         'trigger_rule "all_succes"',
     ),
     (
-        "dag(schedule='@dayly')",
+        "dag(schedule='@dayly')(print)()",
         'dag.Schedule("@dayly")',
         'schedule "@dayly"',
     ),
@@ -51,7 +51,7 @@ PYTHON = [
     ("task(retrys=3)", "mean retries"),
     ("task(retries='three')", "retries: expected an integer"),
     (
-        "dag(start_date='2026-13-01')",
+        "dag(start_date='2026-13-01')(print)()",
         "start_date: expected a date",
     ),
     ("dag(params={'limit': {1}})(function.function)()", "limit is a set"),

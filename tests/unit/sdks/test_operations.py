@@ -48,7 +48,7 @@ def rust_names() -> set[str]:
         text = path.read_text().split("#[cfg(test)]\nmod tests")[0]
         found |= set(re.findall(r"^pub (?:struct|enum|type|trait) (\w+)", text, re.MULTILINE))
         for kind, body in re.findall(r"^impl(?:<[^>]*>)? (\w+)(?:<[^>]*>)? \{\n(.*?)^\}", text, re.M | re.S):
-            if kind != "Value":
+            if kind != "Value" and path.name != "approval.rs":  # setters are listed by their type
                 found |= {f"{kind}::{name}" for name in re.findall(r"^    pub fn (\w+)", body, re.MULTILINE)}
     return found
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from airflow_handoff_sdk.approvals import approval as approval
     from airflow_handoff_sdk.context import Context as Context
     from airflow_handoff_sdk.context import current_context as current_context
     from airflow_handoff_sdk.dags import Asset as Asset
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
 __version__ = "0.2.0"
 
 _MODULES = {
+    "approvals": ("approval",),
     "context": ("Context", "current_context"),
     "dags": ("Asset", "Param", "TaskGroup", "dag", "task"),
     "errors": (
@@ -51,7 +53,8 @@ _MODULES = {
 __all__ = [
     "Answer", "ApiServerError", "Asset", "BindingError", "ConnectionLost", "Context", "Fail", "HumanTimeout",
     "NotFound", "NotJsonSafe", "Param", "Retry", "SdkError", "Skip", "SupervisorError", "Task", "TaskGroup",
-    "TestContext", "TriggerFailed", "ask_human", "current_context", "dag", "defer", "reschedule", "task",
+    "TestContext", "TriggerFailed", "approval", "ask_human", "current_context", "dag", "defer", "reschedule",
+    "task",
 ]  # fmt: skip
 
 

@@ -6,11 +6,12 @@ import datetime
 import functools
 import json
 import os
+import sys
 
 from airflow_handoff_sdk import options, stored, tasks
 from airflow_handoff_sdk.binding import result_of
 from airflow_handoff_sdk.errors import SdkError
-from airflow_handoff_sdk.tasks import DAGS, REGISTRY, Task
+from airflow_handoff_sdk.tasks import DAGS, ERROR_COLLECTORS, REGISTRY, Task
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -81,14 +82,14 @@ class Node:
 
     def as_setup(self) -> Node:
         """Mark this as a setup task, which is cleared together with its downstream tasks."""
-        self.role = {"is_setup": True}
+        self.role["is_setup"] = True
         return self
 
     def as_teardown(
         self, *, setups: Node | Sequence[Node] = (), on_failure_fail_dagrun: bool | None = None
     ) -> Node:
         """Mark this as the teardown of the setup tasks. It runs even if the tasks in between fail."""
-        self.role = {"is_teardown": True, "trigger_rule": "all_done_setup_success"}
+        self.role.update(is_teardown=True, trigger_rule="all_done_setup_success")
         if on_failure_fail_dagrun is not None:
             self.role["on_failure_fail_dagrun"] = on_failure_fail_dagrun
         for setup in _nodes(setups):
@@ -109,7 +110,7 @@ class TaskGroup:
     """A task group: ``with TaskGroup("checks"):``."""
 
     def __init__(self, group_id: str) -> None:
-        self.group_id = group_id
+        self.group_id = _check_id(group_id)
 
     def __enter__(self) -> TaskGroup:
         plan = _plan()
@@ -216,26 +217,22 @@ def dag(
     :param schedule: a cron expression, a preset, a timedelta, or one or more assets.
     :param settings: see :mod:`airflow_handoff_sdk.options`.
     """
-    settings = _checked(settings, options.DAG)
-    if not isinstance(schedule, (str, datetime.timedelta, Asset, list, tuple, type(None))):
-        raise TypeError(f"schedule: expected a cron expression, a timedelta or assets, got {schedule!r}")
-    if isinstance(schedule, str) and len(schedule.split()) not in (5, 6, 7):
-        _one_of(stored.presets(), schedule, f'invalid schedule "{schedule}": expected a cron expression or')
+    caller = sys._getframe(1)
+    location = f"{caller.f_code.co_filename}:{caller.f_lineno}"
 
-    def decorate(function: Function) -> Callable[[], Plan]:
+    def decorate(function: Function) -> Callable[[], Any]:
+        name = function.__name__ if dag_id is None else dag_id
+
         @functools.wraps(function)
-        def make() -> Plan:
-            plan = Plan(dag_id or function.__name__, schedule, timezone, params or {}, settings)
-            _open.append(plan)
+        def make() -> Any:
             try:
-                function()
-            finally:
-                _open.pop()
-            plan.check()
-            if plan.dag_id in DAGS:
-                raise SdkError(f"duplicate Dag ID {plan.dag_id}")
-            DAGS[plan.dag_id] = plan
-            return plan
+                return Plan(name, schedule, timezone, params or {}, settings).define(function, location)
+            except Exception as error:
+                if not ERROR_COLLECTORS:
+                    raise
+                DAGS.pop(name, None)
+                ERROR_COLLECTORS[-1][name] = SdkError(f"{location}: Dag {name}: {_traceback(error)}")
+                return None
 
         return make
 
@@ -246,11 +243,39 @@ class Plan:
     """A Dag that this program defines."""
 
     def __init__(self, dag_id: str, schedule: Any, timezone: str, params: Body, settings: Body) -> None:
-        self.dag_id, self.settings = _check_id(dag_id), settings
+        if not isinstance(schedule, (str, datetime.timedelta, Asset, list, tuple, type(None))):
+            raise TypeError(f"schedule: expected a cron expression, a timedelta or assets, got {schedule!r}")
+        if isinstance(schedule, str) and len(schedule.split()) not in (5, 6, 7):
+            prefix = f'invalid schedule "{schedule}": expected a cron expression or'
+            _one_of(stored.presets(), schedule, prefix)
+        self.dag_id, self.settings = _check_id(dag_id), _checked(settings, options.DAG)
+        #: The dates without an offset, which the coordinator interprets in the Dag's time zone.
+        self.local_dates = [
+            name
+            for name in ("start_date", "end_date")
+            if settings.get(name) and not _datetime(settings[name]).tzinfo
+        ]
+        #: ``ApprovalOperator`` arguments by task ID.
+        self.approvals: Body = {}
+        self.location = ""
         self.schedule, self.timezone = schedule, timezone
         self.params = {k: v if isinstance(v, Param) else Param(_json(k, v)) for k, v in params.items()}
         self.nodes: dict[str, Node] = {}
         self.group, self.groups = "", []  # type: str, list[str]
+
+    def define(self, function: Function, location: str) -> Plan:
+        """Call the function that adds the tasks, and register the Dag."""
+        self.location = location
+        _open.append(self)
+        try:
+            function()
+        finally:
+            _open.pop()
+        self.check()
+        if self.dag_id in DAGS:
+            raise SdkError(f"duplicate Dag ID {self.dag_id}")
+        DAGS[self.dag_id] = self
+        return self
 
     def free_id(self, task_id: str) -> str:
         """Return an unused task ID. As in Airflow, repeated calls get a numeric suffix."""
@@ -334,21 +359,27 @@ class Plan:
         chosen = {"queue": queue, **node.settings, **node.role}
         if node.expanded:
             chosen = stored.mapped(_encoded(node.expanded), dict(map(_partial, chosen.items())))
+        elif chosen.get("wait_for_downstream"):
+            chosen["depends_on_past"] = True  # as in BaseOperator
         body = stored.task(node.task_id, "PythonTask", sorted(self.behind(node.task_id)))
         if node.bindings:
             body["_arg_bindings"] = node.bindings
         return {"__type": "operator", "__var": {**body, **chosen}}
 
+    def _prefix(self, node_id: str) -> str:
+        """Return the ID of the innermost group that contains a task or group, followed by a dot."""
+        return max((f"{group}." for group in self.groups if node_id.startswith(f"{group}.")), default="")
+
     def _group(self, group_id: str) -> Body:
         def inside(other: str) -> bool:
-            parent = other.rpartition(".")[0]
-            return (parent if parent in self.groups else "") == group_id
+            return self._prefix(other)[:-1] == group_id
 
         children: Body = {task_id: ["operator", task_id] for task_id in self.nodes if inside(task_id)}
         for other in self.groups:
             if inside(other):
                 children[other] = ["taskgroup", self._group(other)]
-        return stored.group(group_id or None, children)
+        # Airflow adds the prefix again.
+        return stored.group(group_id[len(self._prefix(group_id)) :] or None, children)
 
     def _assets(self) -> list[Asset]:
         if isinstance(self.schedule, Asset):
@@ -356,7 +387,7 @@ class Plan:
         return list(self.schedule) if isinstance(self.schedule, (list, tuple)) else []
 
     def _timetable(self) -> Body:
-        if self._assets():
+        if isinstance(self.schedule, (Asset, list, tuple)):
             return stored.updated([stored.awaited(asset.name) for asset in self._assets()])
         if isinstance(self.schedule, datetime.timedelta):
             return stored.every(self.schedule.total_seconds())
@@ -377,8 +408,19 @@ def parsed(file: str, relative: str) -> Body:
     """Return the parsing result for all Dags in this process."""
     # The coordinator passes the queue that is routed to it.
     queue = os.environ.get("AIRFLOW_HANDOFF_QUEUE", "python")
-    dags = [{"data": plan.serialized(file, relative, queue)} for plan in DAGS.values()]
-    return {"type": "DagFileParsingResult", "fileloc": file, "serialized_dags": dags}
+    dags = [
+        {
+            "data": plan.serialized(file, relative, queue),
+            "location": plan.location,
+            "approvals": plan.approvals,
+            "local_dates": plan.local_dates,
+        }
+        for plan in DAGS.values()
+    ]
+    result: Body = {"type": "DagFileParsingResult", "fileloc": file, "serialized_dags": dags}
+    if ERROR_COLLECTORS and ERROR_COLLECTORS[-1]:
+        result["import_errors"] = {relative: "\n".join(map(str, ERROR_COLLECTORS[-1].values()))}
+    return result
 
 
 def answer(request: Body, problem: BaseException | None) -> Body:
@@ -393,16 +435,19 @@ def answer(request: Body, problem: BaseException | None) -> Body:
             raise problem
         return parsed(file, relative)
     except BaseException as error:
-        import traceback
-
-        trace = error.__traceback__
-        while trace and trace.tb_next and trace.tb_frame.f_code.co_filename.startswith(_HERE):
-            trace = trace.tb_next  # start the traceback in the user's code
-        message = "".join(traceback.format_exception(type(error), error, trace))
         return {
             "type": "DagFileParsingResult", "fileloc": file, "serialized_dags": [],
-            "import_errors": {relative: message},
+            "import_errors": {relative: _traceback(error)},
         }  # fmt: skip
+
+
+def _traceback(error: BaseException) -> str:
+    import traceback
+
+    trace = error.__traceback__
+    while trace and trace.tb_frame.f_code.co_filename.startswith(_HERE):
+        trace = trace.tb_next  # start in the user's code
+    return "".join(traceback.format_exception(type(error), error, trace))
 
 
 def _plan() -> Plan:
@@ -442,12 +487,19 @@ def _checked(settings: Body, known: dict[str, tuple[str, str]]) -> Body:
     return found
 
 
+def _datetime(value: Any) -> Any:
+    """Parse a string as a datetime. Anything else, including an invalid string, is returned unchanged."""
+    try:
+        return (
+            datetime.datetime.fromisoformat(value.replace("Z", "+00:00")) if isinstance(value, str) else value
+        )
+    except ValueError:
+        return value
+
+
 def _option(name: str, kind: str, value: Any) -> Any:
-    if kind == "moment" and isinstance(value, str):
-        try:
-            value = datetime.datetime.fromisoformat(value.replace("Z", "+00:00"))
-        except ValueError:
-            pass  # reported below
+    if kind == "moment":
+        value = _datetime(value)
     expected, types = _KINDS[kind]
     if not isinstance(value, types):
         raise TypeError(f"{name}: expected {expected}, got {value!r}")

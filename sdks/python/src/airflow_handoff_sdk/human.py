@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import logging
+
 from airflow_handoff_sdk.context import current_context
 from airflow_handoff_sdk.errors import HumanTimeout
 from airflow_handoff_sdk.jsonsafe import check, revive
@@ -68,7 +70,11 @@ def ask_human(
     if event is not None:
         if event.get("error"):
             raise HumanTimeout(f"{subject!r}: {event['error']}")
-        return Answer(event)
+        answer = Answer(event)
+        user = (answer.responded_by or {}).get("name")
+        fields = {"subject": subject, "options": answer.chosen_options, "user": user}
+        logging.getLogger("airflow_handoff_sdk").info("Received an answer.", extra=fields)
+        return answer
     _check_options(list(options), list(defaults or ()), multiple)
     context.request(
         CreateHITLDetailPayload(

@@ -45,6 +45,7 @@ def manifest(source: str) -> str:
         f'  newest_schema_version: "{SCHEMA_VERSION}"',
         f"source: {json.dumps(source)}",
         *([f"entrypoint_path: {json.dumps(source)}"] if DAGS else []),
+        *(["approvals: true"] if any(dag.approvals for dag in DAGS.values()) else []),
         "dags:" if by_dag() else "dags: {}",
     ]
     for dag_id, tasks in by_dag().items():
@@ -105,7 +106,7 @@ def main(argv: list[str] | None = None) -> int:
     """Pack one file."""
     import argparse
 
-    from airflow_handoff_sdk.tasks import REGISTRY
+    from airflow_handoff_sdk.tasks import DAGS, REGISTRY
 
     parser = argparse.ArgumentParser(
         prog="python -m airflow_handoff_sdk.pack",
@@ -133,6 +134,8 @@ def main(argv: list[str] | None = None) -> int:
         file.write(data)
     if data.startswith(_LAUNCHER):
         os.chmod(options.output, 0o755)
+    if DAGS and os.path.splitext(options.output)[1]:
+        sys.stderr.write(f"warning: Airflow ignores Dags in {options.output}, because it has an extension\n")
     sys.stdout.write(f"{options.output}: {len(data)} bytes, {len(REGISTRY)} tasks\n")
     return 0
 

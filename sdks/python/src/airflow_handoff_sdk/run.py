@@ -86,7 +86,10 @@ def _serve(target: str, options: dict[str, str]) -> int:
 
 
 def _problem(target: str) -> BaseException | None:
-    """Load a program and return the error, if any."""
+    """Load a program and return the error, if any. An invalid Dag does not affect the others."""
+    from airflow_handoff_sdk.tasks import ERROR_COLLECTORS
+
+    ERROR_COLLECTORS.append({})
     try:
         load(target)
     except BaseException as error:
@@ -99,7 +102,7 @@ def _work(comm: socket.socket, problem: BaseException | None) -> int:
     from airflow_handoff_sdk.context import Context
     from airflow_handoff_sdk.errors import SdkError, WireError
     from airflow_handoff_sdk.execution import fallback_message, log, run_task
-    from airflow_handoff_sdk.tasks import DAGS, REGISTRY
+    from airflow_handoff_sdk.tasks import DAGS, ERROR_COLLECTORS, REGISTRY
 
     client = Client(comm)
     try:
@@ -115,7 +118,7 @@ def _work(comm: socket.socket, problem: BaseException | None) -> int:
             context.dag = DAGS.get(context.dag_id)
         except (KeyError, TypeError, AttributeError) as error:
             raise WireError(f"invalid StartupDetails: {type(error).__name__} {error}") from error
-        message = run_task(context, REGISTRY, problem)
+        message = run_task(context, REGISTRY, problem or ERROR_COLLECTORS[-1].get(context.dag_id))
         client.settle()
         try:
             client.request(message)

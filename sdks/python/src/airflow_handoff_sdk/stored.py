@@ -12,7 +12,7 @@ def rules() -> list[str]:
 
 
 def presets() -> list[str]:
-    return ["@once", "@continuous", "@hourly", "@daily", "@weekly", "@monthly", "@quarterly", "@yearly"]
+    return ["@once", "@continuous", "@hourly", "@daily", "@weekly", "@monthly", "@quarterly", "@yearly", "@annually", "@midnight"]
 
 
 def param(value: Any, description: Any, schema: Any) -> dict[str, Any]:

@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 REGISTRY: dict[tuple[str, str], Task] = {}
 #: The native Dags that this process defines, by ID.
 DAGS: dict[str, Any] = {}
+#: While the runner loads a program, the last item collects errors by Dag ID instead of raising them.
+ERROR_COLLECTORS: list[dict[str, Exception]] = []
 
 
 class Task:

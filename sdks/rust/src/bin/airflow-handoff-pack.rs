@@ -37,7 +37,12 @@ fn pack(options: &Options) -> Result<usize, String> {
     let asked = Command::new(&path).arg("--airflow-metadata").output().map_err(|error| at(&path, error))?;
     let manifest = String::from_utf8(asked.stdout).map_err(|error| error.to_string())?;
     if !asked.status.success() || !manifest.starts_with("airflow_bundle_metadata_version") {
-        return Err(format!("{} printed no manifest for --airflow-metadata", path.display()));
+        let errors = String::from_utf8_lossy(&asked.stderr);
+        return Err(format!("{} printed no manifest for --airflow-metadata\n{errors}", path.display()));
+    }
+    if manifest.contains("\nentrypoint_path: ") && options.output.extension().is_some() {
+        let output = options.output.display();
+        eprintln!("warning: Airflow ignores Dags in {output}, because it has an extension");
     }
     let source = match &options.source {
         Some(file) => std::fs::read_to_string(file).map_err(|error| at(file, error))?,
