@@ -35,3 +35,10 @@ capabilities:
   asset-inlets-outlets: {supported: true, since: '3.4', sdk_version: 0.1.0}
   asset-scheduling: {supported: true, since: '3.4', sdk_version: 0.1.0}
   object-store: {supported: false}
+  dag-args: {supported: true, since: '3.4', sdk_version: 0.2.0}
+  explicit-dependencies: {supported: true, since: '3.4', sdk_version: 0.2.0}
+  if-else-branching: {supported: true, since: '3.4', sdk_version: 0.2.0}
+  switch-case-branching: {supported: true, since: '3.4', sdk_version: 0.2.0}
+  dynamic-dag-generation: {supported: true, since: '3.4', sdk_version: 0.2.0}
+  human-in-the-loop: {supported: true, since: '3.4', sdk_version: 0.2.0}
+  trigger-dag-run: {supported: false}

@@ -76,10 +76,10 @@ func (d *DagTask) serialized(queue string) object {
 	if d.bindings != nil {
 		body["_arg_bindings"] = d.bindings
 	}
+	if options["wait_for_downstream"] == true { // as in BaseOperator
+		options["depends_on_past"] = true
+	}
 	if d.expanded == nil {
-		if options["wait_for_downstream"] == true { // as in BaseOperator
-			options["depends_on_past"] = true
-		}
 		return merged(body, options)
 	}
 	lists := object{}

@@ -3,47 +3,59 @@
 from __future__ import annotations
 
 import functools
+import html
+import json
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Callable
 from typing import Any
 
+import httpx
 import pytest
 
 from airflow_handoff.sdk_path import python_sdk_path
+from tests.system.conftest import Run
 from tests.system.foreign import CACHE, PROGRAMS, SDKS
+from tests.system.languages import available, tool
 from tests.system.languages import run as built
-from tests.system.languages import tool
+from tests.system.pages import form_of
+from tests.unit.notifications.receivers import mail_server
 
 pytestmark = pytest.mark.since("3.4")
 
 
 @functools.cache
-def build_rust() -> None:
+def build_rust(example: str = "sales") -> None:
     """Pack the example with the SDK's own packer."""
-    built([tool("cargo"), "build", "--example", "sales", "--bin", "airflow-handoff-pack"], SDKS / "rust")
+    built(
+        [tool("cargo"), "build", "--all-features", "--example", example, "--bin", "airflow-handoff-pack"],
+        SDKS / "rust",
+    )
     made = SDKS / "rust" / "target" / "debug"
-    source = SDKS / "rust" / "examples" / "sales.rs"
-    packed(made / "airflow-handoff-pack", made / "examples" / "sales", "--source", source, name="sales_rust")
+    source = SDKS / "rust" / "examples" / f"{example}.rs"
+    packed(
+        made / "airflow-handoff-pack", made / "examples" / example, "--source", source, name=f"{example}_rust"
+    )
 
 
 @functools.cache
-def build_go() -> None:
+def build_go(example: str = "sales") -> None:
     """Pack the example with the command of the package."""
-    folder, program = SDKS / "go" / "examples" / "sales", CACHE / "sales_go"
+    folder, program = SDKS / "go" / "examples" / example, CACHE / f"{example}_go"
     built([tool("go"), "build", "-o", program, "."], folder, CGO_ENABLED="0")
     metadata = program.with_suffix(".yaml")
     metadata.write_text(built([program, "--airflow-metadata"], CACHE))
     handoff = [sys.executable, "-c", "from airflow_handoff.cli import main; main()", "bundle", "pack"]
-    packed(*handoff, program, "--metadata", metadata, "--source", folder / "main.go", name="sales_go")
+    packed(*handoff, program, "--metadata", metadata, "--source", folder / "main.go", name=f"{example}_go")
 
 
 @functools.cache
-def build_python() -> None:
+def build_python(example: str = "sales") -> None:
     """Pack the example with the SDK's own packer."""
-    pack = [sys.executable, "-m", "airflow_handoff_sdk.pack", SDKS / "python" / "examples" / "sales.py"]
-    packed(*pack, name="sales_python")
+    pack = [sys.executable, "-m", "airflow_handoff_sdk.pack", SDKS / "python" / "examples" / f"{example}.py"]
+    packed(*pack, name=f"{example}_python")
 
 
 def packed(*command: Any, name: str) -> None:
@@ -88,3 +100,45 @@ def test_skipped_tasks_stay_skipped_after_a_clear(run: Any, name: str) -> None:
     assert run.wait_run() == "success", run.describe()
     states = run.states()
     assert [states[task] for task in ("books.unlock", "books.pay", "small")] == ["skipped"] * 3
+
+
+def build_payments() -> None:
+    """Pack the examples with an approval policy."""
+    for build in (build_rust, build_go, build_python):
+        build("payment")
+
+
+def approve_by_email(stack: Any, mail: Any) -> None:
+    """Open the Approve link of an email, without a login, and confirm."""
+    link = re.search(r'href="([^"]+)"[^>]*>Approve</a>', mail.get_body(("html",)).get_content())[1]
+    form = form_of(httpx.get(html.unescape(link), trust_env=False))
+    reply = httpx.post(
+        f"{stack.url}/handoff/link", data={**form, "option": "Approve"}, trust_env=False, timeout=90
+    )
+    assert reply.is_success, reply.text
+
+
+def test_two_of_three_approve_by_email(stack: Any) -> None:
+    """The payment runs only after the second approval, and receives the form's values."""
+    available(build_payments)
+    runs = [Run(stack, f"payment_{language}", "by_email") for language in ("rust", "go", "python")]
+    with mail_server() as (port, mails):
+        extra = json.dumps({"disable_ssl": True, "disable_tls": True, "from_email": "airflow@example.org"})
+        smtp = {"connection_id": "smtp_default", "conn_type": "smtp", "host": "127.0.0.1", "port": port}
+        stack.client().post("/api/v2/connections", json={**smtp, "extra": extra}).raise_for_status()
+        for run in runs:
+            stack.wait_dag(run.dag_id)
+            stack.trigger(run.dag_id, run_id=run.run_id)
+        for user in ("alice", "carol"):
+            for run in runs:
+                run.wait_settled()
+                assert (run.states()["approve"], run.states()["pay"]) == (stack.parked_state, None), (
+                    run.describe()
+                )
+            for mail in [mail for mail in mails[:9] if mail["To"] == f"{user}@example.org"]:
+                assert "Pay 4200?" in mail["Subject"]
+                approve_by_email(stack, mail)
+        for run in runs:
+            assert run.wait_run() == "success", run.describe()
+            assert run.xcom("pay") == "paid from operations"
+        stack.client().delete("/api/v2/connections/smtp_default")

@@ -46,7 +46,9 @@ def read_manifest(path: Path) -> Claimed:
     (source,) = sources_of((path,), find_config(path.resolve().parent))
     subject = read_subject(source)
     claims = {
-        dimension.name: bool(subject.supported(dimension.name)) for dimension in known_dimensions().dimensions
+        dimension.name: bool(subject.supported(dimension.name))
+        for dimension in known_dimensions().dimensions
+        if not dimension.opt_in or subject.supported(dimension.name) is not None
     }
     version = current_version(subject.document.data, source.build_file) or ""
     return Claimed(

@@ -177,12 +177,13 @@ def judge(
 
 
 def _stale(results: Sequence[CaseResult], claims: Mapping[str, bool]) -> frozenset[str]:
-    shown = proofs(results)
+    """Return what passes but is not claimed. A manifest does not have to mention opt-in dimensions."""
+    shown, dimensions = proofs(results), known_dimensions().by_name
     positive = {r.case.proves for r in results if r.outcome == "passed" and not r.case.negative}
     return frozenset(
         name
         for name, proof in shown.items()
-        if name in positive and not proof.failed and not claims.get(name, False)
+        if name in positive and not proof.failed and not claims.get(name, dimensions[name].opt_in)
     )
 
 

@@ -170,6 +170,17 @@ func dags() (*handoff.Dag, *handoff.Dag) {
 	return dag, waiting
 }
 
+func generated(id string) *handoff.Dag {
+	dag := handoff.NewDag(id)
+	question := func(*handoff.Context) (handoff.Question, error) { return handoff.Question{Subject: "Route?"}, nil }
+	approve := dag.Approval("approve", question)
+	route := dag.Branch("route", func(*handoff.Context) (any, error) { return "b", nil }).After(approve)
+	for _, id := range []string{"a", "b", "c"} {
+		dag.Task(id, func(*handoff.Context) (any, error) { return nil, nil }).After(route)
+	}
+	return dag
+}
+
 type order struct {
 	Amount int             `json:"amount"`
 	Price  handoff.Decimal `json:"price"`
@@ -240,6 +251,9 @@ func main() {
 	native, waiting := dags()
 	handoff.Logger("conformance.load").Info("loading")
 	tasks := handoff.New().Dag(native).Dag(waiting)
+	if id := os.Getenv("CONFORMANCE_DAG"); id != "" {
+		tasks.Dag(generated(id))
+	}
 	run := func(taskID string, function handoff.Function) { tasks.Task(dag, taskID, function) }
 	returns := func(value any, err error) handoff.Function {
 		return func(*handoff.Context) (any, error) { return value, err }

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import os
 import sys
 import threading
 import time
@@ -380,3 +381,21 @@ def conformance_assets():
 
 conformance_dag()
 conformance_assets()
+
+
+def generated():
+    """Define an approval that is followed by a three-way branch."""
+
+    @task.branch
+    def approve():
+        return ["route"] if ask_human("Route?", ["Approve", "Reject"]).choice == "Approve" else []
+
+    @task.branch
+    def route():
+        return "b"
+
+    approve() >> route() >> [task(task_id=name)(lambda: None)() for name in "abc"]
+
+
+if "CONFORMANCE_DAG" in os.environ:
+    dag(generated, dag_id=os.environ["CONFORMANCE_DAG"])()

@@ -343,9 +343,20 @@ fn dags() -> [Dag; 2] {
     [dag, waiting]
 }
 
+fn generated(id: String) -> Dag {
+    let dag = Dag::new(id);
+    let approve = dag.approval("approve", |_| Ok(Question::new("Route?")));
+    let route = dag.branch("route", |_: &Context| Ok("b")).after(approve);
+    for id in ["a", "b", "c"] {
+        dag.task(id, succeed).after(route);
+    }
+    dag
+}
+
 fn main() -> ExitCode {
     let [dag, waiting] = dags();
     let tasks = Tasks::new().dag(dag).dag(waiting);
+    let tasks = std::env::var("CONFORMANCE_DAG").into_iter().map(generated).fold(tasks, Tasks::dag);
     tracing::info!(target: "conformance.load", "loading");
     tasks
         .task(DAG, "succeed", succeed)

@@ -586,10 +586,10 @@ fn task(plan: &Plan, at: usize) -> Json {
         task["_arg_bindings"] = step.bindings.clone().into();
     }
     let fields = task.as_object_mut().expect("a serialized task is an object");
+    if options.get("wait_for_downstream") == Some(&Json::Bool(true)) {
+        options.insert("depends_on_past".into(), true.into()); // as in BaseOperator
+    }
     if step.expanded.is_empty() {
-        if options.get("wait_for_downstream") == Some(&Json::Bool(true)) {
-            options.insert("depends_on_past".into(), true.into()); // as in BaseOperator
-        }
         fields.extend(options);
     } else {
         let items = |(name, source): &(String, Source)| {

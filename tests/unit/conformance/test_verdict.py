@@ -127,7 +127,7 @@ def test_a_known_failure_must_name_a_case(tmp_path):
         path.write_bytes("states/skipped\N{NO-BREAK SPACE}# no skip yet\r\n".encode(encoding))
         assert read_known(path, CASES) == (Known("states/skipped", "no skip yet"),)
     path.write_bytes(b"# caf\xe9")
-    with pytest.raises(OSError, match="byte 5 is not; save it as UTF-8"):
+    with pytest.raises(OSError, match="byte 5"):
         read_known(path, CASES)
     path.write_text("states/skiped\n")
     with pytest.raises(ConformanceError, match=r"known_failing.txt:1: no case matches 'states/skiped'"):

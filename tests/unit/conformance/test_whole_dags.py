@@ -25,6 +25,8 @@ print(json.dumps(answer({PARSE_REQUEST!r}, None)))
 """
 #: Case to what a wrong program has in place of what.
 WRONG = {
+    "dags/sets-options": ("@daily", "@hourly"),
+    "dags/orders-explicitly": ('["end.close"]', "[]"),
     "dags/can-skip-downstream": ('"_can_skip_downstream": true', '"_can_skip_downstream": false'),
     "dags/declares-params": ('"limit"', '"limits"'),
     "dags/defines": ('"team/target"', '"target"'),

@@ -89,7 +89,8 @@ class Generator(random.Random):
         """Return a task. It occasionally depends on a later one, which can create a cycle."""
         group = self.pick(GROUPS)
         return {
-            "id": f"t{index}{self.pick(ID_SUFFIXES, 0.02)}",
+            # A group can be named t0, and the SDKs deliberately put a task named t0.v2 into it.
+            "id": f"t{index}{self.pick(ID_SUFFIXES, 0.02)}" if index else "t0",
             "group": group,
             "branch": not group and self.random() < 0.2,
             "options": self.options(TASK_OPTIONS, 0.12),

@@ -41,6 +41,8 @@ def facts(serialized: dict[str, Any]) -> dict[str, Any]:
             for name, group in dag.task_group.get_task_group_dict().items()
         },
     }
+    if found["timetable"][1].get("asset_condition", {}).get("objects") == []:
+        del found["timetable"][1]["batch_asset_events"]  # it has no effect without assets
     for each in (each["__var"] for each in raw["tasks"]):
         task = dag.get_task(each["task_id"])
         found |= {f"{task.task_id} {name}": getattr(task, name, None) for name in TASK_FIELDS}

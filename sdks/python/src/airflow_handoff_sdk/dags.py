@@ -357,10 +357,10 @@ class Plan:
 
     def _task(self, node: Node, queue: str) -> Body:
         chosen = {"queue": queue, **node.settings, **node.role}
+        if chosen.get("wait_for_downstream"):
+            chosen["depends_on_past"] = True  # as in BaseOperator
         if node.expanded:
             chosen = stored.mapped(_encoded(node.expanded), dict(map(_partial, chosen.items())))
-        elif chosen.get("wait_for_downstream"):
-            chosen["depends_on_past"] = True  # as in BaseOperator
         body = stored.task(node.task_id, "PythonTask", sorted(self.behind(node.task_id)))
         if node.bindings:
             body["_arg_bindings"] = node.bindings
