@@ -119,7 +119,7 @@ def approve_by_email(stack: Any, mail: Any) -> None:
 
 
 def test_two_of_three_approve_by_email(stack: Any) -> None:
-    """The payment runs only after the second approval, and receives the form's values."""
+    """The payment runs only after the second approval."""
     available(build_payments)
     runs = [Run(stack, f"payment_{language}", "by_email") for language in ("rust", "go", "python")]
     with mail_server() as (port, mails):
@@ -140,5 +140,6 @@ def test_two_of_three_approve_by_email(stack: Any) -> None:
                 approve_by_email(stack, mail)
         for run in runs:
             assert run.wait_run() == "success", run.describe()
-            assert run.xcom("pay") == "paid from operations"
+            assert run.xcom("pay") == "paid"
+            assert run.hitl()[0]["params_input"]["account"] == "operations"
         stack.client().delete("/api/v2/connections/smtp_default")

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from airflow.sdk import DAG, BaseOperator, Param
+from airflow.sdk import DAG, BaseOperator, Param, TaskGroup
 
 from airflow_handoff._airflow.supervisor import serialization
 from airflow_handoff._airflow.supervisor.assets import normalize_dag_assets
@@ -70,6 +70,8 @@ def build_dag(entry: Mapping[str, Any]) -> DAG:
 
 def _add_task(dag: DAG, source: Any, approval: Mapping[str, Any] | None) -> None:
     options = {"dag": dag, **{name: getattr(source, name) for name in _TASK_OPTIONS}}
+    if source.is_mapped:
+        _validate_mapped(source)
     task: Any
     if approval is None:
         task = ProgramTask.partial(**options).expand(item=[0]) if source.is_mapped else ProgramTask(**options)
@@ -80,6 +82,24 @@ def _add_task(dag: DAG, source: Any, approval: Mapping[str, Any] | None) -> None
 
         task = approval_operator(approval, **options, **serialization.task_assets(source))
     task.is_setup, task.is_teardown = source.is_setup, source.is_teardown
+
+
+def _validate_mapped(source: Any) -> None:
+    """Run the checks that ``BaseOperator.partial`` postpones or leaves to ``@task``."""
+    ProgramTask(task_id=source.task_id)
+    if source.trigger_rule == "always" and list(source.iter_mapped_dependencies()):
+        raise ValueError(
+            f"Task {source.task_id!r} maps over a result, so its trigger rule cannot be 'always'"
+        )
+
+
+def _validate_groups(group: Mapping[str, Any]) -> None:
+    for kind, child in group.get("children", {}).values():
+        if kind == "taskgroup":
+            # SDK 0.1 serialized a nested group with its parent's prefix.
+            name = child["_group_id"].removeprefix(f"{group['_group_id']}.")
+            TaskGroup(name, dag=DAG("validation", auto_register=False))
+            _validate_groups(child)
 
 
 def finalize_result(result: Mapping[str, Any], relative_path: str) -> dict[str, Any]:
@@ -101,6 +121,7 @@ def finalize_result(result: Mapping[str, Any], relative_path: str) -> dict[str, 
 def _finalize(entry: Mapping[str, Any]) -> dict[str, Any]:
     serialization.localize_dates(entry["data"]["dag"], entry.get("local_dates") or ())
     dag = build_dag(entry)
+    _validate_groups(entry["data"]["dag"].get("task_group") or {})
     normalize_dag_assets(entry["data"]["dag"])
     for encoded in entry["data"]["dag"]["tasks"]:
         task = encoded["__var"]

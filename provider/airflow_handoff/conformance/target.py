@@ -59,6 +59,11 @@ DAGS = """\
 
 `conformance_assets` is scheduled on the asset `report`. Its task `read` returns [5, 6, 7]. `pair` is mapped over
 `letter` in [a, b] and `number` in the result of `read`. It sets its map index label to both, as in `a5`, and returns
+[letter, number].
+
+Optionally, if the environment variable `CONFORMANCE_DAG` is set, the program defines a third Dag with that ID. Its
+approval task `approve` has the options `Approve` and `Reject`. It is followed by `route`, which branches to `b` out of
+the empty tasks `a`, `b` and `c`.
 """
 #: Every program also writes the record `loading` at info to the logger `conformance.load` before it connects.
 LOADING = "loading"

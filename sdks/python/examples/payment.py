@@ -16,8 +16,8 @@ def payment_python():
         return 4200
 
     @task
-    def pay(decision):
-        return f"paid from {decision['params_input']['account']}"
+    def pay():
+        return "paid"
 
     decision = total() >> approval(
         "approve",
@@ -31,7 +31,7 @@ def payment_python():
         remind_after=timedelta(hours=4),
         escalation=[{"after": timedelta(hours=24), "users": ["operator"]}],
     )
-    pay(decision)
+    decision >> pay()
 
 
 payment_python()

@@ -2,20 +2,10 @@
 
 use std::time::Duration;
 
-use airflow_handoff_sdk::{ApprovalPolicy, Context, Dag, EscalationStep, Notifier, TaskResult};
+use airflow_handoff_sdk::{ApprovalPolicy, Context, Dag, EscalationStep, Notifier};
 use serde_json::{json, Value as Json};
 
 const HOUR: Duration = Duration::from_secs(3600);
-
-#[derive(serde::Deserialize)]
-struct Payment {
-    approval: Json,
-}
-
-fn pay(_: &Context, payment: Payment) -> TaskResult<String> {
-    let account = payment.approval["params_input"]["account"].as_str().ok_or("the account is missing")?;
-    Ok(format!("paid from {account}"))
-}
 
 fn main() -> std::process::ExitCode {
     let addresses = ["alice", "bob", "carol", "operator"].map(|user| (user, format!("{user}@example.org")));
@@ -31,6 +21,6 @@ fn main() -> std::process::ExitCode {
     let dag = Dag::new("payment_rust");
     let total = dag.task("total", |_: &Context| Ok(4200));
     let approval = dag.approval_with("approve", policy).after(total);
-    dag.task("pay", pay).arg("approval", approval);
+    dag.task("pay", |_: &Context| Ok("paid")).after(approval);
     dag.run()
 }

@@ -33,11 +33,13 @@ def test_every_dimension_that_a_runtime_can_show_has_three_cases_and_a_negative_
     cases = load_cases()
     proven = Counter(case.proves for case in cases)
     negative = Counter(case.proves for case in cases if case.negative)
-    shown = [d.name for d in known_dimensions().dimensions if d.group in ("states", "runtime")]
+    shown = [
+        d.name for d in known_dimensions().dimensions if d.group in ("states", "runtime") and not d.opt_in
+    ]
     assert {name: proven[name] for name in shown if proven[name] < 3} == {}
     assert [name for name in shown if not negative[name]] == []
     native = {d.name for d in known_dimensions().dimensions if d.group == "native"}
-    assert set(proven) == {*shown, *native} - {"object-store"}
+    assert set(proven) == {*shown, *native} - {"object-store", "trigger-dag-run"}
 
 
 def test_every_task_of_a_case_is_described_and_every_described_task_is_used():

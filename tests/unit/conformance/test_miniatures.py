@@ -115,6 +115,8 @@ def test_every_area_and_every_dimension_is_killed():
     assert len(MINIATURES) >= 40
     assert len({miniature.what for miniature in MINIATURES}) == len(MINIATURES)
     killed = [CASES[miniature.caught_by] for miniature in MINIATURES]
-    shown = {d.name for d in known_dimensions().dimensions if d.group in ("states", "runtime")}
+    shown = {
+        d.name for d in known_dimensions().dimensions if d.group in ("states", "runtime") and not d.opt_in
+    }
     assert shown - {case.proves for case in killed} == set()
     assert {case.area for case in CASES.values()} - {case.area for case in killed} == set()

@@ -46,6 +46,13 @@ def test_claimed_and_passing_is_a_pass():
     assert report.exit_code == 0
 
 
+def test_an_opt_in_dimension_is_stale_only_if_it_is_declared_unsupported():
+    """A manifest that predates the dimension keeps passing."""
+    passed = [CaseResult(case, "passed", ()) for case in load_cases() if case.proves == "dag-args"]
+    assert judge(passed, claims={}).exit_code == 0
+    assert verdicts(judge(passed, claims={"dag-args": False}), "dag-args") == {Verdict.STALE}
+
+
 def test_claimed_and_failing_is_a_failure():
     """A claim that does not hold is red."""
     report = judge(results(skipped="failed"), claims={"skipped": True, "failed": True})

@@ -87,16 +87,17 @@ class Generator(random.Random):
 
     def task(self, index: int, count: int) -> dict[str, Any]:
         """Return a task. It occasionally depends on a later one, which can create a cycle."""
-        group = self.pick(GROUPS)
+        group, options = self.pick(GROUPS), self.options(TASK_OPTIONS, 0.12)
+        is_teardown = index and "trigger_rule" not in options and self.random() < 0.15
         return {
             # A group can be named t0, and the SDKs deliberately put a task named t0.v2 into it.
             "id": f"t{index}{self.pick(ID_SUFFIXES, 0.02)}" if index else "t0",
             "group": group,
             "branch": not group and self.random() < 0.2,
-            "options": self.options(TASK_OPTIONS, 0.12),
+            "options": options,
             "args": [self.argument(name, index) for name in ("y", "x") if self.random() < 0.3],
             "after": [n for n in range(count) if self.random() < (0.3 if n < index else 0.01)],
-            "setups": [self.randrange(index)] if index and self.random() < 0.15 else [],
+            "setups": [self.randrange(index)] if is_teardown else [],
             **{side: [self.pick(ASSETS)] * (self.random() < 0.2) for side in ("inlets", "outlets")},
         }
 
@@ -172,8 +173,8 @@ def with_airflow(spec: dict[str, Any]) -> dict[str, Any]:
             nodes.append(_add_task(dag, task, nodes))
     for node, task in zip(nodes, spec["tasks"], strict=True):
         node.set_upstream([nodes[n] for n in task["after"]])
-    for task_id in dag.task_ids:
-        BaseOperator(task_id=task_id)  # Airflow checks the ID of a mapped task only when it runs
+    for task in dag.tasks:  # for a mapped task, Airflow postpones these checks until it runs
+        BaseOperator(task_id=task.task_id, trigger_rule=task.trigger_rule)
     dag.validate()
     dag.check_cycle()
     serialized = DagSerialization.to_dict(dag)

@@ -10,9 +10,10 @@ from typing import Any
 def _normalized(asset: dict[str, Any]) -> dict[str, Any]:
     from airflow.sdk import Asset
 
-    if not asset.get("uri"):
+    if not asset.get("uri") and asset.get("name") != "":  # Airflow reports an empty name.
         return asset
-    return {**asset, "uri": Asset(name=asset.get("name") or asset["uri"], uri=asset["uri"]).uri}
+    uri = asset.get("uri") or ""
+    return {**asset, "uri": Asset(name=asset.get("name") or uri, uri=uri).uri}
 
 
 def normalize_dag_assets(dag: dict[str, Any]) -> None:

@@ -10,13 +10,7 @@ import (
 
 func total(*handoff.Context) (int, error) { return 4200, nil }
 
-type decision struct {
-	ParamsInput struct{ Account string }
-}
-
-func pay(_ *handoff.Context, args struct{ Approval decision }) (string, error) {
-	return "paid from " + args.Approval.ParamsInput.Account, nil
-}
+func pay(*handoff.Context) (string, error) { return "paid", nil }
 
 func main() {
 	addresses := map[string]string{}
@@ -35,6 +29,6 @@ func main() {
 		RemindAfter:       4 * time.Hour,
 		Escalation:        []handoff.EscalationStep{{After: 24 * time.Hour, Users: []string{"operator"}}},
 	}).After(dag.Task("total", handoff.Returning(total)))
-	dag.Task("pay", handoff.Typed(pay)).Arg("approval", approval)
+	dag.Task("pay", handoff.Returning(pay)).After(approval)
 	os.Exit(dag.Run())
 }
