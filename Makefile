@@ -53,7 +53,7 @@ test-system: environments $(call ready,$(NEWEST)-fab) tools ## Run system, compa
 	@$(BUDGET) "make test-system" 2000 $(call TOGETHER,2) system slow fab model
 
 test-full: environments $(FAB) $(MINIMUM) tools ## Run all tests on all versions, databases and executors
-	@$(call TOGETHER,2) full-unit full-system
+	@$(call TOGETHER,2) full-unit full-system mysql
 
 test-language: environments ## Test one language SDK (LANGUAGE=rust|node|java|go|...)
 	@$(BIN)/python $(TESTS) tests -k $(LANGUAGE)
@@ -90,6 +90,10 @@ slow: $(call ready,$(NEWEST))
 
 fab: $(call ready,$(NEWEST)-fab) ## Test roles and accounts with the FAB auth manager
 	@.venv-$(NEWEST)-fab/bin/python $(TESTS) tests/unit/fab
+
+mysql: $(call ready,$(NEWEST)-fab) ## Run the model-based tests on MySQL
+	@scripts/install-mysql.sh
+	@HANDOFF_DATABASE=mysql .venv-$(NEWEST)-fab/bin/python $(TESTS) -m "not full" tests/model
 
 model: $(call ready,$(NEWEST)-fab) ## Run the short model-based test and its regression tests
 	@.venv-$(NEWEST)-fab/bin/python $(TESTS) -m "not full" tests/model
@@ -130,7 +134,7 @@ features: environments ## Record feature test results for each Airflow version a
 	@$(BIN)/handoff capabilities matrix
 
 BENCHMARKS := bench-hitl bench-language bench-sdks bench-capabilities bench-taskflow bench-runtime bench-telemetry \
-	bench-native-dags bench-inbox bench-middleware
+	bench-native-dags bench-inbox bench-scale bench-middleware
 $(BENCHMARKS): environments
 	@$(BIN)/python benchmarks/$(subst -,_,$(@:bench-%=%)).py
 
@@ -141,4 +145,4 @@ bench-answers: environments ## Benchmark answers; see docs/reference/benchmarks.
 bench-whole-dags: bench-native-dags # The former name.
 
 .PHONY: help venv environments constraints tools clean test test-system test-full test-language lint types unit \
-	compat inprocess smoke system slow fab model chaos full-unit full-system docs release demo features $(BENCHMARKS) bench-answers
+	compat inprocess smoke system slow fab model mysql chaos full-unit full-system docs release demo features $(BENCHMARKS) bench-answers

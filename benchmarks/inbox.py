@@ -90,7 +90,7 @@ def main() -> int:
         for name, path in PAGES.items():
             found[name] = measure(stack.client("alice"), path)
             print(f"{name:<26} {found[name]}", flush=True)
-        text = stack.client("alice").get("/handoff/inbox").text
+        text = stack.client("alice").get("/handoff/inbox?view=all").text
         assert f"of {options.rows}<" in text, "alice should see every request"
     record = {"airflow": options.version, "rows": options.rows, "bar_seconds": TARGET, "seconds": found}
     RESULTS.write_text(json.dumps(record, indent=2) + "\n")

@@ -1,6 +1,6 @@
-"""Write all that is made of code: the reference in the pages, the examples in them, and the SDKs' types.
+"""Generate the reference tables and examples in the docs, and the SDKs' types.
 
-``--check`` only compares, and exits 1 where something is out of date.
+``--check`` writes nothing, and exits with 1 if a file is out of date.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ import ast
 import json
 import keyword
 import re
+import runpy
 import sys
 import textwrap
 from collections.abc import Iterator, Mapping
@@ -494,6 +495,11 @@ def filled(page: Path, **texts: str) -> str:
     return found
 
 
+def benchmarks() -> str:
+    """Return the table of benchmark results."""
+    return str(runpy.run_path(str(ROOT / "scripts" / "benchmark_table.py"))["table"]())
+
+
 def patches() -> str:
     """Return a table of Handoff's changes to each Airflow component."""
     from airflow_handoff._airflow.patches import PATCHES
@@ -525,18 +531,18 @@ def arguments(cls: type[Any]) -> Iterator[tuple[str, str]]:
 
 
 def policy() -> str:
-    """Return what a policy may say."""
-    rows = ["| argument | says | of approvals only |", "|---|---|---|"]
+    """Return the table of policy arguments."""
+    rows = ["| Argument | Description | Approvals only |", "|---|---|---|"]
     for name, text in arguments(ApprovalPolicy):
         rows.append(f"| `{name}` | {text} | {'yes' if name in APPROVAL_ONLY else ''} |")
     return "\n".join(rows) + "\n"
 
 
 def operators() -> str:
-    """Return the arguments of the operators that ask people."""
-    from airflow_handoff.operators import hitl  # takes a while with Airflow
+    """Return the table of HITL operator arguments."""
+    from airflow_handoff.operators import hitl  # Slow to import.
 
-    rows = ["| argument | says | only of |", "|---|---|---|"]
+    rows = ["| Argument | Description | Only for |", "|---|---|---|"]
     for cls in (hitl.HITLOperator, hitl.ApprovalOperator, hitl.HITLBranchOperator):
         only = "" if cls is hitl.HITLOperator else f"`{cls.__name__}`"
         rows += [f"| `{name}` | {text} | {only} |" for name, text in arguments(cls)]
@@ -544,8 +550,8 @@ def operators() -> str:
 
 
 def settings() -> str:
-    """Return what can be configured, as Airflow is told of it."""
-    rows = ["| setting | default | says |", "|---|---|---|"]
+    """Return the table of settings, from the provider metadata."""
+    rows = ["| Setting | Default | Description |", "|---|---|---|"]
     for name, option in get_provider_info()["config"]["handoff"]["options"].items():
         default = f"`{option['default']}`" if option["default"] else ""
         rows.append(f"| `{name}` | {default} | {option['description']} |")
@@ -553,18 +559,18 @@ def settings() -> str:
 
 
 def routes() -> str:
-    """Return the routes of the api-server with what they take, as their OpenAPI description does."""
-    from fastapi import FastAPI  # takes seconds with what it brings
+    """Return the table of endpoints, from their OpenAPI description."""
+    from fastapi import FastAPI  # Slow to import.
 
     from airflow_handoff.server.api import router
 
     app = FastAPI()
     app.include_router(router)
     described = app.openapi()
-    rows = ["| route | does | takes |", "|---|---|---|"]
+    rows = ["| Endpoint | Description | Parameters |", "|---|---|---|"]
     for path, operations in described["paths"].items():
         if path.replace("/dags/{dag_id}", "") in described["paths"] and "/dags/" in path:
-            continue  # the same with the Dag's name
+            continue  # A variant of another endpoint, with the Dag ID.
         for method, operation in operations.items():
             body = (
                 operation.get("requestBody", {})
@@ -583,7 +589,7 @@ def routes() -> str:
     return "\n".join(rows) + "\n"
 
 
-#: A block that shows a part of an example: which file, and which of its regions.
+#: A code block that is copied from a named region of an example Dag.
 EXAMPLE = re.compile(r"(<!-- (example_dags/\w+\.py): (\w+) -->\n```python\n).*?(?=^```$)", re.M | re.S)
 
 
@@ -605,12 +611,12 @@ def example(path: str, region: str) -> str:
 
 
 def with_examples(page: str) -> str:
-    """Return the text of a page with each example as it is now."""
+    """Return a page with its examples updated."""
     return EXAMPLE.sub(lambda found: found[1] + example(found[2], found[3]), page)
 
 
 def outputs() -> dict[Path, str]:
-    """Return the text of every file that is written, whole or in part."""
+    """Return the content of every fully or partly generated file."""
     python, docs = SDKS / "python" / "src" / "airflow_handoff_sdk", ROOT / "docs"
     pages = {page: page.read_text(encoding="utf-8") for page in docs.glob("[!_]*/*.md")}
     tables = {
@@ -618,6 +624,7 @@ def outputs() -> dict[Path, str]:
         "language-sdks/compatibility-matrix.md": {"operations": operations()},
         "language-sdks/native-dags.md": {"options": options_table()},
         "operations/airflow-changes.md": {"patches": patches()},
+        "reference/benchmarks.md": {"results": benchmarks()},
         "reference/messages.md": {"index": index(), "messages": sections()},
         "reference/policy.md": {"arguments": policy()},
         "reference/rest-api.md": {"routes": routes()},
@@ -640,7 +647,7 @@ def outputs() -> dict[Path, str]:
 
 
 def main() -> int:
-    """Write what is out of date, or with ``--check`` name it."""
+    """Update outdated files, or list them with ``--check``."""
     check = "--check" in sys.argv
     stale = {
         path: text

@@ -540,6 +540,7 @@ def test_without_a_policy_nothing_changes(driver: Driver) -> None:
         "outcome",
         "timedout",
         "try_number",
+        "voters",
         "votes",
     ]
     assert driver.supervisor.xcom("ask", "votes") is None
