@@ -24,6 +24,12 @@ repos:
         language: system
         files: ^(provider/|scripts/check_seams)
         pass_filenames: false
+      - id: cycles
+        name: import cycles
+        entry: .venv/bin/python scripts/check_cycles.py
+        language: system
+        files: ^(provider/|scripts/check_cycles)
+        pass_filenames: false
       - id: news
         name: newsfragments
         entry: .venv/bin/towncrier build --draft --version next
