@@ -580,7 +580,14 @@ def test_case_environment(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     result = stage.run(coordinator)
     seen = next(one for one in result.log if one["event"] == "env")["env"]
     allowed = {"PATH", "HOME", "LANG", "TZ", "TMPDIR", "MINE", "AWS_REGION", "LC_TIME", "LC_CTYPE"}
-    allowed |= {"HANDOFF_TREE"}
+    allowed |= {"HANDOFF_TREE", "NODE_EXTRA_CA_CERTS", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH"}
+    allowed |= {"SSL_CERT_FILE", "SSL_CERT_DIR", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"}
+    allowed |= {
+        "AIRFLOW__API__BASE_URL",
+        "AIRFLOW__OPERATORS__DEFAULT_DEFERRABLE",
+        "AIRFLOW__TRIGGERER__QUEUES_ENABLED",
+        "AIRFLOW__STATE_STORE__DEFAULT_RETENTION_DAYS",
+    }
     unexpected = {
         name
         for name in seen
@@ -724,9 +731,9 @@ def test_a_worker_without_a_process_left(stage: Any, monkeypatch: pytest.MonkeyP
     assert len(os.listdir("/proc/self/fd")) <= before
 
 
-def test_a_log_that_cannot_be_written_ends_no_task() -> None:
+def test_log_write_errors_do_not_fail_the_task(monkeypatch: pytest.MonkeyPatch) -> None:
     """A full disk loses the line and not the task."""
-    from airflow_handoff._airflow.supervisor import task
+    from airflow_handoff._airflow.supervisor import logs
 
     class Full:
         """A logger on a full disk."""
@@ -739,7 +746,8 @@ def test_a_log_that_cannot_be_written_ends_no_task() -> None:
             raise OSError(errno.ENOSPC, "No space left on device")
 
     logger = Full()
-    task._emitter((logger,))(20, "a line", {"a": 1})
+    monkeypatch.setattr(logs, "_copy_logger", lambda target: target)
+    logs.emitter((logger,))(20, "a line", {"a": 1})
     assert logger.tried == 2
 
 
