@@ -29,6 +29,11 @@ COMMANDS: Mapping[str, tuple[str, str, str]] = {
     "links": ("airflow_handoff.client.links", "links", "Revoke signed links."),
     "audit": ("airflow_handoff.client.cli", "audit", "List answers from the audit log."),
     "mcp": ("airflow_handoff.client.mcp", "mcp", "Run an MCP server for AI agents."),
+    "slack-relay": (
+        "airflow_handoff.client.slack_relay",
+        "slack_relay",
+        "Forward Slack approvals over Socket Mode.",
+    ),
     "test": ("airflow_handoff.testing.cli", "test", "Run a Dag locally and answer its requests."),
     "to-standard": (
         "airflow_handoff.server.services.removal",

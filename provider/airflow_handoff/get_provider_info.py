@@ -53,6 +53,7 @@ def get_provider_info() -> dict[str, Any]:
         "notifications": [
             "airflow_handoff.notifications.smtp.RequestMail",
             "airflow_handoff.notifications.slack.RequestSlackMessage",
+            "airflow_handoff.notifications.teams.RequestTeamsMessage",
             "airflow_handoff.notifications.apprise.RequestAppriseMessage",
             "airflow_handoff.notifications.webhook.RequestWebhook",
         ],
@@ -149,6 +150,27 @@ def get_provider_info() -> dict[str, Any]:
                         "sensitive": True,
                         "example": "${AIRFLOW__HANDOFF__SECRET_KEY}",
                         "default": "",
+                    },
+                    "slack_signing_secret": {
+                        "description": (
+                            "The signing secret of your Slack app. Setting it on the API servers enables "
+                            "answering in Slack. Anyone with it can answer as any mapped Slack member."
+                        ),
+                        "version_added": "0.2.0",
+                        "type": "string",
+                        "sensitive": True,
+                        "example": "${AIRFLOW__HANDOFF__SLACK_SIGNING_SECRET}",
+                        "default": "",
+                    },
+                    "slack_conn_id": {
+                        "description": (
+                            "The Slack connection with which API servers open modals and reply to users. "
+                            "Only its workspace can answer requests."
+                        ),
+                        "version_added": "0.2.0",
+                        "type": "string",
+                        "example": "slack_approvals",
+                        "default": "slack_api_default",
                     },
                     "link_lifetime": {
                         "description": ("The maximum time, in seconds, for which a signed link is valid."),

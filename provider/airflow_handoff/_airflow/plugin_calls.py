@@ -99,6 +99,17 @@ def threads(ti: Any) -> dict[str, str]:
     return dict(_list(ti, Call.THREADS))
 
 
+def superseded_by(ti: Any, approval_key: str) -> dict[str, str | None] | None:
+    """Return the ``run_id`` of a newer run with the same approval, or ``None`` without the plugin."""
+    found: dict[str, str | None] | None = comms.pull_plainly(ti, Call.SUPERSEDED_BY + encoded(approval_key))
+    return found
+
+
+def resume_older(ti: Any, approval_key: str) -> None:
+    """Resume the same request in older runs, so that it finds out that it is superseded."""
+    comms.pull_plainly(ti, Call.RESUME_OLDER + encoded(approval_key))
+
+
 def add_run_note(ti: Any, text: str) -> None:
     """Append Markdown to the note of the Dag run."""
     comms.push_plainly(ti, XCom.RUN_NOTE, text)

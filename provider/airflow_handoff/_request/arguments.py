@@ -5,7 +5,9 @@ Literal arguments are validated when the Dag is parsed, and all arguments after 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any
@@ -87,7 +89,7 @@ def check_literals(
         problems.append(_not_a_list("options", options))
     # Groups are valid assignees only if there is a resolver.
     who = references if not final or (policy and policy.has_resolver) else checked
-    for name, read in (("assigned_users", who), ("response_timeout", timeout), ("approval_key", key)):
+    for name, read in (("assigned_users", who), ("response_timeout", duration), ("approval_key", key)):
         if known.get(name) is not None:
             problems += errors_from(read, known[name])
     if policy and not problems:
@@ -189,14 +191,34 @@ def timeout(value: Any, name: str = "response_timeout") -> timedelta | None:
     return read
 
 
-def deadline(wait: Any, start: datetime | None = None) -> datetime | None:
-    """Return the deadline for an answer.
+def due_date(value: Any) -> datetime | None:
+    """Return a ``response_timeout`` that is a datetime or an ISO 8601 timestamp, and otherwise ``None``.
 
-    :param wait: The rendered ``response_timeout``.
+    A naive value is in Airflow's default time zone.
+    """
+    if isinstance(value, str) and re.match(r"\d{4}-\d\d-\d\d[T ]", value):
+        with suppress(ValidationError):
+            value = TypeAdapter(datetime).validate_python(value)
+    if not isinstance(value, datetime):
+        return None
+    aware = value if value.tzinfo else timezone.make_aware(value)
+    return datetime.fromtimestamp(aware.timestamp(), timezone.utc)
+
+
+def duration(value: Any) -> timedelta | None:
+    """Parse a ``response_timeout``. Return ``None`` if there is none or it is a due date."""
+    return None if due_date(value) else timeout(value)
+
+
+def deadline(task: HITLOperator, start: datetime | None = None) -> datetime | None:
+    """Return the deadline for an answer, from the rendered ``response_timeout``.
+
     :param start: The start of the wait. Defaults to now.
     """
-    length = None if wait is None else timeout(wait)
-    return None if length is None else (start or timezone.utcnow()) + length
+    if (length := duration(task.response_timeout)) is None:
+        return due_date(task.response_timeout)
+    start, hours = start or timezone.utcnow(), task._policy.business_hours if task._policy else None
+    return hours.add(start, length) if hours else start + length
 
 
 def key(value: Any) -> str:

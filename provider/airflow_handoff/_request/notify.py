@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from airflow.sdk.timezone import utcnow
 
 from airflow_handoff._airflow import metrics
-from airflow_handoff._request import policy, suspend, telemetry
+from airflow_handoff._request import outcomes, policy, suspend, telemetry
 from airflow_handoff.compat import standard
 from airflow_handoff.compat.park import (
     TookTooLong,
@@ -19,6 +19,7 @@ from airflow_handoff.compat.park import (
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import transitions
 from airflow_handoff.hitl.people import turns
+from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.state import (
     THREADS,
     RequestState,
@@ -48,6 +49,44 @@ class Notifications:
         self.task, self.context, self.log, self.policy = task, context, task.log, written
         #: The note of the reassignment that resumed the task, if any.
         self.note = ""
+        self._earlier_threads: dict[str, str] = {}
+
+    def remember(self, state: RequestState) -> None:
+        """Note the messages that earlier processes sent, which are the ones that may need an update."""
+        self._earlier_threads = state.threads
+
+    def update(self, state: RequestState, **event: Any) -> None:
+        """Let notifiers edit their earlier messages to show the current progress or the outcome."""
+        threads = dict(state.threads.items() & self._earlier_threads.items())
+        known = (*self.task.notifiers, *self.for_reminders(), *self.for_steps(range(state.level)))
+        editors = {id(one): one for one in known if getattr(one, "updates_messages", False)}
+        if threads and editors:
+            suspend.show(self.task, state)
+            context: Any = {**self.context, THREADS: threads, EVENT: {"event": "asked", **event}}
+            list(self._call_notifiers(context, editors.values(), update=True))
+
+    def close(self, state: RequestState, outcome: str, answer: Answer | None, *, timedout: bool) -> None:
+        """Announce the outcome."""
+        facts: dict[str, Any] = {
+            "outcome": outcome,
+            "by": answer.respondent.name if answer and answer.respondent else None,
+            "values": answer.params_input if answer else {},
+            "comment": answer.comment if answer else None,
+            "said": outcomes.sentence(state, outcome, answer, timedout=timedout),
+            "chosen": list(answer.chosen_options) if answer else [],
+        }
+        event = (
+            "cancelled" if outcome in ("withdrawn", "superseded") else "timed_out" if timedout else "answered"
+        )
+        self.update(state, event=event, **facts)
+        if outcome == "superseded" and not self.policy.called.get(_NOTIFIERS[event]):
+            from airflow_handoff.notifications.base import RequestNotifier
+
+            # Other notifiers do not know about events, and would repeat the question.
+            ours = [one for one in self.task.notifiers if state.told and isinstance(one, RequestNotifier)]
+            self.send(state, event, ours, **facts)
+        elif outcome != "refused":
+            self.send(state, event, **facts)
 
     def for_reminders(self) -> Sequence[Any]:
         """Return the notifiers for reminders."""
@@ -77,12 +116,18 @@ class Notifications:
             notifiers = self.policy.called.get(_NOTIFIERS[event], ())
         if not notifiers:
             return state
-        from airflow_handoff.notifications.base import HEARD, NotSent, RequestNotifier, reason
+        from airflow_handoff.notifications.base import HEARD, SLACK_MEMBERS, NotSent, RequestNotifier, reason
 
         suspend.show(self.task, state)
         able, heard, failed = turns(state, utcnow()), dict[str, str | None](), False
-        threads = dict(state.threads)
-        told: Any = {**self.context, HEARD: heard, THREADS: threads, "handoff_note": self.note}
+        threads, members = dict(state.threads), set(state.slack_members)
+        told: Any = {
+            **self.context,
+            HEARD: heard,
+            THREADS: threads,
+            SLACK_MEMBERS: members,
+            "handoff_note": self.note,
+        }
         if event != "asked":
             told[EVENT] = {"event": event, **facts}
         for notifier, error in self._call_notifiers(told, notifiers):
@@ -95,10 +140,11 @@ class Notifications:
                 if not able:
                     heard.setdefault("", why)
                 heard.update({one.id: f"{one.name} ({why})" for one in able if one.id not in heard})
-            failed = failed or error is not None
+            failed = failed or not (error is None or (isinstance(error, NotSent) and error.permanent))
         if event in _NOTIFIERS:
             return state
-        return self._record_deliveries(state.model_copy(update={"threads": threads}), heard, failed=failed)
+        state = state.model_copy(update={"threads": threads, "slack_members": tuple(sorted(members))})
+        return self._record_deliveries(state, heard, failed=failed)
 
     def _record_deliveries(
         self, state: RequestState, heard: Mapping[str, str | None], *, failed: bool
@@ -115,7 +161,7 @@ class Notifications:
         return state
 
     def _call_notifiers(
-        self, context: Context, notifiers: Iterable[Any]
+        self, context: Context, notifiers: Iterable[Any], *, update: bool = False
     ) -> Iterator[tuple[Any, BaseException | None]]:
         """Call each notifier and yield it with its exception, if any."""
         standard.register_virtual_subclasses(load=True)
@@ -129,7 +175,9 @@ class Notifications:
                 }
                 try:
                     with at_most(limit):
-                        notifier(context)
+                        if update:
+                            notifier.render_template_fields(context)
+                        (notifier.update if update else notifier)(context)
                 except TookTooLong as error:
                     failure = error
                     self.log.error(

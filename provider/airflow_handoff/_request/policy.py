@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import functools
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -13,6 +13,7 @@ import msgspec
 from airflow_handoff._request import arguments, assignees, dagchecks
 from airflow_handoff._request.assignees import Resolver
 from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.business_hours import BusinessHours
 from airflow_handoff.hitl.policy import (
     APPROVAL_ONLY,
     BRANCH,
@@ -54,6 +55,7 @@ class Written(msgspec.Struct, frozen=True):
     fields: dict[str, Any]
     called: dict[str, Any]
     step_notifiers: tuple[tuple[Any, ...] | None, ...] = ()
+    business_hours: BusinessHours | None = None
 
     @property
     def has_resolver(self) -> bool:
@@ -96,6 +98,7 @@ def written(policy: ApprovalPolicy | None, beside: Mapping[str, Any]) -> Written
         raise InvalidQuestion(f"{both!r} must be set either in the policy or as arguments, not both.")
     fields = {**named, **plain}
     comment = comment_mode(fields.pop("comment", None))
+    hours = _business_hours(fields.pop("business_hours", None))
     called = {name: fields.pop(name) for name in _CALLED if name in fields}
     for name in ("approve_if", "resolver"):
         if callable(fields.get(name)) or isinstance(fields.get(name), Mapping):
@@ -116,10 +119,16 @@ def written(policy: ApprovalPolicy | None, beside: Mapping[str, Any]) -> Written
         fields["groups"] = [dataclasses.asdict(group) for group in _several(groups, Group, wrong)]
     for name in called.keys() - {"revise", "approve_if", "resolver"}:
         called[name] = notifiers(called[name], name)
-    if not fields and not called and comment in (None, True, False, "optional"):
+    if not (fields or called or hours) and comment in (None, True, False, "optional"):
         return None
     own = (None if step.notifiers is None else notifiers(step.notifiers, "notifiers") for step in steps)
-    return Written(fields, called, tuple(own))
+    return Written(fields, called, tuple(own), hours)
+
+
+def _business_hours(value: Any) -> BusinessHours | None:
+    if value is None or isinstance(value, BusinessHours):
+        return value
+    raise InvalidQuestion(f'"business_hours" must be a BusinessHours, got {value!r}.')
 
 
 def notifiers(value: Any, name: str = "notifiers") -> tuple[Any, ...]:
@@ -309,6 +318,10 @@ def read(task: HITLOperator, written: Written, assigned_users: Any, excluded: It
     resolver = assignees.resolver_of(policy.called.get("resolver") or policy.fields.get("resolver"))
     found = _rules(policy, assigned_users, resolver)
     found = found.model_copy(update={"excluded": tuple(excluded), "comment": task.comment_mode})
+    hours = policy.business_hours and policy.business_hours.resolved(datetime.now(timezone.utc))
+    found = found.model_copy(
+        update={"business_hours": hours, "supersede": bool(policy.fields.get("supersede"))}
+    )
     found = _with_all(found, policy.fields)
     if problems := _contradictions(found, task.kind, vars(task)):
         raise InvalidQuestion(" ".join(problems))

@@ -19,6 +19,7 @@ from airflow_handoff._request import (
     outcomes,
     policy,
     recovery,
+    superseding,
     suspend,
     telemetry,
     timers,
@@ -96,6 +97,8 @@ class RequestRunner:
         state = self.task._new_state(self, self._rules_unless_approved)
         if (self.task.notifiers or self.policy.called) and self._began_before:
             state = state.model_copy(update={"threads": plugin_calls.threads(self.context["ti"])})
+        self.notifications.remember(state)
+        superseding.skip_if_superseded(self, state)
         if state.policy is None:
             return self.ask_unless_answered(state)
         if self.context["ti"].try_number > 1:
@@ -209,7 +212,10 @@ class RequestRunner:
         told = self.task.notifiers if notifiers is None else list(notifiers)
         if told:
             state = telemetry.noted(self.notifications.send(state, "asked", told), "notified", len(told))
-        state, resumes = transitions.extended(state, utcnow() - before), False
+        self.notifications.update(state)
+        if not arguments.due_date(self.task.response_timeout):
+            state = transitions.extended(state, utcnow() - before)
+        resumes = False
         suspend.show(self.task, state)
         if write:
             state, resumes = self._write_row(state)
@@ -230,9 +236,11 @@ class RequestRunner:
         state = self.task._parked
         if state is None:  # The standard provider's operator suspended the task with the same question.
             state = self.task._new_state(self, self.rules)
-            ends = arguments.deadline(self.task.response_timeout, self.context["ti"].start_date)
+            ends = arguments.deadline(self.task, self.context["ti"].start_date)
             state = state.model_copy(update={"row_people": state.question.assigned_users, "deadline": ends})
         suspend.show(self.task, state)
+        self.notifications.remember(state)
+        superseding.skip_if_superseded(self, state)
         if "error" in event:
             return self._without_answer(state, event)
         if event.get("timedout"):
@@ -254,7 +262,7 @@ class RequestRunner:
             key=keys.XCom.INVALID_ANSWERS, task_ids=self.task.task_id, map_indexes=map_index(ti)
         )
         refused = tuple(Refusal.model_validate(item) for item in known or ())
-        deadline = arguments.deadline(self.task.response_timeout, ti.start_date)
+        deadline = arguments.deadline(self.task, ti.start_date)
         state = state.model_copy(update={"refused": refused, "deadline": deadline})
         self.refuse(state, Refused((f"the form input cannot be stored: {reason}.",)))
 
@@ -316,18 +324,8 @@ class RequestRunner:
         metrics.incr(telemetry.ENDED, {"kind": state.kind, "outcome": outcome})
         if state.events:
             telemetry.ended(self.context, state, outcome, answer, timedout=timedout, error=code)
-        if self.policy.called and outcome != "refused":
-            who = answer.respondent.name if answer and answer.respondent else None
-            said: dict[str, Any] = {
-                "outcome": outcome,
-                "by": who,
-                "values": answer.params_input if answer else {},
-                "comment": answer.comment if answer else None,
-            }
-            said["said"] = outcomes.sentence(state, outcome, answer, timedout=timedout)
-            said["chosen"] = list(answer.chosen_options) if answer else []
-            event = "cancelled" if outcome == "withdrawn" else "timed_out" if timedout else "answered"
-            self.notifications.send(state, event, **said)
+        superseding.cancel_older(self, state, outcome)
+        self.notifications.close(state, outcome, answer, timedout=timedout)
 
     # -- votes
 
@@ -371,7 +369,7 @@ class RequestRunner:
             raise InvalidQuestion(" ".join(problems))
         state = after(state, replace(verdict, question=question), utcnow())
         self.log.info("Changes were requested. Starting round %d.", state.round)
-        return state.model_copy(update={"deadline": arguments.deadline(self.task.response_timeout)})
+        return state.model_copy(update={"deadline": arguments.deadline(self.task)})
 
     def refresh_assignees(self, state: RequestState) -> RequestState:
         """Call the resolver again and add any new users.

@@ -66,6 +66,8 @@ class Call:
     EMAIL_ADDRESSES = "handoff_email_addresses_"
     ROLE_MEMBERS = "handoff_role_members_"
     ATTEMPTS = "handoff_attempts"
+    SUPERSEDED_BY = "handoff_superseded_"
+    RESUME_OLDER = "handoff_resume_older_"
 
 
 CALLS = tuple(key for name, key in vars(Call).items() if name.isupper())

@@ -139,7 +139,7 @@ def level_at(state: RequestState, at: datetime) -> int:
     """Return the escalation level at *at*, which is never below the last announced level."""
     if state.policy is None or state.asked_at is None:
         return state.level
-    due = sum(state.asked_at + level.after <= at for level in state.policy.levels)
+    due = sum(state.policy.due(state.asked_at, level.after) <= at for level in state.policy.levels)
     return max(state.level, due)
 
 
@@ -180,7 +180,7 @@ def _objection(state: RequestState, person: Respondent, now: datetime) -> MayNot
         return None
     when = "later"
     if state.asked_at is not None:
-        when = f"from {(state.asked_at + later[0].after).astimezone(timezone.utc):%Y-%m-%d %H:%M} UTC"
+        when = f"from {rules.due(state.asked_at, later[0].after).astimezone(timezone.utc):%Y-%m-%d %H:%M} UTC"
     text = f"{person.name} cannot answer yet, but may answer {when} if the request is still pending."
     return MayNot(text, "person")
 

@@ -10,12 +10,13 @@ import dataclasses
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from itertools import chain
 from typing import Any, Literal, get_args
 
 from pydantic import BaseModel, ConfigDict
 
+from airflow_handoff.hitl.business_hours import BusinessHours
 from airflow_handoff.hitl.question import Respondent
 
 #: Maximum number of reminders for a request.
@@ -79,6 +80,9 @@ class ApprovalPolicy:
     :param remind_after: The delay before the first reminder.
     :param remind_every: The interval between further reminders.
     :param escalation: The escalation steps.
+    :param business_hours: A ``BusinessHours`` calendar. Reminders, escalations and ``response_timeout`` then
+        count only working time.
+    :param supersede: Whether an approval cancels the same request in older Dag runs, and skips their tasks.
     :param on_timeout: The action on timeout: ``"fail"``, ``"skip"``, ``"reject"``, ``"default"`` or
         ``"auto_approve"``.
     :param on_reject: The action on rejection: ``"skip"``, ``"fail"`` or ``"branch:<task_id>"``.
@@ -104,6 +108,8 @@ class ApprovalPolicy:
     remind_after: Any = None
     remind_every: Any = None
     escalation: Any = None
+    business_hours: BusinessHours | None = None
+    supersede: bool | None = None
     on_timeout: Any = None
     on_reject: Any = None
     revise: Callable[..., Any] | None = None
@@ -124,7 +130,7 @@ class ApprovalPolicy:
 FIELDS: tuple[str, ...] = tuple(field.name for field in dataclasses.fields(ApprovalPolicy))
 #: Fields that apply only to approvals, because other requests have no votes to count.
 APPROVAL_ONLY = frozenset(
-    {"required_approvals", "required_rejections", "groups", "on_reject", "revise", "max_rounds"}
+    {"required_approvals", "required_rejections", "groups", "on_reject", "revise", "max_rounds", "supersede"}
 )
 
 
@@ -186,6 +192,12 @@ class Rules(_Rule):
     on_timeout: OnTimeout | None = None
     comment: CommentMode | None = None
     max_rounds: int = 1
+    business_hours: BusinessHours | None = None
+    supersede: bool = False
+
+    def due(self, start: datetime, delay: timedelta) -> datetime:
+        """Return when a timer that starts at *start* fires."""
+        return self.business_hours.add(start, delay) if self.business_hours else start + delay
 
     @property
     def everyone(self) -> tuple[Respondent, ...]:

@@ -166,6 +166,7 @@ class RequestState(_Part):
     :param told: Maps each notified user ID or address to the digest of the question that was sent.
     :param untold: The notifications that could not be delivered.
     :param threads: Maps each address to the message that follow-ups reply to.
+    :param slack_members: The Slack members who can answer, each with their user's ID or name.
     """
 
     version: int = STATE_VERSION
@@ -202,6 +203,7 @@ class RequestState(_Part):
     told: dict[str, str] = Field(default_factory=dict)
     untold: Undelivered | None = None
     threads: dict[str, str] = Field(default_factory=dict)
+    slack_members: tuple[tuple[str, str], ...] = ()
 
     def to_kwargs(self) -> dict[str, Any]:
         """Return the resume kwargs: JSON values only, under the key ``handoff``."""

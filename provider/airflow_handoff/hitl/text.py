@@ -23,6 +23,15 @@ def escaped(text: str) -> str:
     return re.sub(r"(?<=[^\W_])_+(?=[^\W_])|([\\`*_\[\]<>~|])", lambda m: f"\\{m[1]}" if m[1] else m[0], text)
 
 
+def cut(text: str, most: int) -> str:
+    """Truncate *text* to *most* characters, at a word boundary if there is one nearby."""
+    if len(text) <= most:
+        return text
+    kept = text[: most - 1]
+    words = re.sub(r"\s\S*\Z", "", text[:most]).rstrip()
+    return f"{words if most // 2 < len(words) < most else kept}…"
+
+
 def titled(name: str) -> str:
     """Convert a field name to a label: ``cost_center`` becomes ``Cost center``."""
     words = name.replace("_", " ").strip() or name

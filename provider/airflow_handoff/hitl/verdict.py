@@ -266,9 +266,10 @@ def _reminders(state: RequestState) -> Iterator[datetime]:
     first = rules.remind_after or rules.remind_every
     if at is None or first is None:
         return
-    yield at + first
+    yield (at := rules.due(at, first))
     if rules.remind_every is not None:
-        yield from (at + first + number * rules.remind_every for number in range(1, MAX_REMINDERS))
+        for _ in range(1, MAX_REMINDERS):
+            yield (at := rules.due(at, rules.remind_every))
 
 
 def next_timer(state: RequestState) -> datetime | None:
@@ -277,7 +278,9 @@ def next_timer(state: RequestState) -> datetime | None:
     if state.policy is not None:
         due += islice(_reminders(state), state.reminders, state.reminders + 1)
     if state.policy is not None and state.asked_at is not None:
-        due += [state.asked_at + level.after for level in state.policy.levels[state.level :][:1]]
+        due += [
+            state.policy.due(state.asked_at, level.after) for level in state.policy.levels[state.level :][:1]
+        ]
     return min((at for at in due if at is not None), default=None)
 
 

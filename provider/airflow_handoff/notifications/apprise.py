@@ -8,7 +8,8 @@ from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.exceptions import EnvironmentUnfit
-from airflow_handoff.notifications.base import NotSent, RequestNotifier, cut
+from airflow_handoff.hitl.text import cut
+from airflow_handoff.notifications.base import NotSent, RequestNotifier
 from airflow_handoff.notifications.letters import Letter
 
 if TYPE_CHECKING:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from abc import abstractmethod
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
@@ -13,7 +12,8 @@ from airflow.sdk import BaseNotifier
 from airflow_handoff.compat.errors import AirflowNotFoundException
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.state import THREADS
+from airflow_handoff.hitl.state import THREADS, RequestState
+from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications.letters import Letter, letters, readers, request_of
 
 if TYPE_CHECKING:
@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
 #: The context key for delivery results by user ID or address: an error message, or ``None`` on success.
 HEARD = "handoff_heard"
+#: The context key for the set that becomes ``RequestState.slack_members``.
+SLACK_MEMBERS = "handoff_slack_members"
 #: Errors whose message is safe to display and needs no traceback.
 EXPLAINED = (HandoffError, AirflowNotFoundException)
 _ROUND = str.maketrans("[]", "()")
@@ -82,7 +84,14 @@ Run configuration
 
 
 class NotSent(HandoffError):
-    """Raised when some recipients could not be notified. The others were."""
+    """Raised when some recipients could not be notified. The others were.
+
+    :param permanent: Whether a retry would fail in the same way.
+    """
+
+    def __init__(self, message: str, *, permanent: bool = False) -> None:
+        super().__init__(message)
+        self.permanent = permanent
 
 
 def reason(error: BaseException) -> str:
@@ -111,6 +120,8 @@ class RequestNotifier(BaseNotifier):
     """
 
     template_fields: Sequence[str] = ("addresses", "shared", "people", "base_url")
+    #: Whether the notifier implements :meth:`update`.
+    updates_messages = False
 
     def __init__(
         self,
@@ -145,18 +156,17 @@ class RequestNotifier(BaseNotifier):
             self.log.warning("No notification was sent because no assignee has an address.")
             if readers(context) or not request_of(context).told:
                 heard.setdefault("", "no assignee has an address")
-        failed, signed = list[str](), [letter for letter in found if letter.signed]
+        failed, permanent, signed = list[str](), True, [letter for letter in found if letter.signed]
         places = {*self.addresses.values(), *(letter.address for letter in signed)}
         reached = self.reached(places) if signed else {}
-        for letter in found:
+        for letter in (one for one in found if not self._is_repeat(one, request_of(context))):
             try:
                 if letter.signed:
                     self._check_alone(letter, signed, reached)
-                # Email clients ignore a bracketed prefix for threading, unless it has nested brackets.
-                mark = f"[{letter.mark.translate(_ROUND)}] " if letter.mark else ""
-                subject = mark + self._rendered(self.subject, letter, context).strip()
                 thread = threads.get(letter.address, "")
-                if begun := self.send(replace(letter, thread=thread), subject, context):
+                if begun := self.send(
+                    replace(letter, thread=thread), self._subject(letter, context), context
+                ):
                     threads[letter.address] = begun
             except Exception as error:
                 name = letter.person.name if letter.person else "a shared address"
@@ -164,11 +174,29 @@ class RequestNotifier(BaseNotifier):
                 trace = None if isinstance(error, EXPLAINED) else error
                 self.log.warning("%s could not be notified: %s", name, why, exc_info=trace)
                 failed.append(f"{name} ({why})")
+                permanent = permanent and isinstance(error, NotSent) and error.permanent
                 heard.setdefault(letter.person.id if letter.person else letter.address, failed[-1])
             else:
                 heard |= dict.fromkeys((letter.address, *([letter.person.id] if letter.person else ())))
         if failed:
-            raise NotSent(f"{len(failed)} of {len(found)} could not be notified: {', '.join(failed)}.")
+            raise NotSent(
+                f"{len(failed)} of {len(found)} could not be notified: {', '.join(failed)}.",
+                permanent=permanent,
+            )
+
+    def update(self, context: Context) -> None:
+        """Bring the messages that were already sent up to date. Called only if ``updates_messages`` is set."""
+
+    def _is_repeat(self, letter: Letter, state: RequestState) -> bool:
+        """Return whether a retry would repeat the question to a recipient of every event."""
+        gets_every_event = letter.person is None or self.people is not None
+        is_retry = state.untold is not None and letter.event == "asked"
+        return gets_every_event and is_retry and state.told.get(letter.address) == state.digest
+
+    def _subject(self, letter: Letter, context: Context) -> str:
+        # Email clients ignore a bracketed prefix for threading, unless it has nested brackets.
+        mark = f"[{letter.mark.translate(_ROUND)}] " if letter.mark else ""
+        return mark + self._rendered(self.subject, letter, context).strip()
 
     def _letters(self, context: Context) -> list[Letter]:
         return letters(
@@ -247,12 +275,3 @@ class RequestNotifier(BaseNotifier):
             if len(text) <= most:
                 return text
         return f"{cut(letter.subject, max(1, most - len(letter.page) - 1))}\n{letter.page}"
-
-
-def cut(text: str, most: int) -> str:
-    """Truncate *text* to *most* characters, at a word boundary if there is one nearby."""
-    if len(text) <= most:
-        return text
-    kept = text[: most - 1]
-    words = re.sub(r"\s\S*\Z", "", text[:most]).rstrip()
-    return f"{words if most // 2 < len(words) < most else kept}…"

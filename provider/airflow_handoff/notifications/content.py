@@ -91,6 +91,8 @@ def _closing(state: RequestState, event: Mapping[str, Any]) -> Description | Non
     match event["event"]:
         case "answered" if state.kind in ("hitl", "branch"):
             return f"Answered by {by}" if by else "Answered", (f"Answer: {summary}.", *quoted)
+        case "cancelled" if event.get("outcome") == "superseded":
+            return "Superseded", ("This request was cancelled because a newer run was approved.",)
         case "answered" | "cancelled" if summary:
             label = f"{summary[:1].upper()}{summary[1:]}"
             return label, (f"{label}.", *quoted)

@@ -16,7 +16,7 @@ from airflow_handoff.compat import comms, secrets, settings
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import links, markdown, text
 from airflow_handoff.hitl.people import MayAnswer, MayNot, eligibility, open_to, turns
-from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys
 from airflow_handoff.notifications import content
@@ -129,13 +129,31 @@ def request_of(context: Context) -> RequestState:
 
     :raises NothingAsked: If the task has none.
     """
-    state = getattr(context["task"], "current_request", None)
-    if not isinstance(state, RequestState):
+    task: Any = context["task"]
+    if isinstance(state := getattr(task, "current_request", None), RequestState):
+        return state
+    if not isinstance(getattr(task, "subject", None), str):
         raise NothingAsked(
-            f"Task {getattr(context['task'], 'task_id', '?')!r} has no request. Use this notifier in "
-            "the `notifiers` argument of an operator from airflow_handoff.operators.hitl."
+            f"Task {getattr(task, 'task_id', '?')!r} has no request. Use this notifier in the `notifiers` "
+            "argument of a human-in-the-loop operator."
         )
-    return state
+    # The attributes of the standard provider's operators, or else of common-ai's.
+    assignees = getattr(task, "assigned_users", None) or getattr(task, "approval_assigned_users", None) or ()
+    timeout = getattr(task, "response_timeout", None) or getattr(task, "approval_timeout", None)
+    question = Question(
+        subject=task.subject,
+        body=getattr(task, "body", None),
+        options=getattr(task, "options", None) or (APPROVE, REJECT),
+        multiple=getattr(task, "multiple", False),
+        assigned_users=[assignees] if isinstance(assignees, Mapping) else assignees,
+    )
+    return RequestState(
+        approval_key=task.task_id,
+        kind="hitl",
+        question=question,
+        try_number=context["ti"].try_number,
+        deadline=datetime.now(timezone.utc) + timeout if timeout else None,
+    )
 
 
 def happened(context: Context) -> Mapping[str, Any]:

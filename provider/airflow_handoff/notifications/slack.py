@@ -1,97 +1,187 @@
-"""Send requests to Slack, with a button for each link (``slack`` extra)."""
+"""Send requests to Slack, with buttons that link to the request or answer it (``slack`` extra)."""
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.exceptions import EnvironmentUnfit
-from airflow_handoff.notifications.base import RequestNotifier, cut
-from airflow_handoff.notifications.letters import Letter
+from airflow_handoff.hitl import slack
+from airflow_handoff.hitl.people import open_to
+from airflow_handoff.hitl.question import APPROVE, REJECT
+from airflow_handoff.hitl.slack import MAX_LABEL, MAX_TEXT, escaped, plain, section
+from airflow_handoff.hitl.state import THREADS, RequestState
+from airflow_handoff.hitl.text import cut
+from airflow_handoff.notifications.base import SLACK_MEMBERS, TEXT, NotSent, RequestNotifier
+from airflow_handoff.notifications.letters import Letter, letters, request_of
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
-#: Slack's limits on text lengths and on the number of buttons.
-MAX_TEXT, MAX_HEADER, MAX_BUTTON, MAX_BUTTONS, MAX_LINK = 2_900, 150, 75, 24, 3_000
+#: Slack's limits on a header, the number of buttons and a button's URL.
+MAX_HEADER, MAX_BUTTONS, MAX_LINK = 150, 24, 3_000
 #: The limit without blocks. Slack truncates at 40,000, and escaping can turn one character into five.
 MAX_MESSAGE = 8_000
+#: Slack is reported to reject blocks of about 13,000 characters, although it documents no limit.
+MAX_BLOCKS = 12_000
 #: Matches a member ID, direct message ID or @name. Any other address is a channel.
 _MEMBER = re.compile(r"[UWD][A-Z0-9]+|@\S+")
+#: Errors that sending the same message again cannot fix.
+_PERMANENT = {
+    *("channel_not_found", "user_not_found", "user_disabled", "cannot_dm_bot", "is_archived"),
+    *("invalid_blocks", "msg_blocks_too_long", "msg_too_long", "restricted_action"),
+}
+_STYLES = {APPROVE: {"style": "primary"}, REJECT: {"style": "danger"}}
 
 
 class RequestSlackMessage(RequestNotifier):
     """Post a request to Slack, with signed links for users and the page's URL for channels.
 
     :param slack_conn_id: The ID of a ``slack`` connection.
+    :param interactive: Whether the users in ``addresses`` can answer inside Slack. The messages are then
+        updated with the progress and the outcome. Requires ``[handoff] slack_signing_secret``.
     :param rest: See :class:`airflow_handoff.notifications.base.RequestNotifier`. ``addresses`` contains
         member IDs (``U...``), and ``shared`` contains channels.
     """
 
     template_fields = (*RequestNotifier.template_fields, "slack_conn_id")
 
-    def __init__(self, *, slack_conn_id: str = "slack_api_default", **rest: Any) -> None:
+    def __init__(
+        self, *, slack_conn_id: str = "slack_api_default", interactive: bool = False, **rest: Any
+    ) -> None:
         super().__init__(**rest)
         self.slack_conn_id = slack_conn_id
+        self.interactive = self.updates_messages = interactive
 
     def reached(self, addresses: Collection[str]) -> Mapping[str, Collection[str]]:
         """Return the member for each address. Channels count as shared addresses."""
         return {address: (address,) if _MEMBER.fullmatch(address) else () for address in addresses}
 
+    def notify(self, context: Context) -> None:
+        """Send the messages, and store with the request which member may answer as which user."""
+        members: set[tuple[str, str]] = context.get(SLACK_MEMBERS, set())  # type: ignore[assignment]
+        if self.interactive:
+            members.update((member, str(user)) for user, member in self.addresses.items())
+        super().notify(context)
+
     def send(self, letter: Letter, subject: str, context: Context) -> str | None:
         """Post one message, in the thread of the first one to this address."""
+        first = self._first_message(letter.thread)
+        # Only the first message is kept up to date, so replies get no answer buttons.
+        message = self._message(letter, subject, context, answerable=not first)
+        # Prevent Slack from fetching the links for a preview.
+        message |= {"channel": letter.address, "unfurl_links": False, "unfurl_media": False}
+        if first:
+            # Slack notifies users of a reply only if they have posted in the thread.
+            message |= {
+                "channel": first["channel"],
+                "thread_ts": first["ts"],
+                "reply_broadcast": letter.is_open,
+            }
+        sent = self._call("chat.postMessage", message)
+        begun = f"{self.slack_conn_id}|{sent.get('channel')} {sent['ts']}" if sent.get("ts") else None
+        return letter.thread or begun
+
+    def update(self, context: Context) -> None:
+        """Rewrite the first message to each address with the current state of the request."""
+        threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
+        people = self.people or open_to(request_of(context))
+        found = letters(
+            context,
+            self.addresses,
+            shared=self.shared,
+            people=people,
+            signed=self.signed,
+            base_url=self.base_url,
+        )
+        signed, reached = [one for one in found if one.signed], self.reached(list(self.addresses.values()))
+        for letter in found:
+            if not (first := self._first_message(threads.get(letter.address, ""))):
+                continue
+            try:
+                if letter.signed:
+                    self._check_alone(letter, signed, reached)
+                message = self._message(letter, self._subject(letter, context), context, answerable=True)
+                self._call("chat.update", {"blocks": [], **message, **first})
+            except NotSent as error:
+                self.log.warning("Could not update the message to %s: %s", letter.address, error)
+
+    def _first_message(self, thread: str) -> dict[str, str]:
+        conn_id, _, message = thread.rpartition("|")
+        return (
+            dict(zip(("channel", "ts"), message.split(), strict=True))
+            if conn_id == self.slack_conn_id
+            else {}
+        )
+
+    def _message(self, letter: Letter, subject: str, context: Context, *, answerable: bool) -> dict[str, Any]:
+        is_custom = self.text != TEXT
+        if len(letter.link) > MAX_LINK or (is_custom and not self.interactive):
+            return {"text": escaped(self._fitted(letter, context, MAX_MESSAGE))}
+        body = self._rendered(self.text, letter, context) if is_custom else letter.body_text
+        *content, links = blocks(letter, subject)
+        if is_custom:
+            content = [section(body), *([section(letter.mark)] if letter.mark else ())]
+        state = request_of(context)
+        # A truncated request must be read on its page, so that nothing is approved unseen.
+        is_complete = len(body) <= MAX_TEXT and (is_custom or len(subject) <= MAX_HEADER)
+        if self.interactive and letter.is_open and is_complete and slack.can_answer(state):
+            links["elements"][:-1] = _answer_buttons(state) if answerable else []
+        if len(json.dumps([*content, links], ensure_ascii=False)) > MAX_BLOCKS:
+            del links["elements"][:-1]
+        return {"text": escaped(cut(body, MAX_HEADER) if is_custom else subject), "blocks": [*content, links]}
+
+    def _call(self, method: str, message: dict[str, Any]) -> Any:
         try:
             from airflow.providers.slack.hooks.slack import SlackHook
+            from slack_sdk.errors import SlackApiError
             from slack_sdk.http_retry import all_builtin_retry_handlers
         except ImportError:
             raise EnvironmentUnfit(
                 "The Slack provider is required. Run `pip install apache-airflow-providers-slack`."
             ) from None
-        # Buttons do not accept longer URLs.
-        plain = len(letter.link) > MAX_LINK
-        message = {
-            "channel": letter.address,
-            "text": escaped(self._fitted(letter, context, MAX_MESSAGE) if plain else subject),
-            **({} if plain else {"blocks": blocks(letter, subject)}),
-            # Prevent Slack from fetching the links for a preview.
-            "unfurl_links": False,
-            "unfurl_media": False,
-        }
-        conn_id, _, thread = letter.thread.rpartition("|")
-        if thread and conn_id == self.slack_conn_id:
-            channel, ts = thread.split()
-            # Slack notifies users of a reply only if they have posted in the thread.
-            message |= {"channel": channel, "thread_ts": ts, "reply_broadcast": letter.is_open}
         # Slack allows about one message per second, and sends Retry-After.
         hook = SlackHook(slack_conn_id=self.slack_conn_id, retry_handlers=all_builtin_retry_handlers())
-        sent = hook.call("chat.postMessage", json=message)
-        begun = f"{self.slack_conn_id}|{sent.get('channel')} {sent['ts']}" if sent.get("ts") else None
-        return letter.thread or begun
+        try:
+            return hook.call(method, json=message)
+        except SlackApiError as error:
+            code = str(error.response.get("error") or "an error")[:100]
+            raise NotSent(f"Slack returned {code}", permanent=code in _PERMANENT) from None
 
 
 def blocks(letter: Letter, subject: str) -> list[dict[str, Any]]:
-    """Build the message's blocks as plain text, so that user input is never parsed as markup."""
-    found: list[dict[str, Any]] = [{"type": "header", "text": _plain(subject, MAX_HEADER)}]
+    """Build a message with link buttons. Its text is plain, so that user input is never parsed as markup."""
     texts = ("\n".join(letter.news), letter.body_text, letter.form_text)
-    found += [{"type": "section", "text": _plain(text, MAX_TEXT)} for text in texts if text]
     facts = [f"Requested by {letter.started_by}"]
     if letter.deadline and letter.is_open:
         facts.append(f"Due {letter.deadline:%Y-%m-%d %H:%M %Z}")
-    found.append({"type": "context", "elements": [_plain(fact, MAX_TEXT) for fact in facts]})
-    buttons = [one for one in letter.option_links.items() if len(one[1]) <= MAX_LINK][:MAX_BUTTONS]
-    buttons.append(("Review request" if letter.is_open else "View request", letter.link))
-    elements = [
-        {"type": "button", "text": _plain(label, MAX_BUTTON), "url": link, "action_id": f"handoff-{number}"}
-        for number, (label, link) in enumerate(buttons)
+    links = [one for one in letter.option_links.items() if len(one[1]) <= MAX_LINK][:MAX_BUTTONS]
+    links.append(("Review request" if letter.is_open else "View request", letter.link))
+    return [
+        {"type": "header", "text": plain(subject, MAX_HEADER)},
+        *(section(text) for text in texts if text),
+        {"type": "context", "elements": [plain(fact) for fact in facts]},
+        {
+            "type": "actions",
+            "elements": [_button(label, f"handoff-{n}", url=url) for n, (label, url) in enumerate(links)],
+        },
     ]
-    return [*found, {"type": "actions", "elements": elements}]
 
 
-def _plain(text: str, most: int) -> dict[str, Any]:
-    return {"type": "plain_text", "text": cut(text, most) or "-", "emoji": False}
+def _button(label: str, action_id: str, **fields: str) -> dict[str, Any]:
+    return {"type": "button", "text": plain(label, MAX_LABEL), "action_id": action_id, **fields}
 
 
-def escaped(text: str) -> str:
-    """Escape Slack's control characters."""
-    return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
+def _answer_buttons(state: RequestState) -> list[dict[str, Any]]:
+    def value(option: int | None) -> str:
+        return slack.Button(
+            ti_id=state.ti_id, digest=state.digest, round=state.round, option=option
+        ).model_dump_json()
+
+    buttons = []
+    for index, option in enumerate(state.question.options):
+        action = slack.OPEN_MODAL if slack.needs_modal(state, option) else slack.ANSWER
+        buttons.append(_button(option, f"{action}-{index}", value=value(index), **_STYLES.get(option, {})))
+    return [*buttons, _button("Answer with comment", slack.OPEN_MODAL, value=value(None))]

@@ -127,7 +127,19 @@ class _Subject(UniqueUnstructuredHeader):
         return f"Subject: {encoded}{policy.linesep}"
 
 
+class _MessageIds(UniqueUnstructuredHeader):
+    """A list of message IDs. Python would encode a long one as in RFC 2047, which breaks threading."""
+
+    name: str
+
+    def fold(self, *, policy: Policy) -> str:
+        """Put each ID on its own line."""
+        return f"{self.name}: {f'{policy.linesep} '.join(str(self).split())}{policy.linesep}"
+
+
 _HEADERS = HeaderRegistry()
+for _name in ("message-id", "in-reply-to", "references"):
+    _HEADERS.map_to_type(_name, _MessageIds)  # type: ignore[arg-type]
 _HEADERS.map_to_type("subject", _Subject)  # type: ignore[arg-type] # the registry makes a header of it
 _POLICY = SMTP.clone(header_factory=_HEADERS)
 
@@ -172,7 +184,7 @@ class RequestMail(RequestNotifier):
         message["Subject"] = " ".join(subject.split())
         message["To"] = letter.address
         message["Date"] = localtime()
-        domain, ti = urlsplit(letter.page).hostname or "airflow", context["ti"]
+        domain, ti = (urlsplit(letter.page).hostname or "airflow").encode("idna").decode(), context["ti"]
         message["Message-ID"] = make_msgid(domain=domain)
         # A common reference keeps all emails about a task instance in one thread, across attempts.
         place = (ti.dag_id, ti.run_id, ti.task_id, ti.map_index, letter.facts.get("iteration"))

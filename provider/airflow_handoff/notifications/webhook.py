@@ -5,31 +5,21 @@ from __future__ import annotations
 import json
 import time
 from typing import TYPE_CHECKING, Any
-from urllib.parse import quote, urlsplit
-from uuid import uuid4
+from uuid import UUID, uuid4, uuid5
 
 from airflow.sdk import BaseHook
 
-from airflow_handoff.exceptions import EnvironmentUnfit
-from airflow_handoff.hitl.patience import retry_after
 from airflow_handoff.hitl.signature import SIGNATURE, TIMESTAMP, sign
+from airflow_handoff.hitl.state import THREADS
+from airflow_handoff.notifications import http
 from airflow_handoff.notifications.base import RequestNotifier
-from airflow_handoff.notifications.letters import Letter, letters
+from airflow_handoff.notifications.letters import ENDED, Letter, letters, request_of
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
-#: The timeout in seconds and the number of attempts for one message. Retries use exponential backoff.
-TIMEOUT, TRIES = 10.0, 3
-#: The maximum retry delay in seconds, even with Retry-After, so that other recipients are not blocked.
-MAX_PAUSE = 15.0
-#: Connection extras that configure Airflow's HTTP hook. All other extras are sent as headers.
-_NO_HEADERS = {
-    *("stream", "cert", "proxies", "proxy", "timeout", "verify", "verify_ssl"),
-    *("allow_redirects", "max_redirects", "trust_env", "check_response"),
-}
-#: Characters left unquoted in the path, which may include an already encoded query.
-_IN_ADDRESSES = "/?&=%+:@,;~"
+#: The entry in the request's threads from which its message IDs are derived.
+_NAMESPACE = "webhook:namespace"
 
 
 class RequestWebhook(RequestNotifier):
@@ -63,60 +53,26 @@ class RequestWebhook(RequestNotifier):
 
     def send(self, letter: Letter, subject: str, context: Context) -> None:
         """Post one message."""
-        try:
-            import httpx
-        except ImportError:
-            raise EnvironmentUnfit("Webhooks need httpx: run `pip install httpx`.") from None
         conn = BaseHook.get_connection(self.webhook_conn_id)
-        url, secret = _address(conn), conn.password
-        if not secret:
+        if not (secret := conn.password):
             raise ValueError(
                 f"Connection {self.webhook_conn_id} needs a password, which is used as the signing secret."
             )
-        # Constant across retries, so that the receiver can detect duplicates.
-        number = str(uuid4())
-        text = self._rendered(self.text, letter, context)
-        body = json.dumps({"id": number, **letter.facts, "title": subject, "message": text}).encode()
-        extra = {name: str(value) for name, value in conn.extra_dejson.items() if name not in _NO_HEADERS}
-        with httpx.Client(headers=extra, timeout=TIMEOUT, follow_redirects=False) as client:
-            for attempt in range(TRIES):
-                now, pause = int(time.time()), 2.0**attempt
-                headers = {
-                    "Content-Type": "application/json",
-                    "Idempotency-Key": number,
-                    TIMESTAMP: str(now),
-                    SIGNATURE: sign(secret, now, body),
-                }
-                try:
-                    answer = client.post(url, content=body, headers=headers)
-                except httpx.TransportError:
-                    if attempt == TRIES - 1:
-                        raise
-                else:
-                    if answer.status_code < 500 and answer.status_code != 429:
-                        answer.raise_for_status()
-                        if not answer.is_success:  # Following a redirect could leak the links.
-                            raise ValueError(f"The webhook returned {answer.status_code}.")
-                        return
-                    pause = min(retry_after(answer.headers.get("retry-after")) or pause, MAX_PAUSE)
-                if attempt < TRIES - 1:
-                    time.sleep(pause)
-        raise ValueError(f"The webhook returned {answer.status_code} after {TRIES} attempts.")
+        key, text = self._message_id(letter, context), self._rendered(self.text, letter, context)
+        body = json.dumps({"id": key, **letter.facts, "title": subject, "message": text}).encode()
 
+        def headers() -> dict[str, str]:
+            now = int(time.time())
+            return {"Idempotency-Key": key, TIMESTAMP: str(now), SIGNATURE: sign(secret, now, body)}
 
-def _address(conn: Any) -> str:
-    """Build a connection's URL, interpreting its fields like Airflow's HTTP hook.
+        http.post(conn, body, headers)
 
-    In a connection URI, the part after the host becomes the schema field. ``http`` and ``https`` are used as
-    the URL scheme, and any other value as the path.
-    """
-    scheme, path = conn.schema or "https", ""
-    if scheme not in ("http", "https"):
-        scheme, path = conn.conn_type, f"/{quote(scheme.lstrip('/'), safe=_IN_ADDRESSES)}"
-    host = conn.host or ""
-    parts = urlsplit(host if "://" in host else f"{scheme}://{host}")
-    if parts.scheme not in ("http", "https") or not parts.netloc:
-        raise ValueError(f"The host of connection {conn.conn_id} must be a URL such as https://example.org.")
-    if conn.port and parts.port is None:
-        parts = parts._replace(netloc=f"{parts.netloc}:{conn.port}")
-    return parts._replace(path=parts.path.rstrip("/") + path if path else parts.path).geturl()
+    def _message_id(self, letter: Letter, context: Context) -> str:
+        """Return an ID that stays the same when a later process retries the message."""
+        threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
+        state = request_of(context)
+        stage = (state.round, state.level, state.reminders, len(state.refused), len(state.earlier))
+        # A failed reminder or escalation is retried as "asked", so only closing events are distinguished.
+        event = letter.event if letter.event in ENDED else ""
+        name = (state.ti_id, state.digest, stage, event, self.webhook_conn_id, letter.address)
+        return str(uuid5(UUID(threads.setdefault(_NAMESPACE, str(uuid4()))), repr(name)))

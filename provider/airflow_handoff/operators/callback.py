@@ -170,7 +170,7 @@ class ExternalCallbackOperator(HITLOperator):
 
     def _new_state(self, run: RequestRunner, rules: Callable[[], Rules]) -> RequestState:
         state = super()._new_state(run, rules)
-        wait = arguments.timeout(self.response_timeout)
+        wait = arguments.duration(self.response_timeout)
         terms = CallbackSettings(
             schema_=self.payload_schema, manual=self.manual, extends=wait.total_seconds() if wait else None
         )
@@ -273,7 +273,7 @@ class ExternalCallbackOperator(HITLOperator):
                 "round": state.round + 1,
                 "progress": (),
                 "channel": None,
-                "deadline": arguments.deadline(self.response_timeout),
+                "deadline": arguments.deadline(self),
             }
         )
 

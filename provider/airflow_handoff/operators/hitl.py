@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Callable, Collection, Mapping, Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from airflow_handoff.compat.versions import require_airflow
@@ -36,6 +36,7 @@ from airflow_handoff.compat.params import refuse_value
 from airflow_handoff.compat.park import unusable_answer
 from airflow_handoff.compat.structure import checked_partial
 from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.business_hours import BusinessHours
 from airflow_handoff.hitl.digest import of_question
 from airflow_handoff.hitl.links import required_actions_url
 from airflow_handoff.hitl.policy import (
@@ -64,6 +65,7 @@ __all__ = [
     "ApprovalOperator",
     "ApprovalPolicy",
     "ApprovalSummaryOperator",
+    "BusinessHours",
     "EscalationStep",
     "Group",
     "HITLBranchOperator",
@@ -104,8 +106,8 @@ class HITLOperator(BaseOperator):
     :param assigned_users: One or more users who may answer, each a username, a user ID or ``{"id": ...,
         "name": ...}``. Email addresses and FAB roles (``"role:..."``) are also accepted, and with a
         ``resolver``, ``"group:..."``. (templated)
-    :param response_timeout: How long to wait after the request opens. ``None`` waits indefinitely.
-        (templated)
+    :param response_timeout: How long to wait after the request opens, or a ``datetime`` as the due date.
+        ``None`` waits indefinitely. (templated)
     :param approval_key: A stable name for the approve endpoint, unique in the Dag. Defaults to the task ID.
         (templated)
     :param comment: ``"optional"`` (or ``True``), ``"required"`` or ``"required_on_reject"``. Also adds a
@@ -167,7 +169,7 @@ class HITLOperator(BaseOperator):
         params: Mapping[str, Any] | None = None,
         notifiers: Sequence[Notifier] | Notifier | None = None,
         assigned_users: Mapping[str, str] | Sequence[Mapping[str, str]] | None = None,
-        response_timeout: timedelta | None = None,
+        response_timeout: timedelta | datetime | None = None,
         approval_key: str | None = None,
         comment: bool | str | None = None,
         policy: ApprovalPolicy | None = None,
@@ -181,6 +183,8 @@ class HITLOperator(BaseOperator):
         remind_after: Any = None,
         remind_every: Any = None,
         escalation: Any = None,
+        business_hours: BusinessHours | None = None,
+        supersede: bool | None = None,
         on_timeout: str | None = None,
         on_reject: str | None = None,
         revise: Callable[..., Any] | None = None,
@@ -374,7 +378,7 @@ class HITLOperator(BaseOperator):
             digest=of_question(question),
             try_number=ti.try_number,
             ti_id=str(ti.id),
-            deadline=None if self.response_timeout is None else arguments.deadline(self.response_timeout),
+            deadline=arguments.deadline(self),
             policy=found,
             people_at=timezone.utcnow() if self._policy and self._policy.has_resolver else None,
             signed_links=self.signed_links,

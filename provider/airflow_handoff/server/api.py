@@ -31,6 +31,7 @@ from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.request import OpenRequest, Place
 from airflow_handoff.server.services.runs import Gate, Run
 from airflow_handoff.server.services.validation import Submission
+from airflow_handoff.server.slack import endpoint as slack
 
 _PROBLEMS: dict[int | str, dict[str, Any]] = {
     status: {"model": models.Problem, "description": text}
@@ -309,6 +310,7 @@ def build() -> ASGIApp:
     """Build the application that Airflow mounts at ``/handoff``."""
     app = _app(title="Handoff", description="Answer human-in-the-loop requests in Apache Airflow.")
     app.include_router(router)
+    app.include_router(slack.router)
     app.mount("", pages.build())
     return Limits(app)
 

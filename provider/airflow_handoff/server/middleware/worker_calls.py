@@ -22,7 +22,7 @@ from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.revocations import people_of
 from airflow_handoff.hitl.token import decoded
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
-from airflow_handoff.server.services import audit, identity, recovery, respondents
+from airflow_handoff.server.services import audit, identity, recovery, respondents, superseding
 
 log = logging.getLogger(__name__)
 
@@ -57,6 +57,8 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
     Call.ROLE_MEMBERS: lambda _, text: [
         {"id": one.id, "name": one.username} for one in accounts.with_role(decoded(text))
     ],
+    Call.SUPERSEDED_BY: lambda record, text: superseding.superseded_by(record, decoded(text)),
+    Call.RESUME_OLDER: lambda record, text: superseding.resume_older(record, decoded(text)),
     Call.UNAVAILABLE_USERS: lambda record, text: respondents.unavailable(people_of(text), record.dag_id),
 }
 

@@ -16,6 +16,7 @@ from airflow_handoff.server.services.runs import Outcome, outcomes_of
 from airflow_handoff.server.services.validation import over
 
 _MAX_NAMES = 3
+_SUPERSEDED = "This request was cancelled because a newer run was approved."
 _VERBS: dict[tuple[str, ...], str] = {(APPROVE,): "approved", (REJECT,): "rejected"}
 
 
@@ -69,6 +70,8 @@ def final_status(request: OpenRequest, last_answer: Status) -> Status:
     outcome = outcomes_of([request]).get(request.record.ti_id) if last_answer.kind == "approved" else None
     if outcome is None:
         return last_answer
+    if outcome["outcome"] == "superseded":
+        return Status("closed", _SUPERSEDED)
     if outcome["outcome"] == "rejected":
         return Status("rejected", "Rejected because the quorum was not reached")
     votes = map(Vote.model_validate, outcome.get("votes") or ())
@@ -106,6 +109,8 @@ def why_closed(request: OpenRequest) -> str:
         if request.record.state == "skipped" and limit and ended and limit <= ended:
             return "This request is no longer open because its Dag run timed out."
         return over(request)
+    if outcome["outcome"] == "superseded":
+        return _SUPERSEDED
     if outcome["outcome"] == "timed_out":
         return "This request timed out without an answer."
     reason = "timed out" if outcome.get("timedout") else "is no longer open"

@@ -26,7 +26,7 @@ from airflow_handoff.server.pages.controls import Form
 from airflow_handoff.server.pages.html import markdown
 from airflow_handoff.server.pages.localization import submitted_formats
 from airflow_handoff.server.pages.status import final_status, requester, status_of, task_result, verb
-from airflow_handoff.server.services import delegations, withdrawal
+from airflow_handoff.server.services import delegations, superseding, withdrawal
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.runs import outcomes_of
@@ -78,7 +78,13 @@ def _pending(request: OpenRequest, user: Any, formats: Formats, only: str | None
     offered = tuple(option for option in question.options if only in (None, option))
     pick = "checkbox" if question.multiple and only is None else "radio"
     disabled = obstacle(request, user)
+    state = request.state
+    newer = (
+        superseding.newer(request.record, state.approval_key) if state and state.kind == "approval" else None
+    )
     return {
+        "newer": newer,
+        "newer_query": newer and links.request_query(*newer.record.coordinates[:4], newer.record.iteration),
         "corrections": corrections(request.state, formats) if request.state else (),
         "details": list(_details(request, now)),
         "abandoned": row is not None and have_left([row.assignees])[0],

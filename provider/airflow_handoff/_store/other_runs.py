@@ -1,0 +1,35 @@
+"""The same task in other runs of its Dag."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from airflow_handoff._store.records import RequestRecord, as_record, map_index_column, request_columns
+
+
+def read(record: RequestRecord, states: Collection[str], *, newer: bool, limit: int) -> list[RequestRecord]:
+    """Read the task's instances in newer or older runs, newest first. Runs are ordered by ``run_after``."""
+    from airflow.models.dagrun import DagRun
+    from airflow.models.taskinstance import TaskInstance as TI
+    from airflow.utils.session import create_session
+    from sqlalchemy import select
+    from sqlalchemy.orm import aliased
+
+    run = aliased(DagRun)
+    with create_session(scoped=False) as session:
+        own = session.execute(
+            select(DagRun.run_after, DagRun.id).filter_by(dag_id=record.dag_id, run_id=record.run_id)
+        ).one()
+        is_newer = (run.run_after > own.run_after) | ((run.run_after == own.run_after) & (run.id > own.id))
+        query = (
+            request_columns()
+            .join(run, (run.dag_id == TI.dag_id) & (run.run_id == TI.run_id))
+            .where(
+                TI.dag_id == record.dag_id,
+                TI.task_id == record.task_id,
+                map_index_column() == record.map_index,
+            )
+            .where(TI.state.in_(states), run.id != own.id, is_newer if newer else ~is_newer)
+            .order_by(run.run_after.desc(), run.id.desc())
+        )
+        return [as_record(row) for row in session.execute(query.limit(limit))]

@@ -1,0 +1,81 @@
+"""A working calendar for reminders, escalations and timeouts."""
+
+from __future__ import annotations
+
+from datetime import date, datetime, time, timedelta
+from datetime import timezone as fixed
+from typing import Literal, get_args
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from pydantic import BaseModel, ConfigDict, Field, model_validator
+
+from airflow_handoff.exceptions import EnvironmentUnfit
+
+Weekday = Literal["mon", "tue", "wed", "thu", "fri", "sat", "sun"]
+_WEEKDAYS: tuple[Weekday, ...] = get_args(Weekday)
+_DAY = timedelta(days=1)
+#: Public holidays are stored with a request for this many years after the current one.
+_YEARS_AHEAD = 2
+
+
+class BusinessHours(BaseModel):
+    """The times during which a request's timers run.
+
+    :param timezone: An IANA time zone, such as ``"Europe/Berlin"``.
+    :param weekdays: The working days, from ``"mon"`` to ``"sun"``. Defaults to Monday to Friday.
+    :param start: The start of a working day, such as ``"09:00"``. Defaults to midnight.
+    :param end: Its end. If this is not after *start*, it is on the next day. Defaults to midnight.
+    :param country: An ISO 3166 code such as ``"US"`` or ``"DE-BY"``, whose public holidays are excluded.
+        Requires the ``holidays`` extra on workers and the Dag processor.
+    :param holidays: Additional days off.
+    """
+
+    model_config = ConfigDict(defer_build=True, frozen=True, extra="forbid")
+
+    timezone: str
+    weekdays: tuple[Weekday, ...] = Field(default=_WEEKDAYS[:5], min_length=1)
+    start: time = time()
+    end: time = time()
+    country: str | None = None
+    holidays: tuple[date, ...] = ()
+
+    @model_validator(mode="after")
+    def _check(self) -> BusinessHours:
+        try:
+            ZoneInfo(self.timezone)
+        except (ZoneInfoNotFoundError, OSError):
+            raise ValueError(f"unknown time zone {self.timezone!r}") from None
+        self._public_holidays(range(0))
+        return self
+
+    def resolved(self, now: datetime) -> BusinessHours:
+        """Replace *country* with its dates, so that workers and API servers use the same calendar."""
+        days = {*self.holidays, *self._public_holidays(range((now - _DAY).year, now.year + _YEARS_AHEAD + 1))}
+        return self.model_copy(update={"country": None, "holidays": tuple(sorted(days))})
+
+    def _public_holidays(self, years: range) -> list[date]:
+        if self.country is None:
+            return []
+        try:
+            from holidays import country_holidays
+        except ImportError:
+            raise EnvironmentUnfit("Public holidays require a package. Run `pip install holidays`.") from None
+        country, _, subdivision = self.country.partition("-")
+        try:
+            return list(country_holidays(country, subdiv=subdivision or None, years=years))
+        except NotImplementedError:
+            raise ValueError(f"no public holidays are known for country {self.country!r}") from None
+
+    def add(self, at: datetime, duration: timedelta) -> datetime:
+        """Return the time at which *duration* of working time has passed since *at*."""
+        zone, days_off = ZoneInfo(self.timezone), set(self.resolved(at).holidays)
+        day = at.astimezone(zone).date() - _DAY  # Yesterday's shift may run past midnight.
+        while True:
+            if _WEEKDAYS[day.weekday()] in self.weekdays and day not in days_off:
+                # Convert to UTC, because arithmetic within one zone ignores daylight saving time.
+                opens = max(at, datetime.combine(day, self.start, zone)).astimezone(fixed.utc)
+                closes = datetime.combine(day if self.start < self.end else day + _DAY, self.end, zone)
+                if duration <= closes - opens:
+                    return opens + duration
+                duration -= max(closes - opens, timedelta())
+            day += _DAY

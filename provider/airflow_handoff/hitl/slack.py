@@ -1,0 +1,75 @@
+"""What the Slack notifier and the API server agree on: button values, and which forms fit in a modal."""
+
+from __future__ import annotations
+
+from typing import Any
+from uuid import UUID
+
+from pydantic import BaseModel, ConfigDict
+
+from airflow_handoff.hitl.fields import Formats, field_type
+from airflow_handoff.hitl.question import REJECT, FormField
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.text import cut
+
+#: Action ID prefixes of the buttons that answer directly and that open a modal.
+ANSWER, OPEN_MODAL = "handoff-answer", "handoff-modal"
+#: Slack sends no locale or time zone with a click.
+FORMATS = Formats("en")
+#: Slack's limits, with room for the blocks and buttons that Handoff adds.
+MAX_TEXT, MAX_LABEL, MAX_CHOICES, MAX_OPTIONS, MAX_FIELDS = 2_900, 75, 100, 23, 20
+
+
+class Button(BaseModel):
+    """The value of a button. It grants nothing, because the user is identified by Slack.
+
+    :param option: The index of the option, or ``None`` if it is chosen in the modal.
+    """
+
+    model_config = ConfigDict(defer_build=True, frozen=True)
+
+    ti_id: UUID
+    digest: str
+    round: int
+    option: int | None = None
+
+
+def can_answer(state: RequestState) -> bool:
+    """Return whether Slack can show all options and fields of a request."""
+    question = state.question
+    if state.ti_id is None or state.callback is not None or question.multiple:
+        return False
+    options_fit = len(question.options) <= MAX_OPTIONS and max(map(len, question.options)) <= MAX_LABEL
+    return options_fit and len(question.form) <= MAX_FIELDS and all(map(_fits, question.form.values()))
+
+
+def _fits(field: FormField) -> bool:
+    kind = field_type(field)
+    labels = [kind.display(value, FORMATS) for value in kind.schema.get("enum", ())]
+    if kind.control in ("json", "group", "table") or len(labels) > MAX_CHOICES:
+        return False
+    text = kind.edit(field.value, FORMATS)
+    return len(text) <= MAX_TEXT and text == text.strip() and all(len(label) <= MAX_LABEL for label in labels)
+
+
+def needs_modal(state: RequestState, option: str) -> bool:
+    """Return whether choosing *option* requires form values or a comment."""
+    comment = state.policy.comment if state.policy else None
+    if comment == "required" or (comment == "required_on_reject" and option == REJECT):
+        return True
+    return bool(state.question.form) and not (state.kind == "approval" and option == REJECT)
+
+
+def plain(text: str, limit: int = MAX_TEXT) -> dict[str, Any]:
+    """Return a text object, which Slack never parses as markup or mentions."""
+    return {"type": "plain_text", "text": cut(text, limit) or "-", "emoji": False}
+
+
+def section(text: str) -> dict[str, Any]:
+    """Return a block of plain text."""
+    return {"type": "section", "text": plain(text)}
+
+
+def escaped(text: str) -> str:
+    """Escape Slack's control characters."""
+    return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")

@@ -1,0 +1,105 @@
+"""Post JSON to the URL in an HTTP connection, with retries."""
+
+from __future__ import annotations
+
+import ssl
+import time
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote, urlsplit
+
+from airflow_handoff.compat import secrets
+from airflow_handoff.exceptions import EnvironmentUnfit
+from airflow_handoff.hitl.patience import retry_after
+from airflow_handoff.notifications.base import NotSent
+
+#: The timeout in seconds and the number of attempts for one message. Retries use exponential backoff.
+TIMEOUT, TRIES = 10.0, 3
+#: The maximum retry delay in seconds, even with Retry-After, so that other recipients are not blocked.
+MAX_PAUSE = 15.0
+#: Connection extras that configure Airflow's HTTP hook. All other extras are sent as headers.
+_NO_HEADERS = {
+    *("stream", "cert", "proxies", "proxy", "timeout", "verify", "verify_ssl"),
+    *("allow_redirects", "max_redirects", "trust_env", "check_response"),
+}
+#: Characters left unquoted in the path, which may include an already encoded query.
+_IN_ADDRESSES = "/?&=%+:@,;~"
+
+
+def post(conn: Any, body: bytes, headers: Callable[[], Mapping[str, str]] = dict) -> None:
+    """Post *body*. Redirects are not followed, because they could leak signed links.
+
+    :param headers: Returns additional headers for each attempt.
+    :raises NotSent: If the receiver does not accept it. The message omits the URL, which may be a secret.
+    """
+    try:
+        import httpx
+    except ImportError:
+        raise EnvironmentUnfit("Webhooks require httpx. Run `pip install httpx`.") from None
+    url = httpx.URL(_address(conn))
+    secrets.mask(str(url))  # httpx logs the URL of every request.
+    with httpx.Client(**_client_options(conn.extra_dejson, url.scheme)) as client:
+        for attempt in range(TRIES):
+            pause = 2.0**attempt
+            try:
+                response = client.post(
+                    url, content=body, headers={"Content-Type": "application/json", **headers()}
+                )
+            except httpx.TransportError as error:
+                problem = f"failed with {type(error).__name__}"
+            else:
+                if response.is_success:
+                    return
+                problem = f"returned {response.status_code}"
+                if response.status_code < 500 and response.status_code != 429:
+                    break
+                pause = min(retry_after(response.headers.get("retry-after")) or pause, MAX_PAUSE)
+            if attempt < TRIES - 1:
+                time.sleep(pause)
+    raise NotSent(f"The webhook of connection {conn.conn_id} {problem}.")
+
+
+def _client_options(extra: Mapping[str, Any], scheme: str) -> dict[str, Any]:
+    """Translate the extras of Airflow's HTTP hook. In a connection URI, all of them are strings."""
+    proxy = extra.get("proxies") or extra.get("proxy")
+    return {
+        "headers": {name: str(value) for name, value in extra.items() if name not in _NO_HEADERS},
+        "timeout": float(extra.get("timeout") or TIMEOUT),
+        "proxy": proxy.get(scheme) if isinstance(proxy, Mapping) else proxy,
+        "trust_env": str(extra.get("trust_env")).lower() != "false",
+        "verify": _tls(extra),
+    }
+
+
+def _tls(extra: Mapping[str, Any]) -> ssl.SSLContext:
+    import httpx
+
+    verify = str(extra.get("verify", extra.get("verify_ssl")))
+    if verify.lower() in ("none", "true", "false"):
+        context = httpx.create_ssl_context(verify=verify.lower() != "false")
+    elif Path(verify).is_dir():
+        context = ssl.create_default_context(capath=verify)
+    else:
+        context = ssl.create_default_context(cafile=verify)
+    if cert := extra.get("cert"):
+        context.load_cert_chain(*([cert] if isinstance(cert, str) else cert))
+    return context
+
+
+def _address(conn: Any) -> str:
+    """Build a connection's URL, interpreting its fields like Airflow's HTTP hook.
+
+    In a connection URI, the part after the host becomes the schema field. ``http`` and ``https`` are used as
+    the URL scheme, and any other value as the path.
+    """
+    scheme, path = conn.schema or "https", ""
+    if scheme not in ("http", "https"):
+        scheme, path = conn.conn_type, f"/{quote(scheme.lstrip('/'), safe=_IN_ADDRESSES)}"
+    host = conn.host or ""
+    parts = urlsplit(host if "://" in host else f"{scheme}://{host}")
+    if parts.scheme not in ("http", "https") or not parts.netloc:
+        raise ValueError(f"The host of connection {conn.conn_id} must be a URL such as https://example.org.")
+    if conn.port and parts.port is None:
+        parts = parts._replace(netloc=f"{parts.netloc}:{conn.port}")
+    return parts._replace(path=parts.path.rstrip("/") + path if path else parts.path).geturl()

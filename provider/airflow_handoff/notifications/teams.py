@@ -1,0 +1,66 @@
+"""Send requests to Microsoft Teams as Adaptive Cards, through a Workflows webhook (``teams`` extra)."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, Any
+
+from airflow.sdk import BaseHook
+
+from airflow_handoff.hitl.text import cut
+from airflow_handoff.notifications import http
+from airflow_handoff.notifications.base import TEXT, RequestNotifier
+from airflow_handoff.notifications.letters import Letter
+
+if TYPE_CHECKING:
+    from airflow.sdk import Context
+
+#: Teams accepts 28 KB per message. It counts UTF-16, which takes two bytes for most characters.
+MAX_CHARS = 13_000
+#: Teams shows six buttons, and one of them opens the request.
+MAX_OPTIONS = 5
+
+
+class RequestTeamsMessage(RequestNotifier):
+    """Post a request to Teams, as a card with buttons that open the request page.
+
+    :param rest: See :class:`airflow_handoff.notifications.base.RequestNotifier`. ``addresses`` and ``shared``
+        contain the IDs of HTTP connections, each with the URL of a Workflows webhook as its host. If neither
+        is given, ``shared`` defaults to ``teams_default``.
+    """
+
+    def __init__(self, **rest: Any) -> None:
+        super().__init__(**rest)
+        if not self.addresses and not self.shared:
+            self.shared = ["teams_default"]
+
+    def send(self, letter: Letter, subject: str, context: Context) -> None:
+        """Post one card."""
+        texts = [*letter.news, letter.body_text, letter.form_text, f"Requested by {letter.started_by}"]
+        if letter.deadline and letter.is_open:
+            texts.append(f"Due {letter.deadline:%Y-%m-%d %H:%M %Z}")
+        if self.text != TEXT:
+            texts = [self._rendered(self.text, letter, context)]
+        text, limit = "\n".join(filter(None, texts)), MAX_CHARS
+        links = list(letter.option_links.items()) if len(letter.option_links) <= MAX_OPTIONS else []
+        links.append(("Review request" if letter.is_open else "View request", letter.link))
+        while len(body := _card(subject, cut(text, limit), links)) > MAX_CHARS and limit > 1:
+            limit, links = limit * 3 // 4, links[-1:]
+        http.post(BaseHook.get_connection(letter.address), body.encode())
+
+
+def _card(subject: str, text: str, links: list[tuple[str, str]]) -> str:
+    title = _line(cut(subject, 250), size="Large", weight="Bolder")
+    card = {
+        "type": "AdaptiveCard",
+        "version": "1.4",
+        "body": [title, *(_line(line) for line in text.splitlines() if line.strip())],
+        "actions": [{"type": "Action.OpenUrl", "title": cut(label, 75), "url": url} for label, url in links],
+    }
+    attachment = {"contentType": "application/vnd.microsoft.card.adaptive", "content": card}
+    return json.dumps({"type": "message", "attachments": [attachment]})
+
+
+def _line(text: str, **style: str) -> dict[str, Any]:
+    """Return a line of text. Unlike a TextBlock, a TextRun is not parsed as Markdown."""
+    return {"type": "RichTextBlock", "inlines": [{"type": "TextRun", "text": text, **style}]}

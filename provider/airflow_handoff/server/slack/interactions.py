@@ -1,0 +1,199 @@
+"""Identify the user behind a Slack interaction, submit their answer and report the result."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime, timezone
+from typing import Any
+
+from starlette.concurrency import run_in_threadpool
+
+from airflow_handoff._airflow.slack import connect
+from airflow_handoff._store import keys, records
+from airflow_handoff.hitl import slack
+from airflow_handoff.hitl.people import open_to
+from airflow_handoff.hitl.question import COMMENT, REJECT, Respondent
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.token import LinkClaim
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.pages.view import confirmation
+from airflow_handoff.server.services import recovery
+from airflow_handoff.server.services.answer import AnswerService
+from airflow_handoff.server.services.identity import SignedUser
+from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.respondents import barred, with_live_rules
+from airflow_handoff.server.services.validation import (
+    Submission,
+    evaluate_answer,
+    obstacle,
+    refuse_if_closed,
+    sentence,
+)
+from airflow_handoff.server.slack import modal
+
+log = logging.getLogger(__name__)
+_OUTDATED = "This message is outdated because the request has changed or is no longer pending."
+
+
+class Click(slack.Button):
+    """A button with the channel and time of its click. A modal carries this as its metadata."""
+
+    channel: str
+    at: float
+
+
+@dataclass(frozen=True)
+class Interaction:
+    """A click or a modal submission. Only *team* and *member* are trusted.
+
+    :param trigger_id: Set if the click opens a modal.
+    :param inputs: The content of a submitted modal, by block ID.
+    """
+
+    team: str | None
+    member: str
+    click: Click
+    trigger_id: str | None = None
+    inputs: Mapping[str, str] | None = None
+
+
+class InvalidFields(ApiError):
+    """Raised for invalid modal input. ``facts`` has the error of each block."""
+
+
+def parse(payload: Mapping[str, Any]) -> Interaction | None:
+    """Parse a verified payload. Return ``None`` if there is nothing to do."""
+    team, view = (payload.get("team") or {}).get("id"), payload.get("view") or {}
+    if payload.get("type") == "view_submission" and view.get("callback_id") == slack.OPEN_MODAL:
+        click = Click.model_validate_json(view["private_metadata"])
+        return Interaction(team, payload["user"]["id"], click, inputs=modal.inputs_of(view))
+    action = payload["actions"][0] if payload.get("type") == "block_actions" else {}
+    if not action.get("action_id", "").startswith((slack.ANSWER, slack.OPEN_MODAL)):
+        return None
+    button = slack.Button.model_validate_json(action["value"])
+    click = Click(**dict(button), channel=payload["channel"]["id"], at=action["action_ts"])
+    trigger_id = payload["trigger_id"] if action["action_id"].startswith(slack.OPEN_MODAL) else None
+    return Interaction(team, payload["user"]["id"], click, trigger_id)
+
+
+def modal_errors(interaction: Interaction) -> dict[str, str]:
+    """Validate a modal without storing anything, so that it can stay open with the user's input."""
+    if interaction.team != connect()[1]:
+        return {}
+    try:
+        request, given = _submission(interaction)
+        evaluate_answer(with_live_rules(request, given.user), given)
+    except InvalidFields as error:
+        return error.facts
+    except ApiError as error:
+        return {COMMENT if error.status == 400 else modal.OPTION: sentence(error.detail)}
+    return {}
+
+
+async def process(interaction: Interaction) -> None:
+    """Act on an acknowledged interaction. The user is told of success only after the commit."""
+    try:
+        client, team = await run_in_threadpool(connect)
+        if interaction.team != team:
+            log.warning("Ignoring a Slack interaction from workspace %r", interaction.team)
+        elif interaction.trigger_id:
+            await run_in_threadpool(_open_modal, client, interaction)
+        else:
+            text = slack.escaped(await _answer(interaction))
+            await run_in_threadpool(
+                client.chat_postEphemeral,
+                channel=interaction.click.channel,
+                user=interaction.member,
+                text=text,
+            )
+    except Exception:
+        log.exception("Could not respond to Slack member %s", interaction.member)
+
+
+async def _answer(interaction: Interaction) -> str:
+    try:
+        request, given = await run_in_threadpool(_submission, interaction)
+        taken = await AnswerService.configured().answer(request.place, given)
+    except ApiError as error:
+        return f"Your answer was not saved. {sentence(error.detail)}"
+    except Exception:
+        log.exception("Could not store the answer of Slack member %s", interaction.member)
+        return "Airflow could not confirm your answer. Try again in a few seconds."
+    return f"Answer saved. {confirmation(request, given.chosen_options)}\n{taken.progress or ''}".strip()
+
+
+def _open_modal(client: Any, interaction: Interaction) -> None:
+    # The trigger expires after three seconds, so use it before reading the request.
+    opened = client.views_open(trigger_id=interaction.trigger_id, view=modal.message("Loading…"))
+    try:
+        request, user = _authorize(interaction)
+        denied, click = obstacle(request, user), interaction.click
+        if set(denied.options) >= set(request.question.options):
+            raise ApiError(403, denied.why)
+        view = modal.build(request.question, click.option, click.model_dump_json())
+    except ApiError as error:
+        view = modal.message(error.detail)
+    client.views_update(view_id=opened["view"]["id"], view=view)
+
+
+def _authorize(interaction: Interaction) -> tuple[OpenRequest, SignedUser]:
+    """Load the request, and the user that its Dag maps the Slack member to."""
+    click = interaction.click
+    if (record := records.read_attempt(str(click.ti_id))) is None:
+        raise ApiError(410, _OUTDATED)
+    request = OpenRequest.of(record).once_counted()
+    state = request.state
+    if state is None or record.row is None:
+        raise ApiError(
+            409,
+            "The request is not open yet. Try again in a few seconds."
+            if record.state == "running"
+            else _OUTDATED,
+        )
+    # A click has the same authority as a signed link from when the request opened, and is revoked like one.
+    person, now = _user_of(interaction.member, state), datetime.now(timezone.utc)
+    user = SignedUser.of(
+        LinkClaim(record.ti_id, click.digest, person, now, made_at=state.asked_at or record.row.created_at)
+    )
+    if reason := barred(user, record.dag_id):
+        raise ApiError(403, reason, code="barred")
+    if (click.digest, click.round) != (request.digest, state.round):
+        raise ApiError(409, _OUTDATED)
+    refuse_if_closed(request)
+    # A signature stays valid for five minutes, during which a replay could undo the user's later answer.
+    for entry in recovery.entries_of(record, keys.Event.ANSWER):
+        if entry.when.timestamp() >= click.at and user.person.is_same_as(
+            Respondent.of(entry.facts.get("respondent") or entry.who)
+        ):
+            raise ApiError(409, "You have already answered since this click.", code="voted")
+    return request, user
+
+
+def _user_of(member: str, state: RequestState) -> Respondent:
+    names = [name for known, name in state.slack_members if known == member]
+    matches = (
+        [one for one in open_to(state) if name in one.known_by] or [Respondent.of(name)] for name in names
+    )
+    users = {user for found in matches for user in found}
+    if len(users) != 1:
+        problem = "is mapped to several Airflow users" if users else "is not mapped to an Airflow user"
+        raise ApiError(403, f"Your Slack account {problem} for this request. Open the request to log in.")
+    return users.pop()
+
+
+def _submission(interaction: Interaction) -> tuple[OpenRequest, Submission]:
+    request, user = _authorize(interaction)
+    click, inputs, question = interaction.click, interaction.inputs or {}, request.question
+    index = inputs.get(modal.OPTION, str(click.option))
+    chosen = tuple(option for number, option in enumerate(question.options) if str(number) == index)
+    values, errors = modal.read(question, inputs) if inputs else ({}, {})
+    if errors and not (chosen == (REJECT,) and request.state and request.state.kind == "approval"):
+        facts: dict[str, Any] = errors
+        raise InvalidFields(400, ". ".join(errors.values()), **facts)
+    if comment := inputs.get(COMMENT, "").strip():
+        values[COMMENT] = comment
+    return request, Submission(
+        user, chosen, values, "slack", {"ti_id": str(click.ti_id), "digest": click.digest}
+    )

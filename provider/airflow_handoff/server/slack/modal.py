@@ -1,0 +1,82 @@
+"""The modal for comments and simple forms. It parses input with the controls of the request page."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from starlette.datastructures import QueryParams
+
+from airflow_handoff.hitl.fields.base import Choice
+from airflow_handoff.hitl.question import COMMENT, Question
+from airflow_handoff.hitl.slack import FORMATS, MAX_LABEL, OPEN_MODAL, plain, section
+from airflow_handoff.server.pages.controls import Control, Form
+
+#: The block ID of the answer, and the action ID of every input.
+OPTION, _INPUT = "option", "value"
+_MAX_HINT = 2_000
+
+
+def message(text: str) -> dict[str, Any]:
+    """Return a modal that only shows a message."""
+    return {
+        "type": "modal",
+        "title": plain("Answer request"),
+        "close": plain("Close"),
+        "blocks": [section(text)],
+    }
+
+
+def build(question: Question, option: int | None, metadata: str) -> dict[str, Any]:
+    """Return the modal for a question, with *option* preselected."""
+    view = message(question.subject)
+    view["blocks"] += [
+        *map(_field, Form(question.form, FORMATS).controls.values()),
+        _input(OPTION, "Your answer", _select(question.options, option), optional=False),
+        _input(COMMENT, "Comment", {"type": "plain_text_input", "multiline": True}),
+    ]
+    return {**view, "submit": plain("Submit"), "callback_id": OPEN_MODAL, "private_metadata": metadata}
+
+
+def _field(control: Control) -> dict[str, Any]:
+    kind, text = control.kind, control.kind.edit(control.current, FORMATS)
+    if control.widget == "fixed":
+        return section(f"{control.label}: {kind.display(kind.schema['const'], FORMATS)}")
+    if isinstance(kind, Choice):
+        values, labels = zip(*kind.choices(), strict=True)
+        element = _select(labels, values.index(text) if text in values else None)
+    else:
+        element = {"type": "plain_text_input", "multiline": control.widget == "long"}
+        element |= {"initial_value": text} if text else {}
+        element |= {"placeholder": plain(kind.example(FORMATS))} if kind.checked else {}
+    hint = " ".join(filter(None, (control.description, control.hint)))
+    return _input(control.id, control.label, element) | ({"hint": plain(hint, _MAX_HINT)} if hint else {})
+
+
+def _select(labels: Sequence[str], chosen: int | None) -> dict[str, Any]:
+    options = [{"text": plain(label, MAX_LABEL), "value": str(index)} for index, label in enumerate(labels)]
+    initial = {} if chosen is None else {"initial_option": options[chosen]}
+    return {"type": "static_select", "options": options, **initial}
+
+
+def _input(block_id: str, label: str, element: dict[str, Any], *, optional: bool = True) -> dict[str, Any]:
+    # Fields are optional for Slack, because whether they are required depends on the answer.
+    block = {"type": "input", "block_id": block_id, "label": plain(label, _MAX_HINT), "optional": optional}
+    return {**block, "element": {**element, "action_id": _INPUT}}
+
+
+def inputs_of(view: Mapping[str, Any]) -> dict[str, str]:
+    """Return the text or selected index of each block in a submitted modal."""
+    states = {block: actions[_INPUT] for block, actions in view["state"]["values"].items()}
+    return {block: (one.get("selected_option") or one).get("value") or "" for block, one in states.items()}
+
+
+def read(question: Question, inputs: Mapping[str, str]) -> tuple[dict[str, Any], dict[str, str]]:
+    """Return the valid form values, and the error of each invalid block."""
+    texts = dict(inputs)
+    for control in Form(question.form, FORMATS).controls.values():
+        if isinstance(control.kind, Choice):
+            values = {str(index): value for index, (value, _) in enumerate(control.kind.choices())}
+            texts[control.id] = values.get(inputs.get(control.id, ""), "")
+    form = Form(question.form, FORMATS, QueryParams(texts))
+    return form.values(), {one.id: one.errors[0] for one in form.controls.values() if one.errors}
