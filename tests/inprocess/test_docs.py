@@ -136,3 +136,18 @@ def test_the_page_about_callbacks(human: Human, tmp_path: Path, monkeypatch: pyt
     exec(compile(test, "hitl/callbacks.md", "exec"), names)
     monkeypatch.chdir(tmp_path)
     names["test_a_payment_is_booked"](human)  # type: ignore[operator]
+
+
+def test_invoice_example(human: Human, tmp_path: Path) -> None:
+    """A line item can be corrected."""
+    (path := tmp_path / "invoice.py").write_text(dags_of("hitl/forms.md")[0])
+    human.will("review", "Approve", form={"line_items": [{"description": "Desk", "unit_price": "1199.90"}]})
+    assert "1199.9" in str(human.run(path).xcom("review"))
+
+
+def test_llm_review_example(human: Human, tmp_path: Path) -> None:
+    """The edited draft is sent."""
+    (path := tmp_path / "reply.py").write_text(dags_of("hitl/llm-review.md")[0])
+    human.will("review", "Approve", by="ada", form={"reply": "Refunded."})
+    human.will("review", "Approve", by="bob")
+    assert human.run(path).xcom("send") == "Refunded."

@@ -33,6 +33,7 @@ from airflow.utils.state import State
 from sqlalchemy import select
 from starlette.testclient import TestClient
 from tests.unit.notifications.receivers import mail_server
+from tests.unit.notifications.slack_workspace import SIGNING_SECRET, workspace
 
 BASE_URL = "http://airflow.example"
 ROLES = {"admin": "Admin", "olaf": "Op", "viewer": "Viewer"} | dict.fromkeys(
@@ -53,12 +54,14 @@ def start(database_url: str) -> Iterator[Deployment]:
     from airflow.dag_processing.bundles.manager import DagBundlesManager
     from airflow.utils.db import initdb
 
-    with pytest.MonkeyPatch.context() as patch, mail_server() as (port, emails):
+    with pytest.MonkeyPatch.context() as patch, mail_server() as (port, emails), workspace() as slack:
+        patch.setenv("AIRFLOW_CONN_SLACK_API_DEFAULT", json.dumps(slack.connection))
         smtp = {"disable_ssl": True, "disable_tls": True, "from_email": "airflow@example.org"}
         connection = {"conn_type": "smtp", "host": "127.0.0.1", "port": port, "extra": smtp}
         patch.setenv("AIRFLOW_CONN_SMTP_DEFAULT", json.dumps(connection))
         for name, value in {
             "CORE__AUTH_MANAGER": "airflow.providers.fab.auth_manager.fab_auth_manager.FabAuthManager",
+            "CORE__FERNET_KEY": f"{secrets.token_urlsafe(32)}=",
             "CORE__LOAD_EXAMPLES": "False",
             "CORE__DAGS_ARE_PAUSED_AT_CREATION": "False",
             "CORE__MIN_SERIALIZED_DAG_UPDATE_INTERVAL": "0",
@@ -66,6 +69,7 @@ def start(database_url: str) -> Iterator[Deployment]:
             "DATABASE__EXTERNAL_DB_MANAGERS": "airflow.providers.fab.auth_manager.models.db.FABDBManager",
             "API__BASE_URL": BASE_URL,
             "API_AUTH__JWT_SECRET": secrets.token_hex(32),
+            "HANDOFF__SLACK_SIGNING_SECRET": SIGNING_SECRET,
             "FAB__CACHE_TTL": "0",
             "HANDOFF__SETTLE_SECONDS": "0",
             "HANDOFF__SECRET_KEY": secrets.token_hex(32),
@@ -79,16 +83,18 @@ def start(database_url: str) -> Iterator[Deployment]:
         DagBundlesManager().sync_bundles_to_db()
         client = TestClient(create_app(), base_url=BASE_URL, follow_redirects=False)
         with client, time_machine.travel(datetime.now(timezone.utc).timestamp()) as clock:
-            yield Deployment(client, clock, emails)
+            yield Deployment(client, clock, emails, slack)
 
 
 class Deployment:
     """The deployment as users, the scheduler and workers act on it."""
 
-    def __init__(self, client, clock, emails):
+    def __init__(self, client, clock, emails, slack):
         self.client, self.clock, self.emails = client, clock, emails
         #: The API server that workers call.
         self.execution_api = client
+        self.slack = slack
+        slack.post = lambda **request: self.call(None, "POST", "/handoff/v1/slack", **request)
         self.dags = {}
         self.user_ids = {name: self.add_user(name, role) for name, role in ROLES.items()}
 

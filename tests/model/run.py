@@ -6,15 +6,17 @@ import itertools
 import re
 from datetime import datetime, timedelta, timezone
 from html.parser import HTMLParser
+from types import SimpleNamespace
 from urllib.parse import urlencode
 
 from airflow.models import Log, Variable
+from airflow.models.xcom import XComModel
 from airflow.utils.session import create_session
 from sqlalchemy import delete
 from tests.model.deployment import SUSPENDED
 from tests.model.scenarios import RECEIVED, USERS
 
-CHANNELS = ("rest", "airflow", "page", "link")
+CHANNELS = ("rest", "airflow", "page", "link", "slack")
 _NUMBERS = itertools.count()
 
 
@@ -53,6 +55,7 @@ class Run:
         self._clears = 0
         self.received = RECEIVED[self.dag_id]
         airflow.emails.clear()
+        airflow.slack.messages.clear()
         with create_session() as session:
             session.execute(delete(Variable))
         for name in USERS:
@@ -133,10 +136,18 @@ class Run:
         if channel == "airflow":
             body = {"chosen_options": [option], "params_input": data}
             return call(user, "PATCH", f"{self.path}/taskInstances/{task_id}/-1/hitlDetails", json=body)
+        if channel == "slack":
+            return self.answer_in_slack(user, option, data)
         if channel == "link":
             return self.submit(None, (self.links(user) or ["/handoff/link"])[-1], option, data)
         query = urlencode({"dag_id": self.dag_id, "run_id": "R", "task_id": task_id})
         return self.submit(user, f"/handoff/answer?{query}", option, data)
+
+    def answer_in_slack(self, user, option, data):
+        """Click a button in the shared channel. Return Slack's feedback as if it were an HTTP response."""
+        fields = {name.title(): str(value) for name, value in data.items()}
+        text = self.airflow.slack.answer(f"U{user.upper()}", "#approvals", option, fields)
+        return SimpleNamespace(status_code=200 if text.startswith("Answer saved.") else 409, text=text)
 
     def approve(self, *users):
         """Run up to the request and approve it, by default with a full quorum."""
@@ -148,10 +159,14 @@ class Run:
 
     def submit(self, user, url, option, data):
         """Open a page, fill in its form and submit it."""
-        forms = Forms(self.airflow.call(user, "GET", url).text).forms
+        page = self.airflow.call(user, "GET", url).text
+        forms, labels = (
+            Forms(page).forms,
+            re.findall(r'<label[^>]* for="([^"]+)"[^>]*>(?:\s|<[^>]+>)*(\w+)', page),
+        )
         action, values = next((form for form in forms if re.search("/(answer|link)", form[0])), (url, {}))
         for field, value in data.items():
-            values |= {name: value for name in values if name.endswith(field)}
+            values |= {name: value for name, label in labels if label.lower() == field}
         return self.airflow.call(user, "POST", action, data=values | {"option": option})
 
     def delegate(self, user, to):
@@ -172,7 +187,12 @@ class Run:
         """Delete the XComs of the task ``ask``."""
         path = f"{self.path}/taskInstances/ask/xcomEntries"
         for entry in self.ok("admin", "GET", path)["xcom_entries"]:
-            self.ok("admin", "DELETE", f"{path}/{entry['key']}")
+            response = self.airflow.call("admin", "DELETE", f"{path}/{entry['key']}")
+            if response.status_code == 405:  # Airflow 3.1 has no such endpoint.
+                with create_session() as session:
+                    session.execute(delete(XComModel).filter_by(dag_id=self.dag_id, task_id="ask"))
+                return
+            assert response.is_success, response.text
 
     def delete_audit_log(self):
         """Delete the audit log, like ``airflow db clean --tables log``."""

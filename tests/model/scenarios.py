@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 from collections import defaultdict
 from dataclasses import dataclass
 from datetime import date, timedelta
@@ -10,6 +11,7 @@ from decimal import Decimal
 from airflow.sdk import DAG, Param, task
 
 from airflow_handoff.decorators import ask
+from airflow_handoff.notifications.slack import RequestSlackMessage
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators import hitl
 from airflow_handoff.operators.callback import ExternalCallbackOperator
@@ -49,8 +51,8 @@ class Scenario:
         """Build the Dag."""
         arguments = {"retries": retries, "retry_delay": timedelta(0), "response_timeout": TIMEOUT}
         if self.operator != "ExternalCallbackOperator":
-            notifier = RequestMail(addresses={name: f"{name}@example.org" for name in USERS})
-            arguments |= {"assigned_users": list(ASSIGNEES), "signed_links": True, "notifiers": notifier}
+            notifiers = [RequestMail(addresses={name: f"{name}@example.org" for name in USERS}), *_slack()]
+            arguments |= {"assigned_users": list(ASSIGNEES), "signed_links": True, "notifiers": notifiers}
         if self.policy:
             arguments["allow_self_approval"] = False
         if self.quorum > 1:
@@ -75,6 +77,13 @@ class Scenario:
         if self.operator.startswith("task."):
             return getattr(task, self.operator.removeprefix("task."))(**arguments)(_body)()
         return getattr(hitl, self.operator)(**arguments).output
+
+
+def _slack():
+    """Yield the interactive notifier, unless the release under test is older."""
+    if "interactive" in inspect.signature(RequestSlackMessage).parameters:
+        members = {name: f"U{name.upper()}" for name in USERS}
+        yield RequestSlackMessage(addresses=members, shared="#approvals", interactive=True, signed=False)
 
 
 def _invoice():

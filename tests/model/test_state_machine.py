@@ -72,7 +72,8 @@ class ApprovalMachine(RuleBasedStateMachine):
         response = run.answer(user, scenario.yes if approves else scenario.no, correction, channel)
         assert response.status_code < 500, response.text
         if response.status_code >= 400:
-            assert by_link or not oracle.must_accept(user), response.text
+            # Like a link, a Slack message is lost if the worker is killed while it sends it.
+            assert by_link or channel == "slack" or not oracle.must_accept(user), response.text
         elif scenario != CALLBACK or self.pending:  # A repeated callback returns the first response.
             assert not by_link or run.links(user)[-1] not in self.invalid_links
             oracle.accept(user, approves, correction or oracle.quantity)

@@ -45,6 +45,7 @@ from tests.system.foreign import FOREIGN_ENV, PROGRAMS, QUEUES
 from tests.system.keys import LINK_KEY
 from tests.system.languages import available
 from tests.system.together import Together, takes_part
+from tests.unit.notifications.slack_workspace import SIGNING_SECRET
 
 #: Runs programs and waits for people as 3.1 does; what else differs there the unit tests show.
 LIKE_THE_ONE_BEFORE = "3.2"
@@ -65,6 +66,7 @@ SETTINGS: dict[str, str] = {
     "AIRFLOW__CORE__XCOM_BACKEND": "airflow.providers.common.io.xcom.backend.XComObjectStorageBackend",
     "AIRFLOW__COMMON_IO__XCOM_OBJECTSTORAGE_THRESHOLD": "100",
     "AIRFLOW__HANDOFF__SECRET_KEY": LINK_KEY,
+    "AIRFLOW__HANDOFF__SLACK_SIGNING_SECRET": SIGNING_SECRET,
     # 1 s by default; each time it looks at a hundred runs, most of which wait for a person.
     "AIRFLOW__SCHEDULER__SCHEDULER_IDLE_SLEEP_TIME": "2",
     "HANDOFF_TEST_MANY": "8",

@@ -201,7 +201,7 @@ def due_date(value: Any) -> datetime | None:
             value = TypeAdapter(datetime).validate_python(value)
     if not isinstance(value, datetime):
         return None
-    aware = value if value.tzinfo else timezone.make_aware(value)
+    aware = value if value.tzinfo else timezone.convert_to_utc(value)
     return datetime.fromtimestamp(aware.timestamp(), timezone.utc)
 
 

@@ -198,8 +198,9 @@ def _combinations(policy: Written, kind: str, given: Mapping[str, Any]) -> Itera
     rule = fields.get("approve_if")
     if rule is not None and arguments.is_literal(rule):
         yield from arguments.errors_from(truth, rule)
-    if "allow_self_approval" in fields and not isinstance(fields["allow_self_approval"], bool):
-        yield f'"allow_self_approval" must be True or False, got {fields["allow_self_approval"]!r}.'
+    for flag in ("allow_self_approval", "supersede"):
+        if not isinstance(fields.get(flag, False), bool):
+            yield f'"{flag}" must be True or False, got {fields[flag]!r}.'
     names = fields.get("distinct_from")
     if names is not None and not isinstance(names, (str, list, tuple)):
         yield f'"distinct_from" must be a list of task ids, got {names!r}.'

@@ -46,7 +46,8 @@ def can_answer(state: RequestState) -> bool:
 def _fits(field: FormField) -> bool:
     kind = field_type(field)
     labels = [kind.display(value, FORMATS) for value in kind.schema.get("enum", ())]
-    if kind.control in ("json", "group", "table") or len(labels) > MAX_CHOICES:
+    is_blank = field.value is None and "type" not in kind.schema
+    if (kind.control in ("json", "group", "table") and not is_blank) or len(labels) > MAX_CHOICES:
         return False
     text = kind.edit(field.value, FORMATS)
     return len(text) <= MAX_TEXT and text == text.strip() and all(len(label) <= MAX_LABEL for label in labels)

@@ -26,7 +26,7 @@ SLACK_MEMBERS = "handoff_slack_members"
 #: Errors whose message is safe to display and needs no traceback.
 EXPLAINED = (HandoffError, AirflowNotFoundException)
 _ROUND = str.maketrans("[]", "()")
-SUBJECT = "{{ handoff.subject }}{% if handoff.logical_date %} ({{ handoff.logical_date }}){% endif %}"
+SUBJECT = "{{ handoff.subject }}"
 TEXT = """\
 {% for line in handoff.news %}
 {{ line }}
@@ -122,6 +122,8 @@ class RequestNotifier(BaseNotifier):
     template_fields: Sequence[str] = ("addresses", "shared", "people", "base_url")
     #: Whether the notifier implements :meth:`update`.
     updates_messages = False
+    #: Whether users without an address are notified at the email address of their account.
+    uses_account_emails = False
 
     def __init__(
         self,
@@ -185,7 +187,7 @@ class RequestNotifier(BaseNotifier):
             )
 
     def update(self, context: Context) -> None:
-        """Bring the messages that were already sent up to date. Called only if ``updates_messages`` is set."""
+        """Update the messages that were already sent. Called only if ``updates_messages`` is set."""
 
     def _is_repeat(self, letter: Letter, state: RequestState) -> bool:
         """Return whether a retry would repeat the question to a recipient of every event."""
@@ -196,7 +198,8 @@ class RequestNotifier(BaseNotifier):
     def _subject(self, letter: Letter, context: Context) -> str:
         # Email clients ignore a bracketed prefix for threading, unless it has nested brackets.
         mark = f"[{letter.mark.translate(_ROUND)}] " if letter.mark else ""
-        return mark + self._rendered(self.subject, letter, context).strip()
+        date = f" ({letter.logical_date})" if letter.logical_date and self.subject == SUBJECT else ""
+        return mark + self._rendered(self.subject, letter, context).strip() + date
 
     def _letters(self, context: Context) -> list[Letter]:
         return letters(
@@ -205,6 +208,7 @@ class RequestNotifier(BaseNotifier):
             shared=self.shared,
             people=self.people,
             address_of=self.address_of,
+            account_emails=self.uses_account_emails,
             signed=self.signed,
             base_url=self.base_url,
         )

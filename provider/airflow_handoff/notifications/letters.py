@@ -193,6 +193,7 @@ def letters(
     shared: Sequence[str] = (),
     people: Iterable[Any] | None = None,
     address_of: Any = None,
+    account_emails: bool = False,
     signed: bool = True,
     base_url: str | None = None,
     now: datetime | None = None,
@@ -206,6 +207,7 @@ def letters(
     :param shared: Shared channels, which receive the request page's URL.
     :param people: The recipients of every event. Defaults to :func:`readers`.
     :param address_of: Returns the address of a user who is not in *addresses*, or ``None``.
+    :param account_emails: Whether to fall back to the email address of a user's FAB account.
     :param signed: Whether to sign links if the operator allows it.
     :param base_url: Airflow's public URL. Defaults to ``[api] base_url``.
     :raises NothingAsked: If the task has no request.
@@ -220,6 +222,8 @@ def letters(
     found = [builder.letter(None, place, None) for place in shared]
     # Explicit recipients of unsigned notifications do not need an account.
     gone = _left(context, tuple(whom)) if keys or people is None else ()
+    unlisted = [one for one in whom if account_emails and not {one.id, one.name} & set(places)]
+    emails = _account_emails(context, unlisted)
     for person, mail in whom.items():
         if person.id in gone:
             log.warning(
@@ -229,10 +233,19 @@ def letters(
         address = places.get(person.id) or places.get(person.name)
         for one in (person, Respondent.of(mail)) if address_of else ():
             address = address or address_of(one)
+        address = address or emails.get(person.id)
         # Avoid a duplicate if the requester is also an assignee under another name.
         if address and (builder.is_open or address not in [letter.address for letter in found]):
             found.append(builder.letter(person, address, keys))
     return found
+
+
+def _account_emails(context: Context, people: Sequence[Respondent]) -> Mapping[str, str]:
+    try:
+        return plugin_calls.email_addresses(context["ti"], people)
+    except Exception as error:
+        log.debug("Could not look up email addresses: %s", error)
+        return {}
 
 
 def _left(context: Context, people: Sequence[Respondent]) -> Sequence[str]:

@@ -11,7 +11,7 @@ from airflow_handoff.exceptions import EnvironmentUnfit
 from airflow_handoff.hitl import slack
 from airflow_handoff.hitl.people import open_to
 from airflow_handoff.hitl.question import APPROVE, REJECT
-from airflow_handoff.hitl.slack import MAX_LABEL, MAX_TEXT, escaped, plain, section
+from airflow_handoff.hitl.slack import MAX_LABEL, MAX_TEXT, plain, section
 from airflow_handoff.hitl.state import THREADS, RequestState
 from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications.base import SLACK_MEMBERS, TEXT, NotSent, RequestNotifier
@@ -19,6 +19,8 @@ from airflow_handoff.notifications.letters import Letter, letters, request_of
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
+
+escaped = slack.escaped  # Part of this module's public API.
 
 #: Slack's limits on a header, the number of buttons and a button's URL.
 MAX_HEADER, MAX_BUTTONS, MAX_LINK = 150, 24, 3_000

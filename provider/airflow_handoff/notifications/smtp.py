@@ -150,11 +150,12 @@ class RequestMail(RequestNotifier):
     :param from_email: The sender. Defaults to the connection's.
     :param smtp_conn_id: The ID of an ``smtp`` connection.
     :param html: The template for the HTML part. Inserted values are escaped.
-    :param rest: See :class:`airflow_handoff.notifications.base.RequestNotifier`. A user whose ID or name is
-        an email address needs no entry in ``addresses``.
+    :param rest: See :class:`airflow_handoff.notifications.base.RequestNotifier`. A user needs no entry in
+        ``addresses`` if their ID or name is an email address, or if they have a FAB account.
     """
 
     template_fields = (*RequestNotifier.template_fields, "from_email", "smtp_conn_id")
+    uses_account_emails = True
 
     def __init__(
         self,

@@ -18,6 +18,8 @@ from airflow_handoff.notifications.letters import ENDED, Letter, letters, reques
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
+MAX_PAUSE = http.MAX_PAUSE  # Part of this module's public API.
+
 #: The entry in the request's threads from which its message IDs are derived.
 _NAMESPACE = "webhook:namespace"
 

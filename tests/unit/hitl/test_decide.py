@@ -192,10 +192,10 @@ def test_corrections_are_told_against_what_was_there_first() -> None:
     hotel = votes[1].model_copy(update={"changed": {"hotel": (None, "Astra")}})
     back = votes[1].model_copy(update={"changed": {"amount": (300, 500)}})
     for known, said in (
-        ({"earlier": votes[:1], "votes": votes[1:]}, ("grace has changed amount: 200 instead of 500.",)),
+        ({"earlier": votes[:1], "votes": votes[1:]}, ("grace changed Amount: 500 → 200",)),
         ({"earlier": votes[:1], "votes": [back]}, ()),
         ({"earlier": votes[:1], "round": 2}, ()),
-        ({"votes": [hotel]}, ('grace has filled in hotel: "Astra".',)),
+        ({"votes": [hotel]}, ("grace changed Hotel: \N{EN DASH} → Astra",)),
     ):
         question = Question(subject="?", options=("Approve", "Reject"))
         state = RequestState(approval_key="a", kind="approval", question=question, **known)

@@ -21,16 +21,18 @@ from airflow.sdk import DAG
 from dev.harness import TIMEOUT, event, supervised
 from tests.rules.play import aged, parked_with
 from tests.unit.notifications.receivers import mail_server, web_server
+from tests.unit.notifications.slack_workspace import workspace
 
 from airflow_handoff.hitl.policy import EscalationStep
 from airflow_handoff.hitl.question import FormField, Question, Respondent
 from airflow_handoff.hitl.revocations import people_of
 from airflow_handoff.hitl.signature import is_genuine
-from airflow_handoff.hitl.state import WITHDRAWN, RequestState
+from airflow_handoff.hitl.state import THREADS, WITHDRAWN, RequestState
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys
 from airflow_handoff.notifications import letters as letters_module
 from airflow_handoff.notifications.base import NotSent, RequestNotifier, cut
 from airflow_handoff.notifications.letters import Letter, NothingAsked, letters
+from airflow_handoff.notifications.teams import RequestTeamsMessage
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
 KEY = "notifier-key-notifier-key"
@@ -563,10 +565,10 @@ def test_case_nobody_could_be_told(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(("asked", "waited"), [("3", 3), ("3600", 15), (None, 1)])
 def test_case_webhook_retries(monkeypatch: pytest.MonkeyPatch, asked: str | None, waited: float) -> None:
     """The receiver is heeded within a limit, and knows a retry by its id."""
-    from airflow_handoff.notifications import webhook
+    from airflow_handoff.notifications import http, webhook
 
     slept: list[float] = []
-    monkeypatch.setattr(webhook, "time", SimpleNamespace(sleep=slept.append, time=webhook.time.time))
+    monkeypatch.setattr(http, "time", SimpleNamespace(sleep=slept.append))
     with web_server(503, retry_after=asked) as (url, caught):
         monkeypatch.setenv(
             "AIRFLOW_CONN_HOOK", json.dumps({"conn_type": "http", "host": url, "password": "s"})
@@ -600,10 +602,10 @@ def test_case_webhook_connection_uri(monkeypatch: pytest.MonkeyPatch, written: A
     """Host, port and path as Airflow parses them, and headers in the extra, as for its HTTP hook."""
     from airflow.sdk import BaseHook
 
-    from airflow_handoff.notifications import webhook
+    from airflow_handoff.notifications import http
 
     monkeypatch.setenv("AIRFLOW_CONN_HOOK", written if isinstance(written, str) else json.dumps(written))
-    assert webhook._address(BaseHook.get_connection("hook")) == address
+    assert http._address(BaseHook.get_connection("hook")) == address
 
 
 def test_case_webhook_connection_uri_has_headers(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -642,3 +644,84 @@ def test_email_names_logical_date_run_deadline_and_values(monkeypatch: pytest.Mo
             False,
             False,
         )
+
+
+@pytest.mark.parametrize(
+    "body", ["See [this](https://example.org)", "Zeile ä\n\n" * 5000], ids=["short", "long"]
+)
+def test_teams_gets_a_card_with_link_buttons(monkeypatch: pytest.MonkeyPatch, body: str) -> None:
+    """Only a personal webhook gets signed links, and the card stays within 28 KB."""
+    with web_server() as (url, caught):
+        for name in ("CHANNEL", "BOB"):
+            monkeypatch.setenv(f"AIRFLOW_CONN_{name}", json.dumps({"conn_type": "http", "host": url}))
+        RequestTeamsMessage(shared="channel", addresses={"bob": "bob"})(context(BOB, body=body))
+    channel, personal = (json.loads(one["body"])["attachments"][0]["content"] for one in caught)
+    assert all(2 * len(one["body"]) < 28_000 for one in caught)
+    assert "token=" not in str(channel)
+    assert {(one["type"], claim_of(one["url"]).person) for one in personal["actions"]} == {
+        ("Action.OpenUrl", BOB)
+    }
+
+
+def test_slack_uses_custom_text_and_stays_within_the_size_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Too many signed options fall back to one button."""
+    pytest.importorskip("airflow.providers.slack")
+    from airflow_handoff.notifications.slack import RequestSlackMessage
+
+    asked = context(BOB, body="word " * 1000)
+    state = asked["task"].current_request
+    question = state.question.model_copy(update={"options": tuple(f"{n:060}" for n in range(24))})
+    asked["task"].current_request = state.model_copy(update={"question": question})
+    with workspace() as slack:
+        monkeypatch.setenv("AIRFLOW_CONN_SLACK_API_DEFAULT", json.dumps(slack.connection))
+        RequestSlackMessage(shared="#pay", text="See {{ handoff.link }}")(asked)
+        RequestSlackMessage(addresses={"bob": "UBOB"})(asked)
+    assert slack.message("#pay")["text"].startswith("See https://")
+    assert "word" not in str(slack.message("#pay"))
+    assert list(slack.buttons("UBOB")) == ["Review request"]
+
+
+def test_message_ids_of_a_long_host_are_not_encoded(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Email clients thread by the raw headers."""
+    from airflow_handoff.notifications.smtp import RequestMail
+
+    sent: list[str] = []
+    monkeypatch.setattr("airflow_handoff._airflow.mail.send", lambda *call: sent.append(call[1].as_string()))
+    asked = {**context(ADA), THREADS: {}}
+    for _ in range(2):
+        RequestMail(base_url=f"https://{'a' * 60}.example.org")(asked)
+    first, reply = map(email.message_from_string, sent)
+    assert first["Message-ID"] == reply["In-Reply-To"] == reply["References"].split()[1]
+    assert first["Message-ID"].startswith("<")
+
+
+def test_requests_of_common_ai_are_notified() -> None:
+    """Its operators set these attributes before they call their ``approval_notifiers``."""
+    asked = context()
+    asked["ti"].try_number = 1
+    asked["task"] = SimpleNamespace(
+        task_id="llm", subject="Review", body="Draft", approval_assigned_users=[{"id": "bob", "name": "Bob"}]
+    )
+    [letter] = letters(asked, {"bob": "B"})
+    assert (letter.person, letter.subject, letter.body, letter.signed) == (BOB, "Review", "Draft", False)
+
+
+def test_webhook_applies_connection_options_and_masks_its_url(masked: list[str]) -> None:
+    """The URL of a webhook often contains its secret."""
+    from airflow.sdk import Connection
+
+    from airflow_handoff.notifications import http
+
+    with web_server(401) as (proxy, proxied), web_server() as (url, direct):
+        conn = Connection(
+            conn_id="hook", conn_type="http", host=f"{url}?sig=abc", extra=json.dumps({"proxy": proxy})
+        )
+        with pytest.raises(NotSent, match=r"^The webhook of connection hook returned 401\.$"):
+            http.post(conn, b"{}")
+    assert (len(proxied), direct) == (1, [])
+    assert masked[-1].endswith("?sig=abc")
+    options = http._client_options({"verify": "False", "timeout": "2"}, "https")
+    assert (options["verify"].check_hostname, options["timeout"], options["headers"]) == (False, 2, {})
+    for name in ("verify", "cert"):
+        with pytest.raises(FileNotFoundError):
+            http._client_options({name: "missing.pem"}, "https")

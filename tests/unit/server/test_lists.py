@@ -14,6 +14,8 @@ from urllib.parse import parse_qsl, urlencode
 import pytest
 from httpx import Response
 
+from airflow_handoff._store import answers
+
 pytest.importorskip("airflow.models.hitl", reason="needs Airflow")
 
 from dev import rows
@@ -160,7 +162,8 @@ async def test_a_batch_that_fails_as_one_is_answered_one_by_one(
     path = f"/handoff/inbox?dag={dag_id}"
     page = await api.call("GET", path, cookie=True)
     ticked = re.findall(r'name="request" value="([^"]+)"', page.text)
-    monkeypatch.setattr("airflow_handoff._store.answers.write", lambda *_: 1 / 0)
+    write = answers.write
+    monkeypatch.setattr(answers, "write", lambda batch, *rest: 1 / 0 if batch[1:] else write(batch, *rest))
     assert "2 answered with Approve." in (await batch(api, path, page, "Approve", ticked)).text
 
 

@@ -25,6 +25,7 @@ from airflow_handoff.server.errors import ApiError, handle_database_errors
 from airflow_handoff.server.pages import forms, history, link, lists, users, view
 from airflow_handoff.server.pages.html import SecurityHeaders, home, page_of, render
 from airflow_handoff.server.pages.localization import formats_of
+from airflow_handoff.server.scope import RETURN_COOKIE
 from airflow_handoff.server.services import delegations, withdrawal
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.request import OpenRequest, Place
@@ -67,7 +68,7 @@ def _page(request: Request, asked: OpenRequest, user: Any, status: int = 200, **
     formats = formats_of(request)
     page = view.build(asked, user, formats, action=action, mark=mark, navigation=navigation, **rest)
     page |= view.for_account(page, user, formats)
-    return render(request, "answer.html", status, page=page, who=user.get_name())
+    return render(request, "answer.html", status, page=page, **users.header(user))
 
 
 @router.get("/answer")
@@ -168,7 +169,9 @@ async def go_back(request: Request, packed: str, _user: User) -> Response:
     path = unpacked(packed)
     if path is None:
         raise ApiError(404, "This page does not exist.")
-    return RedirectResponse(f"{home(request)}{path}", 302)
+    response = RedirectResponse(f"{home(request)}{path}", 302)
+    response.delete_cookie(RETURN_COOKIE)
+    return response
 
 
 def unpacked(text: str) -> str | None:
@@ -192,7 +195,10 @@ def _login(request: Request) -> Response:
     packed = base64.urlsafe_b64encode(wanted.encode()).decode().rstrip("=")
     mine = f"{base}{MOUNT}" if base else f"{request.url.scheme}://{request.url.netloc}{root}"
     back = quote(f"{mine}/to/{packed}", safe="")
-    return RedirectResponse(f"{root.removesuffix(MOUNT)}/api/v2/auth/login?next={back}", 302)
+    response = RedirectResponse(f"{root.removesuffix(MOUNT)}/api/v2/auth/login?next={back}", 302)
+    # Some single sign-on flows ignore ``next`` and end on Airflow's home page.
+    response.set_cookie(RETURN_COOKIE, packed, max_age=600, httponly=True)
+    return response
 
 
 _TITLES = {401: "Session expired", 403: "Access denied", 404: "Not found", 410: "Link no longer valid"}

@@ -21,7 +21,7 @@ from airflow_handoff.hitl.markdown import preview
 from airflow_handoff.hitl.values import shortened
 from airflow_handoff.hitl.votes import corrections
 from airflow_handoff.server.caller import Client, User
-from airflow_handoff.server.pages import batch, forms
+from airflow_handoff.server.pages import batch, forms, users
 from airflow_handoff.server.pages.history import rows as history_rows
 from airflow_handoff.server.pages.html import home, markdown, page_of, render, render_template
 from airflow_handoff.server.pages.localization import formats_of
@@ -156,7 +156,7 @@ def _list(request: Request, user: Any, query: ListQuery, **content: Any) -> Resp
     return render(
         request,
         "list.html",
-        who=user.get_name(),
+        **users.header(user),
         titles=_TITLES,
         orders=_ORDERS,
         query=query,
@@ -178,7 +178,9 @@ def _current(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
     abandoned = have_left([one.record.row.assignees if one.record.row else () for one in found.requests])
     rows, delegations = [], read_delegations()
     for index, one in enumerate(found.requests):
-        row = _row(one.once_counted(), formats, abandoned[index]) | {"url": page_of(request, one.record)}
+        row = _row(one.once_counted(), formats, abandoned[index], names) | {
+            "url": page_of(request, one.record)
+        }
         if selectable:
             row |= _selection(one, user, delegations) | {"url": f"{row['url']}&{query.at(first + index)}"}
         elif row["status"].kind != "pending":
@@ -193,12 +195,12 @@ def _batch_of(user: Any) -> str:
     return f"batch:{user.get_id()}"
 
 
-def _row(request: OpenRequest, formats: Formats, abandoned: bool) -> dict[str, Any]:
-    status, state = status_of(request), request.state
+def _row(request: OpenRequest, formats: Formats, abandoned: bool, names: users.Names) -> dict[str, Any]:
+    status, state = status_of(request, names), request.state
     row = {
         "subject": request.question.subject,
         "place": request.place,
-        "requester": requester(request),
+        "requester": names.with_username(requester(request)),
         "status": status,
     }
     if status.kind != "pending":

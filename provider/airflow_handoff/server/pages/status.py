@@ -10,6 +10,7 @@ from airflow_handoff.hitl.people import listed, turns
 from airflow_handoff.hitl.question import APPROVE, REJECT, Vote
 from airflow_handoff.hitl.text import starter
 from airflow_handoff.hitl.votes import progress
+from airflow_handoff.server.pages.users import Names
 from airflow_handoff.server.services import approval_keys, withdrawal
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.runs import Outcome, outcomes_of
@@ -40,7 +41,7 @@ def verb(options: Sequence[str]) -> str:
     return _VERBS.get(tuple(options)) or f"chose {', '.join(options)}"
 
 
-def status_of(request: OpenRequest) -> Status:
+def status_of(request: OpenRequest, names: Names | None = None) -> Status:
     """Summarize who the request is waiting for, who answered it, or why it is closed."""
     row, status = request.record.row, request.status
     if row is None:
@@ -55,7 +56,7 @@ def status_of(request: OpenRequest) -> Status:
         return Status("closed", why_closed(request))
     if status is RequestStatus.BUSY and (withdrawn := withdrawal.withdrawn(request)):
         return Status("closed", withdrawn)
-    return Status("pending", _waiting_for(request))
+    return Status("pending", _waiting_for(request, Names() if names is None else names))
 
 
 def answer_status(options: Sequence[str], user: str | None) -> Status:
@@ -79,7 +80,7 @@ def final_status(request: OpenRequest, last_answer: Status) -> Status:
     return answer_status([APPROVE], listed(names)) if names else last_answer
 
 
-def _waiting_for(request: OpenRequest) -> str:
+def _waiting_for(request: OpenRequest, display_names: Names) -> str:
     state, now = request.state, datetime.now(timezone.utc)
     if state is None:
         names = [user.name for user in request.question.assigned_users]
@@ -90,6 +91,7 @@ def _waiting_for(request: OpenRequest) -> str:
     votes = progress(state, now) if state else None
     needed = votes.required_approvals - votes.approvals if votes else 1
     joiner = "and" if needed >= len(names) else "or"
+    names[:_MAX_NAMES] = [display_names[name] for name in names[:_MAX_NAMES]]
     if len(names) > _MAX_NAMES:
         names[_MAX_NAMES - 1 :] = [f"{len(names) - _MAX_NAMES + 1} others"]
     who = f"{', '.join(names[:-1])} {joiner} {names[-1]}" if names[1:] else "".join(names) or "an answer"

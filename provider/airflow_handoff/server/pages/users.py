@@ -1,6 +1,8 @@
-"""The user picker for reassignments. These functions block on the database."""
+"""Display names, and the user picker for reassignments. These functions block on the database."""
 
 from __future__ import annotations
+
+from typing import Any
 
 from airflow_handoff._airflow import accounts
 from airflow_handoff._airflow.accounts import Account
@@ -10,6 +12,25 @@ from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.respondents import unknown_people
 
 _MAX_LISTED, _MAX_SUGGESTED = 500, 5
+
+
+class Names(dict[str, str]):
+    """Maps usernames and email addresses to display names, looking each one up once."""
+
+    def __missing__(self, name: str) -> str:
+        # A numeric username would be looked up as the ID of another user.
+        account = None if name.isdecimal() else accounts.find([name]).get(name)
+        return self.setdefault(name, (account.display_name if account else "") or name)
+
+    def with_username(self, name: str) -> str:
+        """Return both names. Users can edit their display name, so it is no evidence of who acted."""
+        return name if self[name] == name else f"{self[name]} ({name})"
+
+
+def header(user: Any) -> dict[str, Any]:
+    """Return the template variables that name the logged-in user."""
+    account = Account.of(user)
+    return {"who": account.username, "display_name": account.display_name}
 
 
 def candidates(request: OpenRequest) -> list[Account]:

@@ -54,8 +54,9 @@ def build(
     :param page: The form's ``action`` and CSRF ``mark``, a link's ``token``, and a ``notice``.
     """
     page["counting"], request = request.vote_being_counted is not None, request.once_counted()
-    row, state, status = request.record.row, request.state, status_of(request)
-    page |= {"request": request, "requester": requester(request), "status": status}
+    names = page["names"] = users.Names()
+    row, state, status = request.record.row, request.state, status_of(request, names)
+    page |= {"request": request, "requester": names.with_username(requester(request)), "status": status}
     page["timeline"] = timeline.basic_timeline(request, formats)
     if error is not None:
         page["notice"] = {"kind": "bad", "title": error.detail}
@@ -66,6 +67,7 @@ def build(
     page["body"] = markdown(row.body if state and state.callback else question.body)
     page["truncated"] = len(question.body or "") > MAX_CHARS
     if status.kind == "pending":
+        page["details"] = list(_details(request, names))
         return page | _pending(request, user, formats, only) | _form(request, formats, sent, error)
     page["status"] = final_status(request, status)
     values = display.defaults(question.form) | ({} if status.kind == "closed" else dict(row.params_input))
@@ -86,7 +88,6 @@ def _pending(request: OpenRequest, user: Any, formats: Formats, only: str | None
         "newer": newer,
         "newer_query": newer and links.request_query(*newer.record.coordinates[:4], newer.record.iteration),
         "corrections": corrections(request.state, formats) if request.state else (),
-        "details": list(_details(request, now)),
         "abandoned": row is not None and have_left([row.assignees])[0],
         "disabled": disabled,
         "read_only": set(offered) <= set(disabled.options),
@@ -116,10 +117,11 @@ def _form(
     return page
 
 
-def _details(request: OpenRequest, now: datetime) -> Iterator[tuple[str, str]]:
-    state = request.state
+def _details(request: OpenRequest, names: users.Names) -> Iterator[tuple[str, str]]:
+    state, now = request.state, datetime.now(timezone.utc)
     assignees = open_to(state, now) if state else request.question.assigned_users
-    yield "Assignees", ", ".join(user.name for user in assignees) or "Any user with permission on the Dag"
+    shown = ", ".join(names.with_username(user.name) for user in assignees)
+    yield "Assignees", shown or "Any user with permission on the Dag"
     if state is None or (votes := progress(state, now)) is None:
         return
     if state.policy and state.policy.groups and votes.missing:

@@ -1,0 +1,87 @@
+"""When notifications are sent, retried and timed."""
+
+from __future__ import annotations
+
+import json
+from datetime import datetime, timedelta, timezone
+
+import pytest
+from tests.model.run import Run
+from tests.model.scenarios import APPROVAL
+from tests.unit.notifications.receivers import web_server
+
+from airflow_handoff.notifications.slack import RequestSlackMessage
+from airflow_handoff.notifications.smtp import RequestMail
+from airflow_handoff.notifications.webhook import RequestWebhook
+from airflow_handoff.operators import hitl
+
+
+def wait(run, **duration):
+    """Let time pass."""
+    run.airflow.clock.shift(timedelta(**duration))
+    run.advance()
+
+
+def test_timers_pause_over_the_weekend(airflow):
+    """A request from Friday noon is reminded on Monday, escalated on Tuesday and approved on Wednesday."""
+    now = datetime.now(timezone.utc)
+    airflow.clock.shift(timedelta(days=11 - now.weekday(), hours=12 - now.hour))
+    run = Run(
+        airflow,
+        APPROVAL,
+        assigned_users=["ada"],
+        business_hours=hitl.BusinessHours(timezone="UTC"),
+        remind_after=timedelta(days=1),
+        escalation=[hitl.EscalationStep(after=timedelta(days=2), users=["dan"])],
+        response_timeout=timedelta(hours=60),
+        defaults="Approve",
+    )
+    run.advance()
+    for recipients in ([], [], ["ada@example.org"], ["dan@example.org"]):
+        airflow.emails.clear()
+        wait(run, days=1, minutes=5)
+        assert (run.state(), [email["To"] for email in airflow.emails]) == ("pending", recipients)
+    wait(run, days=1)
+    assert run.state("pay") == "success"
+
+
+@pytest.mark.parametrize("convert", [lambda due: due, str, lambda due: due.replace(tzinfo=None)])
+def test_a_datetime_is_a_due_date(airflow, convert):
+    """A template renders it as a string."""
+    due = convert(datetime.now(timezone.utc) + timedelta(hours=3))
+    run = Run(airflow, APPROVAL, response_timeout=due, defaults="Approve")
+    wait(run, hours=2)
+    assert run.state() == "pending"
+    wait(run, hours=2)
+    assert run.state("pay") == "success"
+
+
+def test_email_goes_to_the_address_of_the_account(airflow):
+    """An entry in ``addresses`` takes precedence."""
+    notifier = RequestMail(addresses={"bob": "robert@example.org"})
+    Run(airflow, APPROVAL, assigned_users=["ada", "bob"], notifiers=notifier).advance()
+    assert [email["To"] for email in airflow.emails] == ["ada@example.org", "robert@example.org"]
+
+
+def test_a_wrong_slack_member_does_not_repeat_the_message(airflow):
+    """The page shows Slack's error code."""
+    run = Run(airflow, APPROVAL, notifiers=RequestSlackMessage(shared="#pay", addresses={"ada": "UGONE"}))
+    for _ in range(3):
+        wait(run, hours=1)
+    assert len(airflow.slack.messages) == 1
+    page = airflow.call("ada", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask")
+    assert "channel_not_found" in page.text
+
+
+def test_a_later_retry_keeps_the_idempotency_key(airflow, monkeypatch):
+    """The channel that was notified the first time gets no second message."""
+    with web_server(503, 503, 503) as (url, caught):
+        monkeypatch.setenv(
+            "AIRFLOW_CONN_HOOK", json.dumps({"conn_type": "http", "host": url, "password": "key-1"})
+        )
+        notifiers = [RequestWebhook(webhook_conn_id="hook"), RequestSlackMessage(shared="#pay")]
+        run = Run(airflow, APPROVAL, assigned_users=["ada"], notifiers=notifiers)
+        for _ in range(3):
+            wait(run, hours=1)
+    ids = [json.loads(one["body"])["id"] for one in caught]
+    assert (len(ids), len(set(ids)), len(airflow.slack.messages)) == (4, 1, 1)

@@ -1,0 +1,128 @@
+"""Answering in Slack, through the HTTP endpoint."""
+
+from __future__ import annotations
+
+import pytest
+from airflow.sdk import Param
+from tests.model.run import Run
+from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM
+from tests.unit.notifications.slack_workspace import signed
+
+CHANNEL = "#approvals"
+
+
+@pytest.fixture
+def slack(airflow):
+    """The workspace."""
+    return airflow.slack
+
+
+@pytest.fixture
+def run(airflow):
+    """A pending request for two approvals, without a form."""
+    run = Run(airflow, QUORUM, params={})
+    run.advance()
+    return run
+
+
+def test_messages_follow_the_vote(run, slack):
+    """The channel and the direct messages show the progress, then the outcome without answer buttons."""
+    assert slack.answer("UADA", "UADA", "Approve").startswith("Answer saved.")
+    run.advance()
+    assert all("1 of 2" in str(slack.message(channel)) for channel in (CHANNEL, "UADA", "UBOB"))
+    run.approve("bob")
+    assert run.state("pay") == "success"
+    for channel in (CHANNEL, "UADA", "UCLEO"):
+        assert "Approved" in slack.message(channel)["text"]
+        assert list(slack.buttons(channel)) == ["View request"]
+    entries = run.ok("admin", "GET", f"/handoff/v1/audit?dag_id={run.dag_id}")["entries"]
+    assert [one["channel"] for one in entries if one["who"] == "ada"] == ["slack"]
+
+
+@pytest.mark.parametrize("channels", [("slack", "page"), ("page", "slack")])
+def test_a_click_and_a_login_are_one_vote(run, channels):
+    """Both resolve to the same account."""
+    for channel in channels:
+        run.answer("ada", channel=channel)
+        run.advance()
+    assert (run.state(), run.voters()) == ("pending", ["ada"])
+
+
+def test_unauthenticated_interactions_change_nothing(run, slack):
+    """This covers wrong and expired signatures, and other workspaces."""
+    click = slack.click("UADA", slack.buttons(CHANNEL)["Approve"])
+    for request in (signed(click, "wrong"), signed(click, age=400), {"content": signed(click)["content"]}):
+        assert slack.post(**request).status_code == 401
+    assert slack.post(**signed({**click, "actions": []})).status_code == 400
+    assert slack.post(**signed({**click, "team": {"id": "T2"}})).status_code == 200
+    assert slack.post(**signed(slack.click("UADA", slack.buttons(CHANNEL)["Review request"]))).is_success
+    run.advance()
+    assert run.voters() == []
+    assert slack.feedback.empty()
+
+
+def test_ineligible_users_are_told_why(airflow, run, slack):
+    """They are unmapped, not assigned, the requester, or deactivated."""
+    airflow.edit_user("bob", active=False)
+    for member, reason in {
+        "UEVE": "not mapped",
+        "UDAN": "assign",
+        "URITA": "triggered",
+        "UBOB": "account",
+    }.items():
+        seen = slack.deliver(slack.click(member, slack.buttons(CHANNEL)["Approve"]))
+        assert seen["user"] == member
+        assert reason in seen["text"]
+    run.advance()
+    assert run.voters() == []
+
+
+def test_replays_and_outdated_messages_change_nothing(run, slack):
+    """A click applies once, and only to the request that its message showed."""
+    button = slack.buttons(CHANNEL)["Approve"]
+    click = slack.click("UADA", button)
+    slack.deliver(click)
+    run.advance()
+    assert "already answered" in slack.deliver(click)["text"]
+    run.clear()
+    run.advance()
+    assert "outdated" in slack.deliver(slack.click("UBOB", button))["text"]
+    run.advance()
+    assert run.voters() == []
+
+
+def test_a_failed_write_is_not_reported_as_saved(run, slack, monkeypatch):
+    """Success is reported only after the commit."""
+    monkeypatch.setattr("airflow_handoff._store.answers.write", lambda *_: 1 / 0)
+    assert "could not confirm" in slack.answer("UADA", CHANNEL, "Approve")
+
+
+def test_a_correction_in_a_modal_keeps_the_types(airflow, slack):
+    """Invalid input keeps the modal open, and the next approver sees the corrected value."""
+    run = Run(airflow, RESULT_QUORUM)
+    run.advance()
+    assert "'field-" in slack.answer("UADA", CHANNEL, "Approve", {"Quantity": "many"})
+    assert "saved." in slack.answer("UADA", CHANNEL, "Approve", {"Quantity": "5"})
+    run.advance()
+    assert "3 → 5" in str(slack.message(CHANNEL))
+    assert run.answer("bob", channel="slack").status_code == 200
+    run.advance()
+    assert run.received == [RESULT_QUORUM.values(5)]
+
+
+def test_choices_and_a_required_comment(airflow, slack):
+    """Enums and booleans are menus."""
+    params = {"tier": Param(1, enum=[1, 2]), "urgent": Param(False, type="boolean")}
+    run = Run(airflow, APPROVAL, params=params, comment="required")
+    run.advance()
+    assert "{'comment':" in slack.answer("UADA", CHANNEL, "Approve")
+    slack.answer("UADA", CHANNEL, "Approve", {"Tier": "2", "Urgent": "Yes", "Comment": "Checked"})
+    run.advance()
+    assert run.received == [{"tier": 2, "urgent": True}]
+
+
+@pytest.mark.parametrize("arguments", [{"body": "word " * 1000}, {"params": {"rows": [{"a": 1}]}}])
+def test_what_slack_cannot_show_is_answered_on_the_page(airflow, slack, arguments):
+    """Nothing can be approved unseen."""
+    Run(airflow, APPROVAL, **arguments).advance()
+    assert list(slack.buttons(CHANNEL)) == ["Review request"]
