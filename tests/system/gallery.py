@@ -188,6 +188,14 @@ def main() -> None:
     api = conftest.build()
     ti_id, digest = scenes()
     claim = LinkClaim(ti_id, digest, ADA, rows.utcnow() + timedelta(hours=1))
+    rows.add_dag("expenses")
+    rows.add_run("expenses", RUN)
+    rows.change_run("expenses", RUN, triggering_user_name="grace", start_date=rows.utcnow() - HOURS)
+    body = "| Item | EUR |\n|-|-:|\n| 3 office chairs | 390.00 |\n| Delivery | 30.00 |"
+    chairs = ask(
+        "approve", "Pay 420 EUR for the new chairs?", dag_id="expenses", body=body, assigned_users=(ADA,)
+    )
+    approval = LinkClaim(*chairs, ADA, rows.utcnow() + timedelta(hours=1))
     port = free_port()
     server = uvicorn.Server(uvicorn.Config(api.app, host="127.0.0.1", port=port, log_level="error"))
     threading.Thread(target=server.run, daemon=True).start()
@@ -205,6 +213,7 @@ def main() -> None:
             for name in ("quarterly", "yearly")
         },
         "evil": f"{url}/handoff/answer?{urlencode({'run_id': RUN})}&dag_id=evil&task_id=evil",
+        "approval_link": f"{url}/handoff/link?token={LinkKeys.parse(LINK_KEY).sign(approval)}",
         "link": f"{url}/handoff/link?token={LinkKeys.parse(LINK_KEY).sign(claim)}",
     }
     print(json.dumps(told), flush=True)  # noqa: T201 - it is how it speaks

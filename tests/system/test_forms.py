@@ -78,7 +78,7 @@ def test_dictionary_keeps_its_types_and_standard_form_has_choices(run: Any) -> N
 
 
 @pytest.mark.needs("chromium", "chromedriver")
-@pytest.mark.run("pages_approval", conf={"number": 45})
+@pytest.mark.run("forms_embedded")
 def test_inbox_opens_inside_the_airflow_ui(run: Any) -> None:
     """A request can be answered in the frame, and links to Airflow leave it."""
     click = """
@@ -93,6 +93,7 @@ def test_inbox_opens_inside_the_airflow_ui(run: Any) -> None:
         browser.until("the inbox", lambda: "Requester" in browser.run(text))
         browser.run("frames[0].location.search = 'order=newest&per_page=200'")
         browser.until("the list", lambda: browser.run("return frames[0].location.search"))
+        keep(browser, "forms-embedded")
         for label, shown in (("Pay invoice 45?", "Assignees"), ("Approve", "Answer saved")):
             browser.until(label, lambda label=label: browser.run(click, label))
             browser.until(shown, lambda shown=shown: shown in browser.run(text))

@@ -110,6 +110,7 @@ def test_every_page_is_fit_to_be_seen(gallery: dict[str, Any], browser: Browser,
     look("votes", f"{answer}vault", "Waiting for Ada Lovelace or Bob, 1 of 2, due in 5 hours")
     look("not-for-me", f"{answer}others", "assigned to Alice")
     look("failed", f"{answer}failed", "no longer open")
+    look("approval-link", gallery["approval_link"], "office chairs")
     look("link", gallery["link"], "Link for Ada Lovelace")
     press(browser, "Publish", **{"field-0": "Third quarter", "field-2": "0", "comment": "Looks good"})
     look("refused", shown="Copies: 0 is less than the minimum of 1")

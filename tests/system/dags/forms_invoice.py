@@ -73,3 +73,6 @@ def forms_plain():
 
 forms_invoice()
 forms_plain()
+
+with DAG("forms_embedded"):
+    ApprovalOperator(task_id="approve", subject="Pay invoice 45?")
