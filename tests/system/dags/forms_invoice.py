@@ -4,10 +4,11 @@ from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 
 from airflow.providers.standard.operators.hitl import HITLEntryOperator
-from airflow.sdk import Param, dag, task
+from airflow.sdk import DAG, Param, dag, task
 from pydantic import BaseModel, Field
 
 from airflow_handoff.notifications.smtp import RequestMail
+from airflow_handoff.operators.hitl import ApprovalOperator
 
 
 class Line(BaseModel):
