@@ -177,10 +177,10 @@ def _current(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
     outcomes = {} if selectable else outcomes_of(found.requests)
     abandoned = have_left([one.record.row.assignees if one.record.row else () for one in found.requests])
     rows, delegations = [], read_delegations()
+    names = users.Names()
     for index, one in enumerate(found.requests):
-        row = _row(one.once_counted(), formats, abandoned[index], names) | {
-            "url": page_of(request, one.record)
-        }
+        row = _row(one.once_counted(), formats, abandoned[index], names)
+        row["url"] = page_of(request, one.record)
         if selectable:
             row |= _selection(one, user, delegations) | {"url": f"{row['url']}&{query.at(first + index)}"}
         elif row["status"].kind != "pending":
