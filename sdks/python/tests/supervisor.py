@@ -1,4 +1,4 @@
-"""A scripted supervisor: starts the real program, answers what the test says, records what it saw."""
+"""A scripted supervisor that starts the real program and records its messages."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def startup(task_id, **changes):
 
 
 class Refuse:
-    """A reply whose third element says no."""
+    """A reply with an error in its third element."""
 
     def __init__(self, error, **detail):
         self.body = {"type": "ErrorResponse", "error": error, "detail": detail}
@@ -61,7 +61,7 @@ def missing(code):
 
 
 class Run:
-    """What one task process said, in order."""
+    """The output of one task process, in order."""
 
     def __init__(self, frames, logs, code, stdout, stderr):
         self.frames = frames

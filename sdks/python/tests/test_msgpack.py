@@ -37,7 +37,7 @@ def plain(value):
 
 
 def expected(value):
-    """Return the vectors' own notation with moments in one spelling."""
+    """Normalize the timestamps in a test vector."""
     if isinstance(value, list):
         return [expected(item) for item in value]
     if isinstance(value, dict):
@@ -81,7 +81,7 @@ class Limits(unittest.TestCase):
     """The edges of each type."""
 
     def test_integers(self):
-        """Every width of integer survives, and one too wide is refused."""
+        """Integers of every width round-trip, and wider ones raise an error."""
         edges = [0, 127, 128, 255, 256, 65535, 65536, 2**32 - 1, 2**32, 2**64 - 1]
         edges += [-1, -32, -33, -128, -129, -32768, -32769, -(2**31), -(2**31) - 1, -(2**63)]
         self.assertEqual([unpackb(packb(n)) for n in edges], edges)
@@ -96,7 +96,7 @@ class Limits(unittest.TestCase):
                 self.assertEqual(unpackb(packb(value)), value)
 
     def test_moments(self):
-        """Moments of all three widths survive to the microsecond; one without a zone is refused."""
+        """Timestamps of all three widths round-trip, and naive ones raise an error."""
         for moment in (
             datetime(2026, 11, 30, tzinfo=timezone.utc),
             datetime(2026, 11, 30, 1, 2, 3, 456789, tzinfo=timezone.utc),
@@ -108,7 +108,7 @@ class Limits(unittest.TestCase):
             packb(datetime(2026, 1, 1))
 
     def test_other_extensions(self):
-        """An extension that is not a moment is kept as it is."""
+        """Other extensions are unchanged."""
         for size in (1, 2, 3, 4, 8, 16, 17, 300, 70000):
             value = Ext(5, b"x" * size)
             self.assertEqual(unpackb(packb(value)), value)
@@ -121,7 +121,7 @@ class Limits(unittest.TestCase):
                 unpackb(data)
 
     def test_values_that_hold_themselves(self):
-        """A list inside itself is refused, not followed."""
+        """A list that contains itself raises an error."""
         loop = []
         loop.append(loop)
         with self.assertRaises(TypeError):
@@ -129,7 +129,7 @@ class Limits(unittest.TestCase):
 
 
 class WithoutThePackage:
-    """The same where the environment has no package ``msgpack``."""
+    """The same tests without the ``msgpack`` package."""
 
     def setUp(self):
         """Forget the package, if there is one."""

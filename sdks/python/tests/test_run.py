@@ -75,7 +75,7 @@ class Terminal(unittest.TestCase):
         )
 
     def test_retry_without_retries_left_fails(self):
-        """RetryTask is never sent where no retry is left: Airflow 3.3 would repeat for ever."""
+        """RetryTask is not sent with no retries left, because Airflow 3.3 would retry forever."""
         last = run_program(startup("retries")).last
         self.assertEqual((last["type"], last["state"]), ("TaskState", "failed"))
 
@@ -110,7 +110,7 @@ class Terminal(unittest.TestCase):
             self.assertEqual((run.last["type"], run.last["state"], run.code), ("TaskState", "failed", 0))
 
     def test_unknown_task_is_removed(self):
-        """A task that the program does not have is reported as removed, and the log says what it has."""
+        """An unknown task is reported as removed, and the log lists the registered ones."""
         run = run_program(startup("unheard_of"))
         self.assertEqual(run.last["state"], "removed")
         self.assertIn("dag.numbers", run.events()[-1])
@@ -140,7 +140,7 @@ class Terminal(unittest.TestCase):
         self.assertIn("invalid StartupDetails", str(run.logs))
 
     def test_refused_end_is_an_exit_code(self):
-        """Where the end of the task is refused the process says so with its exit code."""
+        """The exit code is non-zero if the terminal message is denied."""
         run = run_program(startup("nothing"), {"SucceedTask": Refuse("API_SERVER_ERROR", status_code=409)})
         self.assertEqual(run.code, 1)
         self.assertEqual(run.logs[-1]["level"], "error")
@@ -165,7 +165,7 @@ class Parking(unittest.TestCase):
         self.assertEqual(run.of("SetXCom")[0]["value"], [{"ok": True}, 1, "woken"])
 
     def test_resume_nobody_registered(self):
-        """A resume without a function fails and says what to register."""
+        """The error names the resume function to register."""
         run = run_program(startup("defers_bare", next_method="missing", next_kwargs={"event": 1}))
         self.assertEqual(run.last["state"], "failed")
         self.assertIn(".resume('missing')", run.logs[-2]["exception"][0]["exc_value"])
@@ -218,14 +218,14 @@ class Parking(unittest.TestCase):
         self.assertEqual(run.of("SetXCom")[0]["value"], [{"ok": True}, 1, "yes", "yes"])
 
     def test_nobody_answered(self):
-        """A timeout without defaults is raised where the function asked."""
+        """``ask_human`` raises if a request without defaults times out."""
         parked = run_program(startup("asks_in_vain")).last
         kept = {**parked["next_kwargs"], "event": {"error": "too late", "error_type": "timeout"}}
         run = run_program(startup("asks_in_vain", next_method=parked["next_method"], next_kwargs=kept))
         self.assertEqual(run.of("SetXCom")[0]["value"], "'Anybody?': too late")
 
     def test_nobody_answered_is_final(self):
-        """A timeout that nobody catches fails for good with retries left, unless the policy says Retry."""
+        """An uncaught timeout fails without retries, unless the policy returns Retry."""
         for task_id, kind in (("asks_to_the_end", "TaskState"), ("asks_until_somebody_answers", "RetryTask")):
             parked = run_program(startup(task_id)).last
             kept = {**parked["next_kwargs"], "event": {"error": "too late", "error_type": "timeout"}}
@@ -235,13 +235,13 @@ class Parking(unittest.TestCase):
             self.assertNotEqual(run.last.get("state"), "skipped")
 
     def test_a_question_nobody_could_answer(self):
-        """No options, one given twice, and defaults that are no choice never reach a person."""
+        """Empty or duplicate options and invalid defaults fail before the request is created."""
         run = run_program(startup("asks_badly"))
         self.assertEqual(run.of("CreateHITLDetailPayload"), [])
         self.assertEqual(len(run.of("SetXCom")[0]["value"]), 4)
 
     def test_changed_question(self):
-        """A question that is another one at the second run is refused, not answered by the first's answer."""
+        """A changed question does not receive the answer to the original one."""
         parked = run_program(startup("asks_in_vain")).last
         kept = {**parked["next_kwargs"], "event": ANSWER}
         run = run_program(startup("asks", next_method=parked["next_method"], next_kwargs=kept))
@@ -263,7 +263,7 @@ class Requests(unittest.TestCase):
         self.assertEqual(run.of("SetXCom")[0]["value"], ["datetime", 1, ["a"], 0.5, "typed"])
 
     def test_arguments_that_do_not_fit(self):
-        """A wrong type, a stranger and a missing argument fail before the function runs, and say which."""
+        """The error names a mistyped, unknown or missing argument."""
         good = {"name": "fromDate", "kind": "literal", "value": "2026-11-30T10:00:00Z"}
         cases = [
             ([{**good, "value": 5}], "'fromDate'"),
@@ -276,7 +276,7 @@ class Requests(unittest.TestCase):
             self.assertIn(said, str(run.logs))
 
     def test_a_call_that_only_says_what_comes_first(self):
-        """A function without parameters takes XComs and defaults for an order; a value it refuses."""
+        """A function without parameters ignores XComs and defaults, but not literals."""
         first = {"name": "rows", "kind": "xcom", "task_id": "up"}
         limit = {"name": "limit", "kind": "literal", "value": 5}
         run = run_program(startup("numbers", arg_bindings=[first, {**limit, "from_default": True}]))
@@ -376,7 +376,7 @@ class Requests(unittest.TestCase):
             self.assertIn("SetXCom failed", str(run.logs))
 
     def test_value_that_is_not_json_is_never_sent(self):
-        """A value that Airflow would never answer is refused here, with the place of the trouble."""
+        """A value that Airflow would not accept raises an error with its path."""
         run = run_program(startup("not_json"))
         self.assertEqual(run.of("SetXCom"), [])
         self.assertIn("$.when[0] is a datetime", str(run.logs))
@@ -498,12 +498,12 @@ class Command(unittest.TestCase):
         )
 
     def test_usage(self):
-        """Without addresses the program says how it is started."""
+        """Without addresses, the program prints its usage."""
         done = self.call("airflow_handoff_sdk.run", "tasks.py")
         self.assertEqual((done.returncode, done.stderr[:6]), (2, "usage:"))
 
     def test_no_supervisor(self):
-        """Where nobody listens the reason is on stderr."""
+        """A connection error is written to stderr."""
         tasks = str(HERE / "programs" / "tasks.py")
         done = self.call("airflow_handoff_sdk.run", tasks, "--comm=127.0.0.1:1", "--logs=127.0.0.1:1")
         self.assertEqual(done.returncode, 1)

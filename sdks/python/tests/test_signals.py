@@ -84,7 +84,7 @@ class Signals(unittest.TestCase):
         raise TooLate
 
     def test_frames_stay_whole(self):
-        """However often a big request is interrupted, every frame is whole and every reply its own."""
+        """Interrupting a large request neither truncates frames nor mixes up replies."""
         frames = []
 
         def supervise():
@@ -107,7 +107,7 @@ class Signals(unittest.TestCase):
         self.assertTrue(all(len(frame[1]["value"]) == len(BIG) for frame in frames[:-1]))
 
     def test_an_interrupted_request_gives_its_turn_back(self):
-        """The handler may raise where its thread has the turn, in Python 3.8 even so that it keeps it."""
+        """The lock is released even if a signal handler raises while it is held."""
         client = Client(self.near)
         self.assertTrue(self.interrupted(lambda: client.request({"type": "GetVariable", "n": 1}), 0.02))
         client._lock.acquire()
@@ -122,7 +122,7 @@ class Signals(unittest.TestCase):
         self.assertFalse(other.is_alive())
 
     def test_a_handler_that_asks_is_refused(self):
-        """A request inside of a request is an error that says what to do, and not a wait without an end."""
+        """A nested request raises an error instead of deadlocking."""
         seen = []
 
         def supervise():

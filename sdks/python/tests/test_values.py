@@ -46,7 +46,7 @@ class Json(unittest.TestCase):
             self.assertEqual(caught.exception.path, path)
 
     def test_depth(self):
-        """A value may be 200 levels deep; one that holds itself is refused, not followed."""
+        """A value can be 200 levels deep, and must not contain itself."""
         value = []
         for _ in range(199):
             value = [value]
@@ -103,7 +103,7 @@ class Conversion(unittest.TestCase):
             self.assertEqual(convert(value, hint), wanted, hint)
 
     def test_values_of_another_type(self):
-        """A value of the wrong type is refused, a bool for an int among them."""
+        """A value of the wrong type raises an error, including a bool for an int."""
         for value, hint in (
             ("5", int),
             (True, int),
@@ -130,7 +130,7 @@ class Names(unittest.TestCase):
         self.assertEqual(folded("from_Date"), "fromdate")
 
     def test_one_function_for_each_task(self):
-        """A second function for a task is refused; the decorated function can still be called."""
+        """A task cannot be registered twice, and its function remains callable."""
 
         @task("names", "once")
         def once(x):
@@ -141,13 +141,13 @@ class Names(unittest.TestCase):
             task("names", "once")(once)
 
     def test_no_context_outside_a_task(self):
-        """Asking for the context outside a task says so."""
+        """There is no context outside a task."""
         with self.assertRaises(SdkError):
             current_context()
 
 
 class Text(unittest.TestCase):
-    """Durations, moments, levels."""
+    """Durations, timestamps and log levels."""
 
     def test_durations(self):
         """Durations are ISO 8601 text."""
@@ -156,7 +156,7 @@ class Text(unittest.TestCase):
         )
 
     def test_moments_have_a_zone(self):
-        """A moment without a zone is refused."""
+        """A naive datetime raises an error."""
         with self.assertRaises(ValueError):
             iso_moment(datetime(2026, 1, 1))
 

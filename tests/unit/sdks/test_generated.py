@@ -32,7 +32,7 @@ def test_nothing_is_out_of_date(script):
 
 
 def test_a_new_message_is_one_class(script, monkeypatch):
-    """The page, its index and all SDKs have it, and nobody wrote it there."""
+    """A new message appears in the reference page and in all SDKs."""
 
     class WaterPlants(Request, frozen=True, kw_only=True):
         """Water the plants."""

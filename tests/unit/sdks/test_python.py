@@ -1,4 +1,4 @@
-"""The Python SDK: its own suite, where it travels, what its README shows."""
+"""The Python SDK's own tests, its packaging and its README."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ pytestmark = [
 
 
 def cargo(*arguments: str, **environment: str) -> str:
-    """Run cargo; where there is none, fail in CI and skip elsewhere."""
+    """Run cargo. If it is missing, fail in CI and skip elsewhere."""
     program = shutil.which("cargo")
     if program is None:
         (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)("cargo is not installed")
