@@ -1,0 +1,100 @@
+"""Cursors, capped counts and the number of authorization checks."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+pytest.importorskip("airflow.models.hitl", reason="needs Airflow")
+
+from airflow.api_fastapi.app import get_auth_manager
+from dev import rows
+from tests.unit.server.conftest import Api
+from tests.unit.server.test_lists import _secret, ask, subjects  # noqa: F401
+
+from airflow_handoff._airflow import apiserver
+from airflow_handoff.server.services import history, inbox
+
+pytestmark = pytest.mark.asyncio
+
+
+async def follow(api: Api, path: str, key: str, user: str = "admin") -> list[Any]:
+    """Return the items of all pages."""
+    items, cursor = [], ""
+    while True:
+        page = (await api.call("GET", path + cursor, user=user)).raise_for_status().json()
+        items += page[key]
+        if not page["next_cursor"]:
+            return items
+        cursor = f"&cursor={page['next_cursor']}"
+
+
+async def test_pending_matches_the_listing_through_airflow(api: Api, dag_id: str) -> None:
+    for number in range(5):
+        rows.add_task(dag_id, "run", f"task{number}", asked=rows.question("Pay?"))
+    ask(dag_id, "finished", state="success")
+    found = await follow(api, f"/handoff/v1/pending?dag_id={dag_id}&limit=2", "hitl_details")
+    listed = (await api.call("GET", f"/handoff/v1/requests?dag_id={dag_id}")).json()["hitl_details"]
+    expected = {item["task_instance"]["id"]: item for item in listed}
+    assert sorted(item["task_instance"]["task_id"] for item in found) == [f"task{n}" for n in range(5)]
+    for item in found:
+        for name in ("subject", "options", "params", "assigned_users", "created_at", "handoff"):
+            assert item[name] == expected[item["task_instance"]["id"]][name]
+
+
+async def test_audit_cursor_and_offset_agree(api: Api, dag_id: str) -> None:
+    for number in range(5):
+        ask(dag_id, f"task{number}")
+        path = f"/handoff/v1/dags/{dag_id}/runs/run/answer/task{number}"
+        (await api.call("POST", path, json={"options": ["Approve"]})).raise_for_status()
+    path = f"/handoff/v1/audit?dag_id={dag_id}&limit=2"
+    found = await follow(api, path, "entries")
+    assert [entry["task_id"] for entry in found] == [f"task{n}" for n in range(5)]
+    assert (await api.call("GET", f"{path}&offset=2")).json()["entries"] == found[2:4]
+    everything = await follow(api, "/handoff/v1/audit?limit=2", "entries")
+    assert [entry for entry in everything if entry["dag_id"] == dag_id] == found
+
+
+@pytest.mark.parametrize("where", ["inbox", "history"])
+async def test_capped_count_does_not_limit_paging(
+    api: Api, dag_id: str, where: str, monkeypatch: Any
+) -> None:
+    monkeypatch.setattr({"inbox": inbox, "history": history}[where], "MAX_COUNT", 3)
+    for number in range(5):
+        ask(dag_id, f"task{number}")
+        if where == "history":
+            path = f"/handoff/v1/dags/{dag_id}/runs/run/answer/task{number}"
+            (await api.call("POST", path, json={"options": ["Approve"]})).raise_for_status()
+    for page, total in ((1, "3+"), (2, "4+"), (3, "5")):
+        shown = await api.call("GET", f"/handoff/{where}?dag={dag_id}&per_page=2&page={page}", cookie=True)
+        assert f" of {total}<" in shown.text
+        assert ('rel="next"' in shown.text) is (page < 3)
+
+
+async def test_only_dags_with_pending_requests_are_authorized(
+    api: Api, dag_id: str, monkeypatch: Any
+) -> None:
+    ask(dag_id, "pending")
+    checked = set()
+
+    def authorize(_: Any, details: Any = None, **call: Any) -> bool:
+        checked.add(details and details.id)
+        return True
+
+    monkeypatch.setattr(type(get_auth_manager()), "is_authorized_dag", authorize)
+    rows.add_dag(f"{dag_id}_idle")
+    assert await subjects(api, dag_id) == ["pending"]
+    assert checked - {None} == {dag_id}
+
+
+async def test_lists_need_task_access_since_3_4_1(api: Api, dag_id: str, monkeypatch: Any) -> None:
+    ask(dag_id, "pending")
+
+    def authorize(_: Any, access_entity: Any = None, details: Any = None, **call: Any) -> bool:
+        return not (details and access_entity and access_entity.name == "TASK_INSTANCE")
+
+    monkeypatch.setattr(apiserver, "HITL_READ_NEEDS_TASK_ACCESS", True)
+    monkeypatch.setattr(type(get_auth_manager()), "is_authorized_dag", authorize)
+    assert await subjects(api, dag_id) == await subjects(api, dag_id, view="all") == []
+    assert await follow(api, "/handoff/v1/pending?limit=100", "hitl_details") == []
