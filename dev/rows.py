@@ -1,4 +1,4 @@
-"""Rows of Airflow's database, written by hand: a run whose tasks stand where a test wants them."""
+"""Write runs, task instances and requests directly to Airflow's database, for tests."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ COUNT = FormField(name="n", schema={"type": "integer", "minimum": 3}, has_defaul
 
 
 def utcnow() -> datetime:
-    """Return now, with a zone."""
+    """Return the current time in UTC."""
     return datetime.now(timezone.utc)
 
 
@@ -115,14 +115,13 @@ def add_task(
     region: Region | None = None,
     **known_too: Any,
 ) -> str:
-    """Write a task instance with its request.
+    """Write a task instance with its request, and return the attempt ID.
 
-    :param age: seconds since it parked.
-    :param region: the pass of a loop, as :func:`add_passes` makes it.
-    :param row_people: whom the task knows its row to name; those of the question where left out.
-    :param known_too: more of the request's state.
-    :param row_age: seconds since it asked; as old as the park where left out.
-    :returns: the attempt's id.
+    :param age: Seconds since the task was suspended.
+    :param region: The loop iteration, from :func:`add_passes`.
+    :param row_people: The row's assignees according to the task. Defaults to the question's.
+    :param known_too: Additional fields of the request state.
+    :param row_age: Seconds since the request was created. Defaults to *age*.
     """
     ti_id, asked = str(uuid7()), asked or question()
     known = RequestState(
@@ -167,11 +166,10 @@ def add_task(
 
 
 def add_passes(dag_id: str, run_id: str, task_id: str, *, mapped: bool, **more: Any) -> list[Region | None]:
-    """Write a task in two passes of a loop; Airflow before 3.4 has no loops, and the task is there once.
+    """Write a task in two loop iterations (one before Airflow 3.4) and return their regions, oldest first.
 
-    :param mapped: whether it is the first instance of a mapped task.
-    :param more: as for :func:`add_task`.
-    :returns: what tells the passes apart, the older one first.
+    :param mapped: Whether it is the first instance of a mapped task.
+    :param more: Arguments for :func:`add_task`.
     """
     passes: list[Region | None] = [None]
     if HAS_REGIONS:
@@ -213,7 +211,7 @@ def _detail(ti_id: str, asked: Question, created_at: datetime) -> HITLDetail:
 
 
 def add_xcom(dag_id: str, task_id: str, key: str, value: object) -> None:
-    """Write what a task of the run ``run`` has left."""
+    """Write an XCom of a task in the run ``run``."""
     xcom = importlib.import_module("airflow.models.xcom")
     with create_session() as session:
         if HAS_REGIONS:
@@ -263,7 +261,7 @@ def clear_with_history(dag_id: str) -> None:
 
 
 def ask_again(dag_id: str, run_id: str, task_id: str, asked: Question) -> None:
-    """Let the attempt that runs now write its question and park, long enough ago."""
+    """Replace the current attempt's question, and suspend it with a past timestamp."""
     ti_id = str(stored(dag_id, run_id, task_id)[1].ti_id)
     known = RequestState(
         approval_key=task_id, kind="approval", question=asked, digest=asked.digest, ti_id=ti_id
@@ -279,7 +277,7 @@ def ask_again(dag_id: str, run_id: str, task_id: str, asked: Question) -> None:
 
 
 def count(dag_id: str, run_id: str, task_id: str) -> None:
-    """Let the task count the vote that it was resumed with, and park again long enough ago."""
+    """Count the task's latest vote, and suspend it with a past timestamp."""
     _, detail = stored(dag_id, run_id, task_id)
     with create_session() as session:
         raw = session.scalar(select(TI.next_kwargs).where(TI.dag_id == dag_id, TI.task_id == task_id))
@@ -308,7 +306,7 @@ def count(dag_id: str, run_id: str, task_id: str) -> None:
 def answer_directly(
     dag_id: str, run_id: str, task_id: str, options: list[str], params: dict[str, Any]
 ) -> None:
-    """Answer on Airflow's own API, where this package is not loaded."""
+    """Answer as Airflow's API does without the plugin."""
     ti_id = stored(dag_id, run_id, task_id)[1].ti_id
     with create_session() as session:
         row = session.scalar(select(HITLDetail).where(HITLDetail.ti_id == ti_id))
@@ -328,7 +326,7 @@ def stored(dag_id: str, run_id: str, task_id: str) -> tuple[str | None, HITLDeta
 
 
 def end_all_tasks() -> None:
-    """Let no task of any earlier test wait any more."""
+    """Finish the tasks that earlier tests left waiting."""
     waiting = update(TI).where(TI.state.in_(("deferred", "awaiting_input")))
     with create_session() as session:
         session.execute(waiting.values(state="success").execution_options(synchronize_session=False))

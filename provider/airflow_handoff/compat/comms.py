@@ -1,4 +1,4 @@
-"""What a running task asks of its supervisor, beyond the public interface of the task SDK."""
+"""Supervisor requests that the task SDK's public interface does not offer."""
 
 from __future__ import annotations
 
@@ -13,17 +13,14 @@ if TYPE_CHECKING:
 
 
 def send(message: Any) -> Any:
-    """Send *message* to the supervisor and return its answer.
-
-    The channel is looked up at each call: it does not exist before the task runs.
-    """
+    """Send *message* to the supervisor and return the reply. The channel exists only while a task runs."""
     from airflow.sdk.execution_time import task_runner
 
     return task_runner.SUPERVISOR_COMMS.send(message)
 
 
 def is_running(context: Any) -> bool:
-    """Say whether a task runner has made *context*: a unit test that calls an operator by hand has not."""
+    """Return whether *context* comes from a task runner, as opposed to a unit test."""
     from airflow.sdk.execution_time.task_runner import RuntimeTaskInstance
 
     return isinstance(context.get("ti"), RuntimeTaskInstance)
@@ -40,9 +37,9 @@ def upsert_hitl_detail(
     params: Mapping[str, Any],
     assigned_users: Sequence[Mapping[str, str]],
 ) -> Any:
-    """Write the request's row: from now on it can be answered; an earlier response of it is cleared.
+    """Write the request's row, which clears any earlier response and makes it answerable.
 
-    :returns: the row as Airflow now has it, or ``None`` where Airflow does not say.
+    :returns: The stored row, if this Airflow version returns it.
     """
     from airflow.sdk.execution_time.comms import CreateHITLDetailPayload
 
@@ -87,11 +84,9 @@ def count_instances(
 def pull_of_all_indexes(
     ti: RuntimeTaskInstanceProtocol, key: str, task_id: str | None = None
 ) -> list[dict[str, Any]]:
-    """Return what all mapped instances of a task have pushed under *key*: dictionaries only.
+    """Return the dictionaries that all mapped instances of a task pushed under *key*.
 
-    Of a loop that *ti* is not in, what they have pushed in all iterations.
-
-    :param task_id: the task; that of *ti* where left out.
+    If the task is in a loop and *ti* is not, this covers all iterations. *task_id* defaults to that of *ti*.
     """
     pulled = ti.xcom_pull(task_ids=task_id or ti.task_id, key=key)
     values = pulled if isinstance(pulled, Sequence) else [pulled]
@@ -99,17 +94,14 @@ def pull_of_all_indexes(
 
 
 def push_result(ti: RuntimeTaskInstanceProtocol, result: Any, log: Any) -> None:
-    """Push *result* as the task's return value, as the task runner would have done.
-
-    For a task that ends by raising: the runner pushes nothing then.
-    """
+    """Push the return value of a task that ends with an exception, for which the runner pushes nothing."""
     from airflow.sdk.execution_time import task_runner
 
     task_runner._push_xcom_if_needed(result, ti, log)  # type: ignore[arg-type]
 
 
 def keeps_xcoms_elsewhere() -> bool:
-    """Say whether an XCom backend may keep values where the api-server cannot read them."""
+    """Return whether an XCom backend might store values that the API server cannot read."""
     from airflow.sdk.bases.xcom import BaseXCom
     from airflow.sdk.execution_time.xcom import XCom
 
@@ -124,28 +116,28 @@ def has_triggering_user() -> bool:
 
 
 def push_plainly(ti: RuntimeTaskInstanceProtocol, key: str, value: Any) -> None:
-    """Push JSON values past any XCom backend, into the database."""
+    """Push a JSON value to the database, bypassing any XCom backend."""
     from airflow.sdk.execution_time.xcom import XCom
 
     XCom._set_xcom_in_db(key=key, value=value, **_own(ti))
 
 
 def pull_plainly(ti: RuntimeTaskInstanceProtocol, key: str) -> Any:
-    """Return what the api-server has under *key* for this task, which no XCom backend has written."""
+    """Pull one of this task's XComs from the database, bypassing any XCom backend."""
     from airflow.sdk.execution_time.xcom import XCom
 
     return XCom._get_xcom_db_ref(key=key, **_own(ti)).value
 
 
 def as_pulled(value: Any) -> Any:
-    """Return *value* as it is once it was an XCom: of another class, maybe."""
+    """Return *value* after an XCom round trip, which can change its type."""
     from airflow.sdk.bases.xcom import BaseXCom
 
     return BaseXCom.deserialize_value(SimpleNamespace(value=encoded(value)))
 
 
 def encoded(value: Any) -> Any:
-    """Return the JSON values as which Airflow stores *value* as an XCom."""
+    """Serialize *value* as Airflow does for an XCom."""
     from airflow.sdk.bases.xcom import BaseXCom
 
     return json.loads(json.dumps(BaseXCom.serialize_value(value)))
@@ -158,7 +150,7 @@ def iteration(ti: Any) -> int | None:
 
 
 def common_iteration(ti: Any, task: Any) -> int | None:
-    """Return the iteration of a running task where *task* is in the same loop."""
+    """Return the iteration of a running task if *task* is in the same loop."""
     found = iteration(ti)
     return found if found is not None and _loop_of(ti.task) == _loop_of(task) else None
 
@@ -171,7 +163,7 @@ def _loop_of(task: Any) -> str | None:
 
 
 def region(ti: Any) -> dict[str, str]:
-    """Return what names a running task to Airflow's pages beside its map index; empty outside of loops."""
+    """Return the URL parameters that identify a task's loop iteration in the Airflow UI, if any."""
     if iteration(ti) is None:
         return {}
     return {"region_id": str(ti.region_id), "region_index": str(ti.region_index)}

@@ -1,7 +1,6 @@
-"""The numbers and switches of the section ``[handoff]``: read, bounded and complained about in one place.
+"""Read and validate numeric and boolean ``[handoff]`` settings.
 
-The api-server, the workers and the triggerer read them here, so that all take the same value for the same
-text. A slip is told once, and the default is taken: it must not stop every answer or fail every task.
+An invalid value is logged once and replaced by the default, so that a typo does not fail every task.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ def default(name: str) -> str:
 
 
 def number(name: str) -> float:
-    """Read one of the numbers of :data:`BOUNDS`; the declared default where it is none or out of bounds."""
+    """Read a number in :data:`BOUNDS`, falling back to the default if it is invalid."""
     lowest, highest = BOUNDS[name]
     found = _read(name)
     try:
@@ -48,7 +47,7 @@ def number(name: str) -> float:
 
 
 def switch(name: str) -> bool:
-    """Read a switch; the declared default where it is none."""
+    """Read a boolean, falling back to the default if it is invalid."""
     words = {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}
     found = _read(name)
     if name == "guard_mark_success" and found.strip().lower() not in words:

@@ -31,6 +31,7 @@ async def follow(api: Api, path: str, key: str, user: str = "admin") -> list[Any
 
 
 async def test_pending_matches_the_listing_through_airflow(api: Api, dag_id: str) -> None:
+    """The client uses either endpoint, depending on its filters."""
     for number in range(5):
         rows.add_task(dag_id, "run", f"task{number}", asked=rows.question("Pay?"))
     ask(dag_id, "finished", state="success")
@@ -44,6 +45,7 @@ async def test_pending_matches_the_listing_through_airflow(api: Api, dag_id: str
 
 
 async def test_audit_cursor_and_offset_agree(api: Api, dag_id: str) -> None:
+    """Older clients still page by offset."""
     for number in range(5):
         ask(dag_id, f"task{number}")
         path = f"/handoff/v1/dags/{dag_id}/runs/run/answer/task{number}"
@@ -60,6 +62,7 @@ async def test_audit_cursor_and_offset_agree(api: Api, dag_id: str) -> None:
 async def test_capped_count_does_not_limit_paging(
     api: Api, dag_id: str, where: str, monkeypatch: Any
 ) -> None:
+    """The cap grows with the page number."""
     monkeypatch.setattr({"inbox": inbox, "history": history}[where], "MAX_COUNT", 3)
     for number in range(5):
         ask(dag_id, f"task{number}")
@@ -75,6 +78,7 @@ async def test_capped_count_does_not_limit_paging(
 async def test_only_dags_with_pending_requests_are_authorized(
     api: Api, dag_id: str, monkeypatch: Any
 ) -> None:
+    """With Keycloak, each check is an HTTP request."""
     ask(dag_id, "pending")
     checked = set()
 
@@ -89,6 +93,7 @@ async def test_only_dags_with_pending_requests_are_authorized(
 
 
 async def test_lists_need_task_access_since_3_4_1(api: Api, dag_id: str, monkeypatch: Any) -> None:
+    """Lists follow the same rule as Airflow's own endpoint."""
     ask(dag_id, "pending")
 
     def authorize(_: Any, access_entity: Any = None, details: Any = None, **call: Any) -> bool:
