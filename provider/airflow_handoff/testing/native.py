@@ -89,7 +89,7 @@ def _dag(serialized: Mapping[str, Any], program: _Program, approvals: Mapping[st
         for each in serialized["tasks"]:
             made[each["__var"]["task_id"]] = _task(each["__var"], program, made, approvals)
     for each in serialized["tasks"]:
-        for downstream in each["__var"]["downstream_task_ids"]:
+        for downstream in each["__var"].get("downstream_task_ids", ()):
             made[each["__var"]["task_id"]] >> made[downstream]
     made_dag: DAG = dag
     return made_dag
