@@ -142,12 +142,25 @@ def telemetry(results: Any) -> Iterator[str]:
     yield row("Request with telemetry disabled", airflow, "ms", total, peer, f"<= {results['limit']}")
 
 
+def chaos(results: Any) -> Iterator[str]:
+    """Yield the rows for fault injection."""
+    faults = dict(results["faults"])
+    tasks, restarts = faults.pop("task process"), faults.pop("database")
+    name = (
+        f"Invariant violations in {sum(results['runs'].values())} runs, with {tasks} task process kills, "
+        f"{sum(faults.values())} component kills and {restarts} database restarts"
+    )
+    yield row(name, "3.4", "", len(results["violations"]), target="<= 0")
+    yield row("Orphaned processes afterwards", "3.4", "", len(results["orphans"]), target="<= 0")
+
+
 def table() -> str:
     """Return the table, with one section per results file. Each function is named after its file."""
     lines = ["| Measurement | Airflow | Handoff | Baseline | Ratio | Target |", "|---|---|---|---|---|---|"]
-    for section in (answers, hitl, inbox, language, runtime, sdks, native_dags, taskflow, telemetry):
+    for section in (answers, hitl, inbox, language, runtime, sdks, native_dags, taskflow, telemetry, chaos):
         results = json.loads((RESULTS / f"{section.__name__}.json").read_text(encoding="utf-8"))
         machine = f" ({results['machine']})" if "machine" in results else ""
-        lines.append(f"| **`make bench-{section.__name__.replace('_', '-')}`**{machine} | | | | | |")
+        target = "chaos" if section is chaos else f"bench-{section.__name__.replace('_', '-')}"
+        lines.append(f"| **`make {target}`**{machine} | | | | | |")
         lines += section(results)
     return "\n".join(lines) + "\n"

@@ -21,6 +21,4 @@ def test_row(value, peer, target, cells):
 def test_every_results_file_is_published():
     """A new benchmark must add its rows."""
     text = table()
-    assert [
-        path.name for path in RESULTS.iterdir() if f"bench-{path.stem.replace('_', '-')}`" not in text
-    ] == []
+    assert [path.name for path in RESULTS.iterdir() if f"{path.stem.replace('_', '-')}`" not in text] == []

@@ -1,4 +1,4 @@
-"""What the installed Airflow can do, probed once and exported as capabilities."""
+"""Feature flags for the installed Airflow version."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ MINIMUM = (3, 1)
 LATEST_TESTED = (3, 4)
 
 
-@functools.cache  # each look-up reads files for a millisecond, and a task waits
+@functools.cache  # Each lookup reads package metadata from disk.
 def _installed_release() -> tuple[int, ...]:
     for distribution in ("apache-airflow-core", "apache-airflow"):
         try:
@@ -57,17 +57,17 @@ IS_UNTESTED = _VERSION > LATEST_TESTED
 HAS_PARAM_SCHEMAS = _installed_release() >= (3, 1, 3)
 #: Reading a HITL request also requires access to its task instance (3.4.1 and later).
 HITL_READ_NEEDS_TASK_ACCESS = _installed_release() >= (3, 4, 1)
-#: Airflow parks a waiting task in the scheduler-owned state ``awaiting_input`` (3.3 and later).
+#: Airflow suspends a waiting task in the scheduler-owned state ``awaiting_input`` (3.3 and later).
 HAS_AWAITING_INPUT = _VERSION >= (3, 3)
-#: Task instances live in regions: task groups loop, and two passes differ in nothing else (3.4 and later).
+#: Task groups can loop, and regions distinguish their iterations (3.4 and later).
 HAS_REGIONS = _VERSION >= (3, 4)
-#: A task may go on before the scheduler has read that the process which parked it ended (3.4 and later).
+#: A task can resume before the scheduler has handled the exit of its previous process (3.4 and later).
 HAS_EARLY_RESUME = _VERSION >= (3, 4)
 #: A task that asks again replaces the question that Airflow keeps (3.4 and later).
 HAS_REPLACED_QUESTIONS = _VERSION >= (3, 4)
-#: The audit line of a request is written without stopping the api-server's event loop (3.4 and later).
+#: Audit log entries are written without blocking the API server's event loop (3.4 and later).
 HAS_ASYNC_AUDIT = _VERSION >= (3, 4)
-#: Airflow runs foreign tasks through coordinators (3.3 and later).
+#: Airflow runs non-Python tasks through coordinators (3.3 and later).
 HAS_COORDINATORS = _VERSION >= (3, 3)
 #: A provider can add commands to the ``airflow`` command line (3.2 and later).
 HAS_PROVIDER_CLI = _VERSION >= (3, 2)
@@ -77,13 +77,13 @@ HAS_SDK_SERDE = _VERSION >= (3, 2)
 HAS_ANSWER_HISTORY = _VERSION >= (3, 2)
 #: Tasks are traced through OpenTelemetry's global tracer provider (3.2 and later).
 HAS_GLOBAL_TRACER = _VERSION >= (3, 2)
-#: The SDK keeps metrics of its own for tasks (3.2 and later).
+#: The SDK has its own metrics backend (3.2 and later).
 HAS_TASK_METRICS = _VERSION >= (3, 2)
-#: A task that was cleared starts again once its worker has confirmed that it ended it (3.4 and later).
+#: A cleared task restarts once its worker confirms the termination (3.4 and later).
 HAS_TERMINATION_RECEIPT = _VERSION >= (3, 4)
-#: A program can name the time that it takes at most (3.4 and later).
+#: A program can report its own execution timeout (3.4 and later).
 HAS_TOLD_LIMIT = _VERSION >= (3, 4)
-#: A coordinator can parse whole Dags (3.4 and later).
+#: A coordinator can parse native Dags (3.4 and later).
 HAS_WHOLE_DAGS = _VERSION >= (3, 4)
 
 
