@@ -82,7 +82,11 @@ def language(results: Any) -> Iterator[str]:
         "logs": ("Log lines per second", ""),
         "trips": ("Round trips per second", ""),
         "tail": ("Process exit to task completion, p99", "s"),
-        "memory": ("Peak memory for a large XCom", "MB"),
+        "rows_time": ("XCom of 100,000 rows, CPU time", "s"),
+        "rows_memory": ("XCom of 100,000 rows, peak memory", "MB"),
+        "records_time": ("XCom of 100,000 rows with decimals and dates, CPU time", "s"),
+        "records_memory": ("XCom of 100,000 rows with decimals and dates, peak memory", "MB"),
+        "string_memory": ("XCom of a 100 MB string, peak memory", "MB"),
         "bundles_index": ("Finding one of 2,000 bundles, indexed", "s"),
         "bundles_cold": ("Finding one of 2,000 bundles, not indexed", "s"),
     }
