@@ -95,6 +95,7 @@ def measure(stack: Stack, database_pid: int, checkout: Path, commands: dict[str,
         assert len(json.loads(output)) == commands[command], command
 
     for name in commands:
+        print(f"running handoff {name}; so far: {results}", flush=True)
         results[name] = cpu_seconds(pids, lambda name=name: run(name), 1)
     client, delegation = stack.client("operator"), {"to": "admin", "until": "2099-01-01T00:00:00Z"}
     results["delegation"] = cpu_seconds(
@@ -136,7 +137,7 @@ def main() -> None:
             found = results["sizes"][size] = {"current": measure(stack, pid, ROOT, commands)}
             if baseline:  # Its commands can be quadratic, so they run only at the smaller size.
                 found["baseline"] = measure(stack, pid, baseline.resolve(), {} if start else commands)
-    RESULT.write_text(json.dumps(results, indent=2) + "\n")
+            RESULT.write_text(json.dumps(results, indent=2) + "\n")
 
 
 if __name__ == "__main__":
