@@ -135,7 +135,8 @@ def main() -> None:
             if not start:
                 commands["audit"] = count_answers(url)
             found = results["sizes"][size] = {"current": measure(stack, pid, ROOT, commands)}
-            if baseline:  # Its commands can be quadratic, so they run only at the smaller size.
+            if baseline:  # Its commands can be quadratic, so only the smallest listing is run.
+                commands.pop("audit", None)
                 found["baseline"] = measure(stack, pid, baseline.resolve(), {} if start else commands)
             RESULT.write_text(json.dumps(results, indent=2) + "\n")
 

@@ -179,7 +179,8 @@ class Deployment:
             session.commit()
             session.expire_all()
             return sorted(
-                run.get_task_instances(state=["scheduled"], session=session), key=lambda ti: ti.task_id
+                session.scalars(select(TaskInstance).filter_by(dag_id=dag_id, state="scheduled")),
+                key=lambda ti: ti.task_id,
             )
 
     @staticmethod

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from airflow.sdk.timezone import utcnow
 
+from airflow_handoff._store.audit_log import MYSQL_MAX_BYTES
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.park import (
     park,
@@ -52,7 +53,7 @@ def write_row(task: HITLOperator, context: Context, state: RequestState) -> tupl
     asked = state.question
     people = open_to(state) if asked.assigned_users else ()
     task.log.info("Asking %s: %s", state.approval_key, asked.subject)
-    row = comms.upsert_hitl_detail(
+    row = _upsert(
         ti_id=context["ti"].id,
         subject=asked.subject,
         body=asked.body if state.policy is None else _with_progress(state),
@@ -77,6 +78,18 @@ def write_row(task: HITLOperator, context: Context, state: RequestState) -> tupl
     row_people = tuple(Respondent(id=user.id, name=user.name) for user in named)
     state = state.model_copy(update={"row_people": row_people, "admitted": ()})
     return state, RESUMES in (getattr(row, "params", None) or {})
+
+
+def _upsert(body: str | None, **row: Any) -> Any:
+    """Write the row, truncating the body if MySQL rejects it. Handoff's pages read it from the state."""
+    try:
+        return comms.upsert_hitl_detail(body=body, **row)
+    except Exception:  # The type differs between a worker and dag.test().
+        if body is None or len(body.encode()) <= MYSQL_MAX_BYTES:
+            raise
+    notice = "**This text is truncated. Open the request from the Requests menu to read all of it.**\n\n"
+    truncated = (notice + body).encode()[:MYSQL_MAX_BYTES].decode(errors="ignore")
+    return comms.upsert_hitl_detail(body=truncated, **row)
 
 
 def _trigger(

@@ -19,7 +19,7 @@ from airflow_handoff._store.records import (
 from airflow_handoff._store.sql import equals, fetch
 from airflow_handoff.compat.versions import HAS_REGIONS
 
-#: The size of ``log.extra`` on MySQL.
+#: The size of text columns such as ``log.extra`` on MySQL.
 MYSQL_MAX_BYTES = 65_535
 #: The fields that are dropped from an oversized entry, in this order. They are listed in ``omitted``.
 _OPTIONAL = ("question", "params_input", "encrypted", "value", "votes", "note", "comment")

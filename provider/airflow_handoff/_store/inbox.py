@@ -143,7 +143,7 @@ def _by_id(query: Any, ti_ids: Sequence[str]) -> dict[str, Any]:
     """Run a query in batches, and key its rows by the given spelling of each ID."""
     from airflow.models.taskinstance import TaskInstance as TI
 
-    found = {}
+    found: dict[str, Any] = {}
     for start in range(0, len(ti_ids), 1000):
         batch = {ti_id: native(TI.id, ti_id) for ti_id in ti_ids[start : start + 1000]}
         rows = {row.id: row for row in fetch(query.where(TI.id.in_(batch.values())))}
@@ -186,5 +186,9 @@ def _sort_columns(order: Order) -> tuple[Any, ...]:
         return HITLDetail.created_at.desc(), TI.id
     # Deadlines are stored in UTC. Requests without one come last.
     deadline = func.substr(func.coalesce(_state_field("deadline"), "9999"), 1, len("2026-01-01T00:00:00"))
-    first = {"deadline": [deadline], "dag": [TI.dag_id], "subject": [func.substr(HITLDetail.subject, 1, 200)]}
-    return *first.get(order, ()), HITLDetail.created_at, TI.id
+    first: dict[str, list[Any]] = {
+        "deadline": [deadline],
+        "dag": [TI.dag_id],
+        "subject": [func.substr(HITLDetail.subject, 1, 200)],
+    }
+    return *first.get(order, []), HITLDetail.created_at, TI.id

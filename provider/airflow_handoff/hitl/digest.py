@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import math
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -56,6 +57,33 @@ def of_value(value: Any, encode: Callable[[Any], Any] | None = None) -> str:
     :param encode: Converts objects that are not JSON serializable.
     """
     return _sha256(_plain(value, encode))
+
+
+def of_stored(value: Any, read_back: Callable[[], Any], encode: Callable[[Any], Any]) -> str:
+    """Return :func:`of_value` for a value as the database stored it. MySQL can change a float's last digit.
+
+    :param read_back: Reads the stored value, which is ignored if it differs by more than such rounding.
+    """
+    plain = _plain(value, encode)
+    if _has_float(plain) and _is_rounded(plain, stored := _plain(read_back(), encode)):
+        return _sha256(stored)
+    return _sha256(plain)
+
+
+def _has_float(value: Any) -> bool:
+    if isinstance(value, (dict, list)):
+        return any(map(_has_float, value.values() if isinstance(value, dict) else value))
+    return isinstance(value, float)
+
+
+def _is_rounded(value: Any, stored: Any) -> bool:
+    if isinstance(value, dict) and isinstance(stored, dict):
+        return value.keys() == stored.keys() and all(_is_rounded(value[key], stored[key]) for key in value)
+    if isinstance(value, list) and isinstance(stored, list):
+        return len(value) == len(stored) and all(map(_is_rounded, value, stored))
+    if isinstance(value, float) and type(stored) in (int, float):
+        return math.isclose(value, stored, rel_tol=1e-15)
+    return type(value) is type(stored) and bool(value == stored)
 
 
 def _sha256(value: Any) -> str:

@@ -142,7 +142,13 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
         result = question.said().get("result", _KEEP)
         if result is _KEEP:
             return state
-        return state.asking(state.question, held=_bound(comms.as_pulled(result)))
+        held = digest.of_stored(comms.as_pulled(result), lambda: self._held(run.context), comms.encoded)
+        return state.asking(state.question, held=held)
+
+    def _held(self, context: Context) -> Any:
+        ti = context["ti"]
+        index = -1 if ti.map_index is None else ti.map_index
+        return ti.xcom_pull(key=HELD_KEY, task_ids=self.task_id, map_indexes=index)
 
     def _question_of(self, run: RequestRunner, value: Any) -> Question:
         """Convert the function's return value to a question.
@@ -285,11 +291,6 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             return Question(result=value)
         shown = to_jsonable_python(value, by_alias=True, fallback=str)
         return Question(body=text.of_value(shown, modelform.titles(self.result_model)), result=value)
-
-    def _held(self, context: Context) -> Any:
-        ti = context["ti"]
-        index = -1 if ti.map_index is None else ti.map_index
-        return ti.xcom_pull(key=HELD_KEY, task_ids=self.task_id, map_indexes=index)
 
     def _answer_errors(self, run: RequestRunner, answer: Answer) -> Sequence[str]:
         if self.APPROVE not in answer.chosen_options:  # A rejection needs no valid form.
