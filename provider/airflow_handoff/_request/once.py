@@ -53,7 +53,7 @@ def _with_state_store(
     formats.ONCE_RESULT.check(stored)
     if stored is not None and stored["scope"] == scope:
         if stored["try_number"] <= plugin_calls.last_cleared_try(ti, retries) < ti.try_number:
-            raise OnceUncertain(name, "retries was lowered, so a clear cannot be told from a retry")
+            raise OnceUncertain(name, "retries was lowered, so a clear is indistinguishable from a retry")
         if "json" in stored:
             return json.loads(stored["json"])
         log.warning("Running once(%r) again because it did not finish in try %d.", name, stored["try_number"])
@@ -80,7 +80,7 @@ def _with_audit_log(
             raise OnceUncertain(name, "the execution API does not load the Handoff plugin")
         log.warning("A retry will fail at once(%r) because the execution API does not load the plugin.", name)
     elif len(attempts["ids"]) > max(tries, 1):
-        raise OnceUncertain(name, "retries was lowered, so a clear cannot be told from a retry")
+        raise OnceUncertain(name, "retries was lowered, so a clear is indistinguishable from a retry")
     elif len(attempts["ids"]) > 1 and not attempts["log_complete"]:
         raise OnceUncertain(name, "the audit log was cleaned")
     value = call()

@@ -83,7 +83,7 @@ def _escalate(run: RequestRunner, state: RequestState, decided: Escalate) -> Req
     state = after(state, decided, now)
     may_answer = at_level(state.policy, decided.level) if state.policy else ()
     names = [person.name for person in may_answer] or ["any user"]
-    run.log.info("Escalation, step %d: %s may answer now.", decided.level, ", ".join(names))
+    run.log.info("Escalated to level %d. %s can now answer.", decided.level, ", ".join(names))
     notifiers = run.notifications.for_steps(steps)
     state = run.notifications.send(state, "escalated", notifiers, **_facts(state, now))
     # Skip a simultaneous reminder for notifiers that just sent the escalation.
