@@ -13,6 +13,7 @@ from airflow_handoff._store.keys import Event
 from airflow_handoff.hitl.links import request_query
 from airflow_handoff.hitl.text import starter
 from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.pages import users
 from airflow_handoff.server.pages.html import home, markdown, page_of, render
 from airflow_handoff.server.pages.status import (
     Status,
@@ -22,7 +23,7 @@ from airflow_handoff.server.pages.status import (
     verb,
     why_closed,
 )
-from airflow_handoff.server.pages.timeline import Entry
+from airflow_handoff.server.pages.timeline import Entry, via
 from airflow_handoff.server.services import history
 from airflow_handoff.server.services.history import Attempt
 from airflow_handoff.server.services.request import Place
@@ -59,7 +60,7 @@ def record_page(request: Request, place: Place, user: Any) -> Response:
     return render(
         request,
         "record.html",
-        who=user.get_name(),
+        **users.header(user),
         place=place,
         sections=[_summary(one) | _details(one, only) for one in attempts],
         current=current and current.row and page_of(request, current),
@@ -132,7 +133,7 @@ def _details(attempt: Attempt, only: str | None) -> dict[str, Any]:
         if entry.event not in actions:
             continue
         subject = (facts.get("question") or question).get("subject")
-        notes = [f"via {facts['channel']}"] if visible and facts.get("channel") else []
+        notes = [via(facts["channel"])] if visible and facts.get("channel") else []
         notes += [f"in answer to: {subject}"] if subject != question.get("subject") else []
         comment = facts.get("note") or (facts.get("comment") if visible else None)
         timeline.append(Entry(entry.when, entry.who or "", actions[entry.event], comment, notes=notes))

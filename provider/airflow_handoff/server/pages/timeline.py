@@ -64,7 +64,7 @@ def full_timeline(
         entry = Entry(one.when, one.who or "", _action(one.chosen_options, one.for_whom), one.comment)
         shown = _pop_match(visible, entry)
         match = _pop_match(recorded, entry) or shown
-        notes = [*([f"via {one.channel}"] if one.channel else ()), *(match.notes if match else ())]
+        notes = [*([via(one.channel)] if one.channel else ()), *(match.notes if match else ())]
         if one.try_number and one.try_number < record.try_number:
             notes.append(f"attempt {one.try_number}")
             # With a custom XCom backend, the outcome does not show which answers counted.
@@ -156,3 +156,8 @@ def _reassignments(request: OpenRequest) -> Iterator[Entry]:
         facts = line.facts
         action = f"reassigned from {facts.get('from')} to {facts.get('to')}"
         yield Entry(line.when, line.who or "", action, facts.get("note"))
+
+
+def via(channel: str) -> str:
+    """Describe the channel of an answer."""
+    return "via REST API" if channel == "answer" else f"via {channel}"
