@@ -44,6 +44,7 @@ def test_invoice_is_corrected_in_german_and_approved_in_english(stack: Stack) ->
         browser.open(page_of(run, "review"))
         keep(browser, "forms-approved")
         assert "1,199.90" in browser.text()
+        assert "1 of 2" not in browser.text()
     lines = (
         "[Line(description='Standing desk', quantity=2, unit_price=Decimal('1199.90')), "
         "Line(description='Desk lamp', quantity=4, unit_price=Decimal('39.90'))]"

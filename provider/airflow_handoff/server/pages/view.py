@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timezone
 from typing import Any
@@ -34,6 +35,8 @@ from airflow_handoff.server.services.validation import obstacle, sentence
 
 #: More options than this are shown as radio buttons.
 MAX_BUTTONS = 6
+#: The vote count that a task appends to the HITL row's body. It is outdated once the request has closed.
+_VOTE_COUNT = re.compile(r"(\A|\n\n)\*\*\d+ of \d+\b(?=.* Needs ).*\*\*\Z")
 
 
 def build(
@@ -64,7 +67,8 @@ def build(
         return page
     question = request.question
     # For a callback, the row's body includes the latest progress update.
-    page["body"] = markdown(row.body if state and state.callback else question.body)
+    body = (row.body if state and state.callback else question.body) or ""
+    page["body"] = markdown(body if state or status.kind == "pending" else _VOTE_COUNT.sub("", body))
     page["truncated"] = len(question.body or "") > MAX_CHARS
     if status.kind == "pending":
         page["details"] = list(_details(request, names))
