@@ -59,7 +59,7 @@ def _found(place: Place, user: Any) -> OpenRequest:
     """Return the request at *place*, if *user* may read it."""
     if not apiserver.may_access(user, "GET", "HITL_DETAIL", place.dag_id):
         raise ApiError(403, f"You may not read requests of the Dag {place.dag_id}.")
-    return OpenRequest.at(place)
+    return forms.after_counting(OpenRequest.at(place))
 
 
 def _page(request: Request, asked: OpenRequest, user: Any, status: int = 200, **rest: Any) -> Response:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import time
 from typing import Any
 from urllib.parse import parse_qsl
 
@@ -43,6 +44,20 @@ async def sent_by(request: Request) -> Sent:
         return Sent(parse_qsl(text, keep_blank_values=True, max_num_fields=_MAX_FIELDS, errors="strict"))
     except ValueError:
         raise ApiError(400, "The form is not valid UTF-8 or has too many fields.") from None
+
+
+def after_counting(asked: OpenRequest, seconds: float = 5.0) -> OpenRequest:
+    """Wait briefly for a running task that may be applying a correction, and reload its request.
+
+    The task clears the vote from the HITL row before it stores its new state, so the form is outdated in
+    between.
+    """
+    give_up = time.monotonic() + seconds
+    may_change = asked.state and asked.state.policy and asked.state.question.form
+    while may_change and asked.record.state == "running" and time.monotonic() < give_up:
+        time.sleep(0.2)
+        asked = OpenRequest.at(asked.place)
+    return asked
 
 
 def is_current(sent: Sent, asked: OpenRequest) -> bool:
