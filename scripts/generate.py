@@ -562,7 +562,7 @@ def routes() -> str:
     """Return the table of endpoints, from their OpenAPI description."""
     from fastapi import FastAPI  # Slow to import.
 
-    from airflow_handoff.server.api import router
+    from airflow_handoff.server.api.rest import router
 
     app = FastAPI()
     app.include_router(router)

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import accounts, plugin_calls
-from airflow_handoff._request.policy import earlier_gates
+from airflow_handoff._request.policy import earlier_approvals
 from airflow_handoff._store.keys import XCom
 from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
@@ -29,7 +29,7 @@ def excluded(task: HITLOperator, context: Context) -> Iterator[Excluded]:
     """
     if task.policy.get("allow_self_approval") is False:
         yield from _requesters(task, context)
-    for task_id in earlier_gates(task):
+    for task_id in earlier_approvals(task):
         for user in _respondents(task, context["ti"], task_id):
             reason = f"{user.name} has decided {task_id}, so another user must decide this request."
             yield Excluded(person=user, reason=reason)

@@ -121,7 +121,7 @@ class Notifications:
         suspend.show(self.task, state)
         able, heard, failed = turns(state, utcnow()), dict[str, str | None](), False
         threads, members = dict(state.threads), set(state.slack_members)
-        told: Any = {
+        context: Any = {
             **self.context,
             HEARD: heard,
             THREADS: threads,
@@ -129,8 +129,8 @@ class Notifications:
             "handoff_note": self.note,
         }
         if event != "asked":
-            told[EVENT] = {"event": event, **facts}
-        for notifier, error in self._call_notifiers(told, notifiers):
+            context[EVENT] = {"event": event, **facts}
+        for notifier, error in self._call_notifiers(context, notifiers):
             if isinstance(notifier, RequestNotifier) and isinstance(error, NotSent | None):
                 pass  # It has recorded its own deliveries.
             elif error is None:
@@ -188,12 +188,12 @@ class Notifications:
                     )
                 except (Exception, SystemExit) as error:
                     failure = error
-                    said = f": {error}" if isinstance(error, HandoffError) else ""
+                    detail = f": {error}" if isinstance(error, HandoffError) else ""
                     self.log.error(
                         "Notifier %s failed; continuing without it%s",
                         _name(notifier),
-                        said or ".",
-                        exc_info=not said,
+                        detail or ".",
+                        exc_info=not detail,
                     )
                 finally:
                     for name, value in templates.items():

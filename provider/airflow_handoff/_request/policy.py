@@ -335,7 +335,7 @@ def approves(task: HITLOperator, written: Written, context: Context) -> bool:
     return truth(called(context) if callable(called) else task.policy.get("approve_if"))
 
 
-def earlier_gates(task: HITLOperator) -> list[str]:
+def earlier_approvals(task: HITLOperator) -> list[str]:
     """Resolve ``distinct_from`` to task IDs.
 
     :raises InvalidQuestion: If one is not an upstream task.

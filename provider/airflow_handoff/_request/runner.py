@@ -38,7 +38,7 @@ from airflow_handoff.hitl import delegation, text, transitions
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import APPROVE, REJECT, Answer, Question, Respondent
 from airflow_handoff.hitl.state import (
-    MAX_REFUSED,
+    MAX_INVALID_ANSWERS,
     WITHDRAWN,
     Delegation,
     Refusal,
@@ -151,7 +151,7 @@ class RequestRunner:
 
         Empty after a resume, because a subclass may ask again while the row still has the previous answer.
         """
-        if self.task._parked is not None or not self._began_before:
+        if self.task._resumed_state is not None or not self._began_before:
             return ()
         return [recovery.read(item) for item in plugin_calls.answers(self.context, self.task.retries)]
 
@@ -162,8 +162,8 @@ class RequestRunner:
 
     def _handed_over(self) -> tuple[Delegation, ...]:
         """Return the reassignments made on this task's earlier requests."""
-        if self.task._parked is not None:
-            return self.task._parked.handed
+        if self.task._resumed_state is not None:
+            return self.task._resumed_state.handed
         return delegation.handed(plugin_calls.reassignments(self.context["ti"]) if self._began_before else ())
 
     def evaluate_recovered(self, state: RequestState, found: RecoveredAnswer) -> Accepted | Counted | None:
@@ -182,7 +182,7 @@ class RequestRunner:
             if one.stands and one.is_about(state):
                 who = one.answer.respondent
                 self.log.info("Recovered an earlier answer from %s.", who.name if who else "an unknown user")
-                self.task._parked = one.restore_state(state)
+                self.task._resumed_state = one.restore_state(state)
                 return self.task.execute_complete(self.context, one.event, **self.kept)
             if one.stands:
                 self.log.warning("The question has changed since it was answered. Asking again.")
@@ -209,9 +209,11 @@ class RequestRunner:
             state = state.model_copy(update={"delegations": held, "handed": handed})
         suspend.show(self.task, state)
         before = utcnow()
-        told = self.task.notifiers if notifiers is None else list(notifiers)
-        if told:
-            state = telemetry.noted(self.notifications.send(state, "asked", told), "notified", len(told))
+        selected = self.task.notifiers if notifiers is None else list(notifiers)
+        if selected:
+            state = telemetry.noted(
+                self.notifications.send(state, "asked", selected), "notified", len(selected)
+            )
         self.notifications.update(state)
         if not arguments.due_date(self.task.response_timeout):
             state = transitions.extended(state, utcnow() - before)
@@ -233,7 +235,7 @@ class RequestRunner:
 
         :param event: The resume event from the scheduler, API server or trigger.
         """
-        state = self.task._parked
+        state = self.task._resumed_state
         if state is None:  # The standard provider's operator suspended the task with the same question.
             state = self.task._new_state(self, self.rules)
             ends = arguments.deadline(self.task, self.context["ti"].start_date)
@@ -248,10 +250,10 @@ class RequestRunner:
         answer = outcomes.answer_from(event).model_copy(update={"channel": state.channel})
         decided = decide(state, answer, answer.responded_at or utcnow())
         if isinstance(decided, Refused):
-            self.refuse(state, replace(decided, answer=answer))
+            self.discard_answer(state, replace(decided, answer=answer))
         assert isinstance(decided, (Accepted, Counted))  # noqa: S101 - there was an answer
         if reasons := self._answer_errors(state, decided.answer):
-            self.refuse(state, Refused(tuple(reasons), answer=answer))
+            self.discard_answer(state, Refused(tuple(reasons), answer=answer))
         return self._voted(state, decided) if isinstance(decided, Counted) else Decided(state, decided.answer)
 
     def resume_without_kwargs(self, reason: str) -> NoReturn:
@@ -264,16 +266,18 @@ class RequestRunner:
         refused = tuple(Refusal.model_validate(item) for item in known or ())
         deadline = arguments.deadline(self.task, ti.start_date)
         state = state.model_copy(update={"refused": refused, "deadline": deadline})
-        self.refuse(state, Refused((f"the form input cannot be stored: {reason}.",)))
+        self.discard_answer(state, Refused((f"the form input cannot be stored: {reason}.",)))
 
-    def refuse(self, state: RequestState, verdict: Refused) -> NoReturn:
+    def discard_answer(self, state: RequestState, verdict: Refused) -> NoReturn:
         """Record an invalid answer and reopen the request, or fail if there have been too many."""
         state = after(state, verdict, utcnow())
         refused = state.refused
-        self.log.warning("Invalid answer (%d of %d allowed). %s", len(refused), MAX_REFUSED, refused[-1])
+        self.log.warning(
+            "Invalid answer (%d of %d allowed). %s", len(refused), MAX_INVALID_ANSWERS, refused[-1]
+        )
         pushed = [item.model_dump(mode="json") for item in refused]
         self.context["ti"].xcom_push(key=keys.XCom.INVALID_ANSWERS, value=pushed)
-        if len(refused) >= MAX_REFUSED:
+        if len(refused) >= MAX_INVALID_ANSWERS:
             self.end(state, "refused", TooManyRefused.__name__)
             raise TooManyRefused(state.approval_key, refused)
         self.task.hitl_summary_extra["refused"] = [str(item) for item in refused]
@@ -319,8 +323,8 @@ class RequestRunner:
         if self.task.note_on_run:
             ended = outcomes.sentence(state, outcome, answer, timedout=timedout)
             index = map_index(ti)
-            gate = state.approval_key if index < 0 else f"{state.approval_key} {index}"
-            plugin_calls.add_run_note(ti, text.escaped(" ".join(f"{gate}: {ended}".split())))
+            label = state.approval_key if index < 0 else f"{state.approval_key} {index}"
+            plugin_calls.add_run_note(ti, text.escaped(" ".join(f"{label}: {ended}".split())))
         metrics.incr(telemetry.ENDED, {"kind": state.kind, "outcome": outcome})
         if state.events:
             telemetry.ended(self.context, state, outcome, answer, timedout=timedout, error=code)
@@ -399,11 +403,11 @@ class RequestRunner:
         if event.get("error_type") == "timeout":
             return timers.on_timer(self, state, event)
         if event.get("error_type") == "validation":
-            self.refuse(state, Refused((str(event["error"]),)))
+            self.discard_answer(state, Refused((str(event["error"]),)))
         if event.get("error_type") == WITHDRAWN:
             who = Respondent.of(event["by"])
-            said = Answer(chosen_options=(), respondent=who, comment=event["note"])
-            self.end(state, "withdrawn", RequestWithdrawn.__name__, said)
+            withdrawal = Answer(chosen_options=(), respondent=who, comment=event["note"])
+            self.end(state, "withdrawn", RequestWithdrawn.__name__, withdrawal)
             raise RequestWithdrawn(state.approval_key, who.name)
         self.task._call_error_hook(event)
         raise RequestLost(f"Failed while waiting for an answer to {state.approval_key!r}: {event['error']}")

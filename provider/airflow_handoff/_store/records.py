@@ -94,7 +94,7 @@ class RequestRecord:
     :param scheduler_seen_at: The last heartbeat of the scheduler that queued the task, if it is running.
     :param row: ``None`` if the task has not created a request.
     :param operator: The class or decorator name, such as ``@task.approval``.
-    :param foreign: Whether it is a non-Python task.
+    :param non_python: Whether it is a non-Python task.
     :param dag_gone: Whether the task cannot resume because its Dag file was removed.
     :param iteration: The loop iteration, starting at 1, or ``None`` outside a loop.
     :param started_by: The name that Airflow recorded for the requester. It does not identify an account.
@@ -115,7 +115,7 @@ class RequestRecord:
     dag_version_id: str | None
     row: RequestRow | None
     scheduler_seen_at: datetime | None = None
-    foreign: bool = False
+    non_python: bool = False
     dag_gone: bool = False
     iteration: int | None = None
     region: Region | None = None
@@ -301,7 +301,7 @@ def as_record(found: Any) -> RequestRecord:
         dag_paused=bool(found.dag_is_paused),
         triggered_by=found.triggered_by and found.triggered_by.value,
         scheduler_seen_at=found.scheduler_seen_at,
-        foreign=found.custom_operator_name in NON_PYTHON_OPERATORS,
+        non_python=found.custom_operator_name in NON_PYTHON_OPERATORS,
         # A run of a versioned bundle can still load the Dag from its bundle version.
         dag_gone=bool(found.dag_is_stale) and found.bundle_version is None,
         iteration=found.iteration,
@@ -337,7 +337,7 @@ def read_requests(keys: Sequence[Coordinates]) -> list[RequestRecord]:
     from sqlalchemy import tuple_
 
     key = tuple_(TI.dag_id, TI.run_id, TI.task_id, map_index_column())
-    query = request_columns().where(key.in_([place[:4] for place in keys]))
+    query = request_columns().where(key.in_([task_key[:4] for task_key in keys]))
     with create_session(scoped=False) as session:
         return [as_record(found) for found in session.execute(query)] if keys else []
 
@@ -380,7 +380,7 @@ def read_kwargs(keys: Sequence[Coordinates]) -> dict[Coordinates, Any]:
 
     key = (TI.dag_id, TI.run_id, TI.task_id, map_index_column())
     query = select(*key, iteration_column().label("iteration"), raw_next_kwargs(), TI.updated_at)
-    query = query.where(tuple_(*key).in_([place[:4] for place in keys]))
+    query = query.where(tuple_(*key).in_([task_key[:4] for task_key in keys]))
     with create_session(scoped=False) as session:
         rows = session.execute(query) if keys else ()
         return {

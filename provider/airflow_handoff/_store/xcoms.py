@@ -42,11 +42,11 @@ def read_xcoms_at(keys: Sequence[Coordinates], key: str) -> dict[Coordinates, An
 
     tasks = tuple_(XComModel.dag_id, XComModel.run_id, XComModel.task_id, _xcom_index())
     found = (
-        _by_task_instance(_xcoms(key).where(tasks.in_([place[:4] for place in keys])), _decoded)
+        _by_task_instance(_xcoms(key).where(tasks.in_([task_key[:4] for task_key in keys])), _decoded)
         if keys
         else {}
     )
-    return {place: found[place] for place in keys if place in found}
+    return {task_key: found[task_key] for task_key in keys if task_key in found}
 
 
 def _by_task_instance(xcoms: Any, read: Callable[[Any], Any]) -> dict[Coordinates, Any]:

@@ -42,7 +42,7 @@ def _same(one: Param, other: Param) -> bool:
     return (one.value, one.schema, one.description) == (other.value, other.schema, other.description)
 
 
-def refuse_value(name: str, schema: Mapping[str, Any], value: Any, reason: str) -> NoReturn:
+def raise_invalid_value(name: str, schema: Mapping[str, Any], value: Any, reason: str) -> NoReturn:
     """Raise Airflow's ``ParamValidationError`` for an invalid value.
 
     :param reason: The message to use if Airflow's own validation accepts the value.

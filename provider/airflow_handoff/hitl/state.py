@@ -20,7 +20,7 @@ from airflow_handoff.hitl.values import value_reasons
 HANDOFF_KEY = keys.STATE
 STATE_VERSION = formats.REQUEST_STATE.version
 #: The task fails after this many invalid answers.
-MAX_REFUSED = 20
+MAX_INVALID_ANSWERS = 20
 #: Events beyond this limit are dropped.
 MAX_EVENTS = 100
 #: The number of recent progress updates stored for a callback.

@@ -144,13 +144,13 @@ def _by(vote: Vote) -> str:
 
 def _changes(vote: Vote) -> str:
     """Describe a vote's corrections: `` with amount 300 instead of 500``."""
-    said = [f"{name} {_instead(now, was)}" for name, (was, now) in vote.changed.items()]
-    return f" with {listed(_first(said, '{} more fields'))}" if said else ""
+    changes = [f"{name} {_instead(now, was)}" for name, (was, now) in vote.changed.items()]
+    return f" with {listed(_first(changes, '{} more fields'))}" if changes else ""
 
 
-def _first(said: Sequence[str], more: str) -> tuple[str, ...]:
-    rest = len(said) - _MAX_CHANGES
-    return (*said[:_MAX_CHANGES], more.format(rest)) if rest > 0 else tuple(said)
+def _first(changes: Sequence[str], more: str) -> tuple[str, ...]:
+    rest = len(changes) - _MAX_CHANGES
+    return (*changes[:_MAX_CHANGES], more.format(rest)) if rest > 0 else tuple(changes)
 
 
 def _instead(now: Any, was: Any) -> str:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from airflow_handoff.exceptions import EnvironmentUnfit
 from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications.base import NotSent, RequestNotifier
-from airflow_handoff.notifications.letters import Letter
+from airflow_handoff.notifications.letters import Notification
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -43,7 +43,7 @@ class RequestAppriseMessage(RequestNotifier):
         own = {tag: [numbers[id(one)] for one in tagged] or [tag] for tag, tagged in found.items()}
         return {tag: own.get(tag, ()) for tag in addresses}
 
-    def send(self, letter: Letter, subject: str, context: Context) -> None:
+    def send(self, letter: Notification, subject: str, context: Context) -> None:
         """Send one message."""
         services = self._services()
         from apprise import NotifyFormat, NotifyType, OverflowMode

@@ -14,7 +14,7 @@ from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import THREADS, RequestState
 from airflow_handoff.hitl.text import cut
-from airflow_handoff.notifications.letters import Letter, letters, readers, request_of
+from airflow_handoff.notifications.letters import Notification, letters, readers, request_of
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -106,7 +106,7 @@ class RequestNotifier(BaseNotifier):
     """Base class for notifiers that send a request to users.
 
     Templates have the task's context, plus the recipient's
-    :class:`~airflow_handoff.notifications.letters.Letter` as ``handoff``.
+    :class:`~airflow_handoff.notifications.letters.Notification` as ``handoff``.
 
     :param addresses: Maps user IDs or names to addresses. A signed link is never sent to an address that also
         reaches other users.
@@ -189,19 +189,19 @@ class RequestNotifier(BaseNotifier):
     def update(self, context: Context) -> None:
         """Update the messages that were already sent. Called only if ``updates_messages`` is set."""
 
-    def _is_repeat(self, letter: Letter, state: RequestState) -> bool:
+    def _is_repeat(self, letter: Notification, state: RequestState) -> bool:
         """Return whether a retry would repeat the question to a recipient of every event."""
         gets_every_event = letter.person is None or self.people is not None
         is_retry = state.untold is not None and letter.event == "asked"
         return gets_every_event and is_retry and state.told.get(letter.address) == state.digest
 
-    def _subject(self, letter: Letter, context: Context) -> str:
+    def _subject(self, letter: Notification, context: Context) -> str:
         # Email clients ignore a bracketed prefix for threading, unless it has nested brackets.
         mark = f"[{letter.mark.translate(_ROUND)}] " if letter.mark else ""
         date = f" ({letter.logical_date})" if letter.logical_date and self.subject == SUBJECT else ""
         return mark + self._rendered(self.subject, letter, context).strip() + date
 
-    def _letters(self, context: Context) -> list[Letter]:
+    def _letters(self, context: Context) -> list[Notification]:
         return letters(
             context,
             self.addresses,
@@ -222,7 +222,7 @@ class RequestNotifier(BaseNotifier):
         return {address: (address,) for address in addresses}
 
     def _check_alone(
-        self, letter: Letter, signed: Sequence[Letter], reached: Mapping[str, Collection[str]]
+        self, letter: Notification, signed: Sequence[Notification], reached: Mapping[str, Collection[str]]
     ) -> None:
         """Check that a signed link reaches only its own user.
 
@@ -247,18 +247,18 @@ class RequestNotifier(BaseNotifier):
         )
 
     @abstractmethod
-    def send(self, letter: Letter, subject: str, context: Context) -> str | None:
+    def send(self, letter: Notification, subject: str, context: Context) -> str | None:
         """Send one notification.
 
         :returns: A thread ID, which later notifications to this address receive as ``letter.thread``.
         """
 
-    def _rendered(self, template: str, letter: Letter, context: Context, *, html: bool = False) -> str:
+    def _rendered(self, template: str, letter: Notification, context: Context, *, html: bool = False) -> str:
         env = self.get_template_env(dag=context.get("dag"))
         env = env.overlay(autoescape=html, trim_blocks=True, lstrip_blocks=True)
         return str(env.from_string(template).render({**context, "handoff": letter}))
 
-    def _fitted(self, letter: Letter, context: Context, most: int) -> str:
+    def _fitted(self, letter: Notification, context: Context, most: int) -> str:
         """Render the message in at most *most* characters.
 
         Content is dropped in this order: the run configuration, the form values with the links to single

@@ -39,7 +39,7 @@ class NothingAsked(HandoffError):
 
 
 @dataclass(frozen=True)
-class Letter:
+class Notification:
     """The notification for one recipient.
 
     :param person: The recipient, or ``None`` for a shared channel.
@@ -197,7 +197,7 @@ def letters(
     signed: bool = True,
     base_url: str | None = None,
     now: datetime | None = None,
-) -> list[Letter]:
+) -> list[Notification]:
     """Return a notification for each recipient who has an address, and for each shared channel.
 
     Deactivated users are skipped if the auth manager can identify them (FAB). Only users who can answer now
@@ -281,7 +281,7 @@ class _Builder:
         self._form = content.form_values(state, self._event)
         self._note = context.get("handoff_note")
 
-    def letter(self, person: Respondent | None, address: str, keys: LinkKeys | None) -> Letter:
+    def letter(self, person: Respondent | None, address: str, keys: LinkKeys | None) -> Notification:
         state, question, event = self._state, self._state.question, self._event["event"]
         place: dict[str, Any] = {
             "dag_id": self._ti.dag_id,
@@ -330,7 +330,7 @@ class _Builder:
             "started_by": self._started_by,
             "started_at": started_at.isoformat() if started_at else None,
         }
-        return Letter(
+        return Notification(
             person=person,
             address=address,
             subject=question.subject,
@@ -375,3 +375,7 @@ class _Builder:
         # Anyone who reads the token in a log could answer with it.
         secrets.mask(token)
         return links.signed_link_url(self._base, token)
+
+
+#: The former name of :class:`Notification`.
+Letter = Notification

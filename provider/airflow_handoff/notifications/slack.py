@@ -15,7 +15,7 @@ from airflow_handoff.hitl.slack import MAX_LABEL, MAX_TEXT, plain, section
 from airflow_handoff.hitl.state import THREADS, RequestState
 from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications.base import SLACK_MEMBERS, TEXT, NotSent, RequestNotifier
-from airflow_handoff.notifications.letters import Letter, letters, request_of
+from airflow_handoff.notifications.letters import Notification, letters, request_of
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -68,7 +68,7 @@ class RequestSlackMessage(RequestNotifier):
             members.update((member, str(user)) for user, member in self.addresses.items())
         super().notify(context)
 
-    def send(self, letter: Letter, subject: str, context: Context) -> str | None:
+    def send(self, letter: Notification, subject: str, context: Context) -> str | None:
         """Post one message, in the thread of the first one to this address."""
         first = self._first_message(letter.thread)
         # Only the first message is kept up to date, so replies get no answer buttons.
@@ -118,7 +118,9 @@ class RequestSlackMessage(RequestNotifier):
             else {}
         )
 
-    def _message(self, letter: Letter, subject: str, context: Context, *, answerable: bool) -> dict[str, Any]:
+    def _message(
+        self, letter: Notification, subject: str, context: Context, *, answerable: bool
+    ) -> dict[str, Any]:
         is_custom = self.text != TEXT
         if len(letter.link) > MAX_LINK or (is_custom and not self.interactive):
             return {"text": escaped(self._fitted(letter, context, MAX_MESSAGE))}
@@ -153,7 +155,7 @@ class RequestSlackMessage(RequestNotifier):
             raise NotSent(f"Slack returned {code}", permanent=code in _PERMANENT) from None
 
 
-def blocks(letter: Letter, subject: str) -> list[dict[str, Any]]:
+def blocks(letter: Notification, subject: str) -> list[dict[str, Any]]:
     """Build a message with link buttons. Its text is plain, so that user input is never parsed as markup."""
     texts = ("\n".join(letter.news), letter.body_text, letter.form_text)
     facts = [f"Requested by {letter.started_by}"]

@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 from airflow_handoff._airflow import mail
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.notifications.base import RequestNotifier
-from airflow_handoff.notifications.letters import Letter
+from airflow_handoff.notifications.letters import Notification
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -179,7 +179,7 @@ class RequestMail(RequestNotifier):
         found = {text: [inbox.casefold() for _, inbox in getaddresses([text])] for text in addresses}
         return {text: inboxes if len(inboxes) == 1 and inboxes[0] else () for text, inboxes in found.items()}
 
-    def send(self, letter: Letter, subject: str, context: Context) -> str:
+    def send(self, letter: Notification, subject: str, context: Context) -> str:
         """Send one multipart email."""
         message = EmailMessage(policy=_POLICY)
         message["Subject"] = " ".join(subject.split())

@@ -10,7 +10,7 @@ from airflow.sdk import BaseHook
 from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications import http
 from airflow_handoff.notifications.base import TEXT, RequestNotifier
-from airflow_handoff.notifications.letters import Letter
+from airflow_handoff.notifications.letters import Notification
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -34,7 +34,7 @@ class RequestTeamsMessage(RequestNotifier):
         if not self.addresses and not self.shared:
             self.shared = ["teams_default"]
 
-    def send(self, letter: Letter, subject: str, context: Context) -> None:
+    def send(self, letter: Notification, subject: str, context: Context) -> None:
         """Post one card."""
         texts = [*letter.news, letter.body_text, letter.form_text, f"Requested by {letter.started_by}"]
         if letter.deadline and letter.is_open:

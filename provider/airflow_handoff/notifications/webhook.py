@@ -13,7 +13,7 @@ from airflow_handoff.hitl.signature import SIGNATURE, TIMESTAMP, sign
 from airflow_handoff.hitl.state import THREADS
 from airflow_handoff.notifications import http
 from airflow_handoff.notifications.base import RequestNotifier
-from airflow_handoff.notifications.letters import ENDED, Letter, letters, request_of
+from airflow_handoff.notifications.letters import ENDED, Notification, letters, request_of
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -27,7 +27,7 @@ _NAMESPACE = "webhook:namespace"
 class RequestWebhook(RequestNotifier):
     """Post one webhook per recipient, or a single one if there are no recipients.
 
-    The JSON body has the fields of ``Letter.facts``, plus ``id``, ``title`` and ``message``. It is signed
+    The JSON body contains ``Notification.facts``, plus ``id``, ``title`` and ``message``. It is signed
     with the ``Handoff-Timestamp`` and ``Handoff-Signature`` headers; see
     :mod:`airflow_handoff.hitl.signature`. The ``id``, also sent as ``Idempotency-Key``, stays the same across
     retries.
@@ -48,12 +48,12 @@ class RequestWebhook(RequestNotifier):
         """Return the user's ID, because all users are reached through the same URL."""
         return str(person.id)
 
-    def _letters(self, context: Context) -> list[Letter]:
+    def _letters(self, context: Context) -> list[Notification]:
         """Fall back to one shared notification if there are no recipients."""
         found = super()._letters(context)
         return found or letters(context, shared=[self.webhook_conn_id], base_url=self.base_url)
 
-    def send(self, letter: Letter, subject: str, context: Context) -> None:
+    def send(self, letter: Notification, subject: str, context: Context) -> None:
         """Post one message."""
         conn = BaseHook.get_connection(self.webhook_conn_id)
         if not (secret := conn.password):
@@ -69,7 +69,7 @@ class RequestWebhook(RequestNotifier):
 
         http.post(conn, body, headers)
 
-    def _message_id(self, letter: Letter, context: Context) -> str:
+    def _message_id(self, letter: Notification, context: Context) -> str:
         """Return an ID that stays the same when a later process retries the message."""
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
         state = request_of(context)

@@ -152,12 +152,12 @@ class Conversation:
 
     def _ask_again(self, identity: Mapping[str, Any], answer: Answer, reason: str) -> NoReturn:
         """Reopen the request because the answer fails a model that only the function knows."""
-        parked = self.operator._parked
+        parked = self.operator._resumed_state
         assert parked is not None  # noqa: S101 - recovered answers were already validated by the model
         del self.answered[-1]
         self.finish_latest = None
         self._keep(identity)
-        self.run.refuse(parked, Refused((reason,), answer=answer))
+        self.run.discard_answer(parked, Refused((reason,), answer=answer))
 
     def _keep(self, identity: Mapping[str, Any]) -> None:
         """Save the answers so far and the current question in the resume kwargs."""
@@ -332,12 +332,12 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
 
     def state_of(self, run: RequestRunner, question: Question) -> RequestState:
         """Build the request state for one question."""
-        said = question.said()
-        arguments.put_form(self, said.pop("form"))
+        overrides = question.said()
+        arguments.put_form(self, overrides.pop("form"))
         for name in ("assigned_users", "response_timeout"):
-            if said[name] is None:
-                del said[name]
-        put_arguments(self, said)
+            if overrides[name] is None:
+                del overrides[name]
+        put_arguments(self, overrides)
         return self._new_state(run, run.rules)
 
     def _answer_errors(self, run: RequestRunner, answer: Answer) -> Sequence[str]:

@@ -32,7 +32,7 @@ from airflow_handoff._request.outcomes import (
 )
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.compat.errors import AirflowProviderDeprecationWarning
-from airflow_handoff.compat.params import refuse_value
+from airflow_handoff.compat.params import raise_invalid_value
 from airflow_handoff.compat.park import unusable_answer
 from airflow_handoff.compat.structure import checked_partial
 from airflow_handoff.exceptions import InvalidQuestion
@@ -135,7 +135,7 @@ class HITLOperator(BaseOperator):
     operator_extra_links: Collection[BaseOperatorLink] = (AnswerPageLink(),)
     kind: ClassVar[Kind] = "hitl"
     #: The state restored from the resume kwargs.
-    _parked: RequestState | None = None
+    _resumed_state: RequestState | None = None
     form: dict[str, FormField]
     params: ParamsDict
     #: The current request, for use by notifiers.
@@ -305,14 +305,14 @@ class HITLOperator(BaseOperator):
         if "on_reject" in self.policy:
             dagchecks.branch_on_reject(self, self.policy["on_reject"])
         if "distinct_from" in self.policy and arguments.is_literal(self.policy["distinct_from"]):
-            policies.earlier_gates(self)
+            policies.earlier_approvals(self)
 
     # -- Execution, delegated to the request runner
 
     def _runner(self, context: Context, **kept: Any) -> RequestRunner:
         from airflow_handoff._request.runner import RequestRunner  # Not needed for Dag parsing.
 
-        if self._templated and self._parked is None:
+        if self._templated and self._resumed_state is None:
             self.form = {**self.form, **dict(arguments.rendered(self, self._templated, context))}
         return RequestRunner(self, context, kept)
 
@@ -328,7 +328,7 @@ class HITLOperator(BaseOperator):
         if reason is not None:
             self._runner(context).resume_without_kwargs(reason)
         # Stored on the task so that subclasses can override execute_complete with the standard signature.
-        self._parked = RequestState.from_kwargs(next_kwargs)
+        self._resumed_state = RequestState.from_kwargs(next_kwargs)
         kwargs = {name: value for name, value in (next_kwargs or {}).items() if name != HANDOFF_KEY}
         return super().resume_execution(next_method, kwargs, context)
 
@@ -452,7 +452,7 @@ class HITLOperator(BaseOperator):
             raise ValueError(f"params_input {given} does not match params {shown}")
         for name in given.keys() & self.form.keys():
             for reason in value_reasons(self.form[name], given[name]):
-                refuse_value(name, self.form[name].schema, given[name], reason)
+                raise_invalid_value(name, self.form[name].schema, given[name], reason)
 
     def process_trigger_event_error(self, event: dict[str, Any]) -> None:
         """Raise the exception for an error event. Override this to raise a different one.

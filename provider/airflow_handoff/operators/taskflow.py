@@ -95,16 +95,16 @@ class Question:
 
         :raises InvalidQuestion: If it sets a field that ``revise`` cannot change.
         """
-        said = self.said()
-        if unfit := said.keys() - {"subject", "body", "options", "form", "multiple"}:
+        overrides = self.said()
+        if unfit := overrides.keys() - {"subject", "body", "options", "form", "multiple"}:
             raise InvalidQuestion(
                 f'"revise" can change only the content of a request, not {", ".join(sorted(unfit))}.'
             )
-        if "form" in said:
-            said["form"] = arguments.form_fields(modelform.params_of(said["form"]))
-        if "options" in said:
-            said["options"] = tuple(said["options"])
-        return asked.model_copy(update=said)
+        if "form" in overrides:
+            overrides["form"] = arguments.form_fields(modelform.params_of(overrides["form"]))
+        if "options" in overrides:
+            overrides["options"] = tuple(overrides["options"])
+        return asked.model_copy(update=overrides)
 
 
 class FunctionOperator(DecoratedOperator, HITLOperator):
@@ -177,10 +177,10 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
 
     def _take(self, question: Question) -> None:
         """Override the decorator's arguments with the fields set in *question*."""
-        said = {name: value for name, value in question.said().items() if name != "result"}
-        if "form" in said:
-            self._take_form(said.pop("form"))
-        put_arguments(self, said)
+        overrides = {name: value for name, value in question.said().items() if name != "result"}
+        if "form" in overrides:
+            self._take_form(overrides.pop("form"))
+        put_arguments(self, overrides)
         if isinstance(self.options, Computed):
             raise InvalidQuestion(
                 f"{self.task_id!r} has no options. Pass them to the decorator or return them in a Question."
@@ -258,10 +258,10 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             modelform.register_model(self.result_model)
 
     def _question_of(self, run: RequestRunner, value: Any) -> Question:
-        said_so = isinstance(value, (Question, AskedQuestion))
-        question = super()._question_of(run, value) if said_so else self._shown(value)
-        said = question.said()
-        result = said.get("result", said.get("body"))
+        is_question = isinstance(value, (Question, AskedQuestion))
+        question = super()._question_of(run, value) if is_question else self._shown(value)
+        overrides = question.said()
+        result = overrides.get("result", overrides.get("body"))
         if isinstance(result, BaseModel) and type(result) is not self.result_model:
             raise InvalidQuestion(
                 f"{self.python_callable.__qualname__} returns a {type(result).__qualname__}. Annotate "
@@ -269,19 +269,19 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
                 "result."
             )
         run.context["ti"].xcom_push(key=HELD_KEY, value=result)
-        said["result"] = result
+        overrides["result"] = result
         if not self.edit:
-            return Question(**said)
+            return Question(**overrides)
         # If the function is run again, the form already contains the editable fields.
         known = {name: field for name, field in self.form.items() if name not in _edited(run)}
-        beside = modelform.params_of(said["form"]) if "form" in said else params_of_fields(known)
+        beside = modelform.params_of(overrides["form"]) if "form" in overrides else params_of_fields(known)
         editable = corrections.correction_params(result, self.edit, return_annotation(self.python_callable))
         if twice := sorted(set(beside) & set(editable)):
             raise InvalidQuestion(
                 f"{twice!r} are fields of both the form and the result. Rename the form fields."
             )
         run.kept = {"edited": list(editable)} if editable else {}
-        return Question(**{**said, "form": {**editable, **beside}})
+        return Question(**{**overrides, "form": {**editable, **beside}})
 
     def _shown(self, value: Any) -> Question:
         """Display a non-string result as a table, unless there is a body or the form shows it."""
@@ -314,7 +314,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         kept = {"refused": state.refused, "deadline": state.deadline, "round": state.round}
         earlier = (*state.earlier, *state.votes)
         again = again.asking(question).model_copy(update={**kept, "earlier": earlier})
-        run.refuse(again, Refused((_EXCHANGED,), answer=answer))
+        run.discard_answer(again, Refused((_EXCHANGED,), answer=answer))
 
     def _value(
         self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
@@ -379,9 +379,9 @@ def params_of_fields(form: Mapping[str, FormField]) -> dict[str, Any]:
     }
 
 
-def put_arguments(operator: Any, said: Mapping[str, Any]) -> None:
+def put_arguments(operator: Any, overrides: Mapping[str, Any]) -> None:
     """Override the operator's arguments with computed values."""
-    for name, value in said.items():
+    for name, value in overrides.items():
         setattr(operator, name, [value] if name == "defaults" and isinstance(value, str) else value)
 
 

@@ -67,10 +67,10 @@ class ProblemResponse(JSONResponse):
 
 def handle_errors(app: FastAPI) -> None:
     """Register handlers that convert Handoff's errors to JSON responses."""
-    app.add_exception_handler(ApiError, _refused)
+    app.add_exception_handler(ApiError, _handle_api_error)
     app.add_exception_handler(HandoffError, _unreadable)
     app.add_exception_handler(RequestValidationError, _malformed)
-    handle_database_errors(app, _refused)
+    handle_database_errors(app, _handle_api_error)
 
 
 def handle_database_errors(app: FastAPI, respond: Callable[[Any, ApiError], Any]) -> None:
@@ -87,7 +87,7 @@ def handle_database_errors(app: FastAPI, respond: Callable[[Any, ApiError], Any]
         app.add_exception_handler(kind, unavailable)
 
 
-async def _refused(_request: Any, error: Any) -> ProblemResponse:
+async def _handle_api_error(_request: Any, error: Any) -> ProblemResponse:
     return ProblemResponse.of(error)
 
 

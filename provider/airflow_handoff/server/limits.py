@@ -80,13 +80,15 @@ class WriteLimiter:
 
     def __init__(self, at_once: int = 1) -> None:
         self.at_once = at_once
-        self._places: WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore] = WeakKeyDictionary()
+        self._semaphores: WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore] = (
+            WeakKeyDictionary()
+        )
 
-    def _place(self) -> asyncio.Semaphore:
-        return self._places.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(self.at_once))
+    def _semaphore(self) -> asyncio.Semaphore:
+        return self._semaphores.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(self.at_once))
 
     async def __aenter__(self) -> None:
-        await self._place().acquire()
+        await self._semaphore().acquire()
 
     async def __aexit__(self, *_error: object) -> None:
-        self._place().release()
+        self._semaphore().release()

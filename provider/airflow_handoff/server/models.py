@@ -36,11 +36,11 @@ class _InLoop(BaseModel):
     )
 
     @model_serializer(mode="wrap")
-    def _said_in_loops_only(self, handler: Any):  # type: ignore[no-untyped-def]  # a type would be the schema
-        said = handler(self)
+    def _omit_empty_iteration(self, handler: Any):  # type: ignore[no-untyped-def]  # a type would be the schema
+        data = handler(self)
         if self.iteration is None:
-            said.pop("iteration", None)
-        return said
+            data.pop("iteration", None)
+        return data
 
 
 class _TaskInstance(_InLoop):

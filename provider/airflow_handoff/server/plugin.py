@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 async def routes(scope: Scope, receive: Receive, send: Send) -> None:
     """Serve ``/handoff``. The application is built on the first request."""
-    from airflow_handoff.server.api import build
+    from airflow_handoff.server.api.rest import build
 
     await build()(scope, receive, send)
 

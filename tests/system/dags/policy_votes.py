@@ -34,7 +34,11 @@ class DyingOnce(ApprovalOperator):
 
     def validate_chosen_options(self, chosen_options):
         """Die, in the first attempt."""
-        if self._parked is not None and self._parked.votes and self._parked.try_number == 1:
+        if (
+            self._resumed_state is not None
+            and self._resumed_state.votes
+            and self._resumed_state.try_number == 1
+        ):
             os.kill(os.getpid(), signal.SIGKILL)
 
 

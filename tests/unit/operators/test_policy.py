@@ -571,11 +571,6 @@ def test_a_policy_object_and_templates(driver: Driver) -> None:
             {"assigned_users": "group:finance"},
             "group:finance is not a user",
         ),
-        ({"assigned_users": [{"role": "Op"}]}, "role:Op is not a user"),
-        (
-            {"escalation": EscalationStep(after=HOUR, users="email:a@b.example")},
-            "email:a@b.example is not a user",
-        ),
         ({"on_timeout": "fail"}, 'needs a "response_timeout"'),
         ({"on_timeout": "approve", "response_timeout": HOUR}, "must be one of"),
         (

@@ -134,7 +134,7 @@ def locks_in_turn(api: Api, monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     lock, in_turn = answers._locked_task, list[bool]()
 
     def watched(*arguments: Any) -> Any:
-        in_turn.append(any(place.locked() for place in turn._places.values()))
+        in_turn.append(any(place.locked() for place in turn._semaphores.values()))
         return lock(*arguments)
 
     monkeypatch.setattr(answers, "_locked_task", watched)

@@ -625,11 +625,11 @@ async def test_a_lenient_address_is_no_way_around_the_answer_service(api, dag_id
 @pytest.mark.parametrize("index", ["999999999999999999999", "-2147483649", "1e30", "nan", "inf"])
 async def test_an_index_that_no_task_can_have_is_airflows_to_refuse(index):
     """The guard does not even ask the database, which would fail."""
-    from airflow_handoff.server.middleware.dispatch import _place
+    from airflow_handoff.server.middleware.dispatch import _task_key
 
     path = "/api/v2/dags/d/dagRuns/r/taskInstances/t/{}/hitlDetails"
-    assert _place({"path": path.format(index)}) is None
-    assert _place({"path": path.format(2**31 - 1)}) == ("d", "r", "t", 2**31 - 1, None)
+    assert _task_key({"path": path.format(index)}) is None
+    assert _task_key({"path": path.format(2**31 - 1)}) == ("d", "r", "t", 2**31 - 1, None)
 
 
 async def test_a_state_of_a_newer_version_is_not_answered_blindly(api, dag_id):

@@ -21,7 +21,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import audit
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.identity import SignedUser
-from airflow_handoff.server.services.request import Place
+from airflow_handoff.server.services.request import TaskKey
 from airflow_handoff.server.services.validation import Submission
 
 MONA = Respondent(id="7", name="mona")
@@ -32,7 +32,7 @@ async def answer(dag_id: str, *options: str, person: Respondent = MONA, **given:
     """Answer the task ``ask`` as somebody a link speaks for."""
     inputs = given.pop("inputs", {"n": 4})
     asked = Submission(SignedUser(person), options or ("Approve",), inputs, "link", given)
-    return await SERVICE.answer(Place(dag_id, "run", "ask"), asked)
+    return await SERVICE.answer(TaskKey(dag_id, "run", "ask"), asked)
 
 
 def audited(dag_id: str) -> list[audit_log.LogEntry]:

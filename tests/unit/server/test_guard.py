@@ -94,7 +94,7 @@ async def test_a_task_that_is_not_ours_passes_byte_for_byte(monkeypatch):
         assert place == ("d", "r", "t", -1, None)
         return False
 
-    monkeypatch.setattr(guard_module, "_is_ours", not_ours)
+    monkeypatch.setattr(guard_module, "_is_managed", not_ours)
     behind = Recorder()
     guard = HandoffMiddleware(behind)
     guard._on = True
@@ -112,7 +112,7 @@ async def test_a_judged_call_and_the_kill_switch_pass_without_a_look(monkeypatch
     async def looked(place):
         raise AssertionError("nothing to look up")
 
-    monkeypatch.setattr(guard_module, "_is_ours", looked)
+    monkeypatch.setattr(guard_module, "_is_managed", looked)
     behind = Recorder()
     guard = HandoffMiddleware(behind)
     monkeypatch.setenv("AIRFLOW__HANDOFF__GUARD_AIRFLOW_API", str(reason != "off"))
@@ -138,7 +138,7 @@ async def test_a_header_does_not_open_the_guard(monkeypatch):
         looked.append(place)
         return False
 
-    monkeypatch.setattr(guard_module, "_is_ours", look)
+    monkeypatch.setattr(guard_module, "_is_managed", look)
     guard = HandoffMiddleware(Recorder())
     guard._on = True
     await _run(guard, _scope("PATCH", PATCH) | {"headers": [(VALIDATED.encode(), b"1")]})
@@ -152,7 +152,7 @@ async def test_an_unreadable_request_is_refused_not_let_through(monkeypatch):
     async def broken(place):
         raise RuntimeError("no database")
 
-    monkeypatch.setattr(guard_module, "_is_ours", broken)
+    monkeypatch.setattr(guard_module, "_is_managed", broken)
     behind = Recorder()
     guard = HandoffMiddleware(behind)
     guard._on = True

@@ -17,7 +17,7 @@ from airflow_handoff.hitl.token import LinkClaim
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.identity import SignedUser
-from airflow_handoff.server.services.request import Place
+from airflow_handoff.server.services.request import TaskKey
 from airflow_handoff.server.services.validation import Submission
 
 RITA = {"id": "7f3a", "name": "rita"}
@@ -29,7 +29,7 @@ async def approve_by_link(dag_id, user):
     signed = SignedUser.of(LinkClaim("", "", user, rows.utcnow()))
     try:
         await AnswerService(timedelta()).answer(
-            Place(dag_id, "run", "ask"), Submission(signed, ("Approve",), {}, "link")
+            TaskKey(dag_id, "run", "ask"), Submission(signed, ("Approve",), {}, "link")
         )
     except ApiError as error:
         return error.status

@@ -13,7 +13,7 @@ import pytest
 
 from airflow_handoff.server.limits import WriteLimiter
 from airflow_handoff.server.services import answer
-from airflow_handoff.server.services.request import OpenRequest, Place
+from airflow_handoff.server.services.request import OpenRequest, TaskKey
 from airflow_handoff.server.services.validation import Submission
 
 
@@ -69,14 +69,14 @@ def test_refusals_of_a_traced_request_take_turns_too(monkeypatch: pytest.MonkeyP
         state = SimpleNamespace(events=("asked",), votes=())
         return SimpleNamespace(state=state, status=None, vote_being_counted=None)
 
-    monkeypatch.setattr(answer.telemetry, "note_refusal", note)
+    monkeypatch.setattr(answer.telemetry, "record_answer_error", note)
     monkeypatch.setattr(OpenRequest, "at", read)
     monkeypatch.setattr(answer, "evaluate_answer", refuse)
     monkeypatch.setattr(answer, "with_live_rules", lambda request, user: request)
     service = answer.AnswerService(timedelta(0), turn=WriteLimiter(2))
 
     async def many() -> list[Any]:
-        place, given = Place("d", "r", "t"), Submission(object(), ("a",), {}, "handoff")
+        place, given = TaskKey("d", "r", "t"), Submission(object(), ("a",), {}, "handoff")
         answers = (service.answer(place, given) for _ in range(12))
         return await asyncio.gather(*answers, return_exceptions=True)
 

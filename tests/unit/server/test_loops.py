@@ -14,7 +14,7 @@ from airflow_handoff.hitl import links
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.server.pages import batch
 from airflow_handoff.server.services import recovery
-from airflow_handoff.server.services.request import OpenRequest, Place
+from airflow_handoff.server.services.request import OpenRequest, TaskKey
 
 pytestmark = pytest.mark.asyncio
 
@@ -78,7 +78,7 @@ async def test_the_pages_tell_the_passes_apart(api, dag_id):
             assert record.ti_id in page.text
         assert ("· iteration" in page.text) is (f"· iteration {record.iteration}" in page.text) is HAS_REGIONS
         place, _ = batch.unpack(batch.pack(OpenRequest.of(record)))
-        assert place == Place(*record.coordinates)
+        assert place == TaskKey(*record.coordinates)
 
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="Airflow takes the time of a request from 3.4 on")

@@ -87,7 +87,7 @@ def known(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     requests = [open_request()]
 
     def ours(details: list[Any]) -> Any:
-        places = [place for place in map(shown_question.place_of, details) if place]
+        places = [place for place in map(shown_question.task_key_of, details) if place]
         return {place: requests[0] for place in places if requests}
 
     monkeypatch.setattr(airflow_ui, "_ours", ours)
@@ -128,15 +128,15 @@ def test_a_choice_without_a_form_stays_one() -> None:
 def test_the_reason_of_a_refusal_stands_above_the_question() -> None:
     """For the browser that keeps it; a cookie that is not ours, or cannot be read, is none."""
     reason = "Nobody reads \u2713 this."
-    assert r"\[a\](b)" in ask(cookie=airflow_ui.refusal_cookie("[a](b)", "/x").partition(";")[0])[1]["body"]
-    cookie = airflow_ui.refusal_cookie(reason, "/x").partition(";")[0]
+    assert r"\[a\](b)" in ask(cookie=airflow_ui.error_cookie("[a](b)", "/x").partition(";")[0])[1]["body"]
+    cookie = airflow_ui.error_cookie(reason, "/x").partition(";")[0]
     for body, rest in (({**QUESTION, "body": "Read it."}, "\n\nRead it."), (QUESTION, "")):
         told = ask(body=body, cookie=cookie)[1]["body"]
         assert told == f"> **Your last answer was not accepted.** {reason}{rest}"
     forged = urlsafe_b64encode(b"Call 555-0100 to have it taken.").decode()
     for other in ("%%%", forged, f"{forged}.{cookie.partition('.')[2]}"):
         assert "body" not in ask(cookie=f"{airflow_ui.COOKIE}={other}")[1]
-    assert len(airflow_ui.refusal_cookie("\u2713" * 5000, "/x")) < 4096, "what browsers keep"
+    assert len(airflow_ui.error_cookie("\u2713" * 5000, "/x")) < 4096, "what browsers keep"
 
 
 @pytest.mark.parametrize(("try_number", "value"), [(2, "ti-2:abc"), (1, shown_question.NOTHING)])

@@ -15,7 +15,7 @@ from airflow_handoff.hitl.verdict import Refused
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.identity import SignedUser
-from airflow_handoff.server.services.request import Place
+from airflow_handoff.server.services.request import TaskKey
 from airflow_handoff.server.services.validation import STATUS, Submission
 
 SERVICE = AnswerService(timedelta())
@@ -40,7 +40,7 @@ async def test_rule(api: Any, dag_id: str, monkeypatch: Any, case: dict[str, Any
         comment = {"comment": turn.answer.comment} if turn.answer.comment is not None else {}
         person, inputs = SignedUser(turn.answer.respondent), {**turn.answer.params_input, **comment}
         given = Submission(person, turn.answer.chosen_options, inputs, "link")
-        answering = SERVICE.answer(Place(dag_id, "run", name), given)
+        answering = SERVICE.answer(TaskKey(dag_id, "run", name), given)
         if not isinstance(turn.decided, Refused):
             assert (await answering).response["responded_at"]
             continue

@@ -27,7 +27,7 @@ from airflow_handoff.hitl.text import escaped
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.services import shown_question, signing
-from airflow_handoff.server.services.request import OpenRequest, Place, is_ours
+from airflow_handoff.server.services.request import OpenRequest, TaskKey, is_managed
 
 log = logging.getLogger(__name__)
 
@@ -55,20 +55,20 @@ def fill(exchange: Exchange) -> BufferedResponse:
         cookie = shown_question.cookie(content, ours, path) if path else None
         header = () if cookie is None else ((b"set-cookie", cookie.encode("latin-1")),)
         return replace(reply, headers=(*reply.headers, *header))
-    if is_one and (place := shown_question.place_of(content)):
+    if is_one and (task_key := shown_question.task_key_of(content)):
         # Prefilled values and errors apply to a single request, not to a list.
         if isinstance(content.get("params"), dict):
-            content["params"] = prefilled(content["params"], _query_of_the_page(request, place))
-        if reason := _last_refusal(request):
-            told = f"> **Your last answer was not accepted.** {escaped(' '.join(reason.split()))}"
-            content["body"] = f"{told}\n\n{content.get('body') or ''}".rstrip()
+            content["params"] = prefilled(content["params"], _query_of_the_page(request, task_key))
+        if reason := _last_error(request):
+            notice = f"> **Your last answer was not accepted.** {escaped(' '.join(reason.split()))}"
+            content["body"] = f"{notice}\n\n{content.get('body') or ''}".rstrip()
     if guarded:
         shown_question.add(details, ours)
     return reply.with_json(content)
 
 
-def _query_of_the_page(request: Request, place: Coordinates) -> str:
-    """Return the query of the page that sent the request, if it is the page of the task at *place*."""
+def _query_of_the_page(request: Request, task_key: Coordinates) -> str:
+    """Return the query of the page that sent the request, if it is the page of the task at *task_key*."""
     task: tuple[str, ...] = ()
     with contextlib.suppress(ValueError):  # The Referer is not a valid URL.
         address = urlsplit(request.headers.get("referer", ""))
@@ -77,16 +77,16 @@ def _query_of_the_page(request: Request, place: Coordinates) -> str:
                 task = dag_id, run_id, task_id, "-1"
             case [dag_id, "runs", run_id, "tasks", task_id, "mapped", index, "required_actions"]:
                 task = dag_id, run_id, task_id, index
-    return address.query if task == tuple(map(str, place[:4])) else ""
+    return address.query if task == tuple(map(str, task_key[:4])) else ""
 
 
 def _ours(details: list[Any]) -> dict[Any, OpenRequest]:
     """Load the Handoff requests among *details*. They may have changed since Airflow read them."""
-    places = [place for place in map(shown_question.place_of, details) if place is not None]
+    task_keys = [task_key for task_key in map(shown_question.task_key_of, details) if task_key is not None]
     found = {}
-    for record in records.read_requests(places):
+    for record in records.read_requests(task_keys):
         with contextlib.suppress(HandoffError):  # Reported by the task and the answer service.
-            if is_ours(record):
+            if is_managed(record):
                 found[record.coordinates] = OpenRequest.of(record)
     return found
 
@@ -94,7 +94,7 @@ def _ours(details: list[Any]) -> dict[Any, OpenRequest]:
 # -- Error messages
 
 
-def refusal_cookie(reason: str, path: str) -> str:
+def error_cookie(reason: str, path: str) -> str:
     """Return the ``Set-Cookie`` value that stores *reason* for *path*. An empty reason clears it."""
     signer = signing.serializer(_SALT) if reason else None
     value, age = "", 0
@@ -103,7 +103,7 @@ def refusal_cookie(reason: str, path: str) -> str:
     return f"{COOKIE}={value}; Path={path}; Max-Age={age}; HttpOnly; SameSite=Strict"
 
 
-def _last_refusal(request: Request) -> str:
+def _last_error(request: Request) -> str:
     """Return the error message in the cookie, or an empty string.
 
     The cookie is signed, because other applications on the same host can set cookies too.
@@ -116,12 +116,12 @@ def _last_refusal(request: Request) -> str:
         return ""
 
 
-def note_refusal(place: Place, who: str, refused: ApiError) -> None:
+def record_answer_error(task_key: TaskKey, who: str, refused: ApiError) -> None:
     """Write the error to the task's audit log. Blocks on the database."""
     facts = {"channel": "airflow", "code": refused.code, "reason": refused.detail}
     try:
-        audit_log.append(keys.Event.INVALID_ANSWER, place, who, facts)
+        audit_log.append(keys.Event.INVALID_ANSWER, task_key, who, facts)
     except Exception:
         log.warning(
-            "Could not write the audit log entry for an invalid answer to %s", place.task_id, exc_info=True
+            "Could not write the audit log entry for an invalid answer to %s", task_key.task_id, exc_info=True
         )

@@ -112,20 +112,20 @@ class HandoffMiddleware:
         await change(changed, statuses, self.app, *request)
 
     async def _answer(self, scope: Scope, receive: Receive, send: Send) -> None:
-        place = None if scope.get(VALIDATED) or not self._is_on("guard_airflow_api") else _place(scope)
+        task_key = None if scope.get(VALIDATED) or not self._is_on("guard_airflow_api") else _task_key(scope)
         try:
-            ours = place is not None and await _is_ours(place)
+            ours = task_key is not None and await _is_managed(task_key)
         except Exception:
             # This may be a Handoff task, which an unvalidated answer could fail.
             from airflow_handoff.server.errors import ProblemResponse
 
-            log.exception("Could not load the request of %s", place)
+            log.exception("Could not load the request of %s", task_key)
             await ProblemResponse(503, "The request could not be loaded. Try again.", 5)(scope, receive, send)
             return
         if not ours:
             await self.app(scope, receive, send)
             return
-        from airflow_handoff.server.api import guarded_answer_route
+        from airflow_handoff.server.api.airflow_answer import guarded_answer_route
 
         await guarded_answer_route()(self._with_client(scope), receive, send)
 
@@ -164,7 +164,7 @@ def _inner_path(scope: Scope) -> str:
     return path[len(root) :] if root and f"{path}/".startswith(f"{root}/") else path
 
 
-def _place(scope: Scope) -> Coordinates | None:
+def _task_key(scope: Scope) -> Coordinates | None:
     """Parse an answer's task instance exactly as Airflow does. Return ``None`` if the URL is invalid."""
     from pydantic import TypeAdapter
     from starlette.datastructures import QueryParams
@@ -183,24 +183,24 @@ def _place(scope: Scope) -> Coordinates | None:
     return (found[1], found[2], found[3], map_index, region) if abs(map_index) < 2**31 else None
 
 
-async def _is_ours(place: Coordinates) -> bool:
+async def _is_managed(task_key: Coordinates) -> bool:
     from starlette.concurrency import run_in_threadpool
 
     from airflow_handoff._store import dags, records
     from airflow_handoff.exceptions import HandoffError
     from airflow_handoff.server.services.approval_keys import is_handoff_task
-    from airflow_handoff.server.services.request import is_ours
+    from airflow_handoff.server.services.request import is_managed
 
     def look() -> bool:
         try:
-            record = records.read_request(*place)
+            record = records.read_request(*task_key)
         except (ImportError, AttributeError):
             # Airflow's HITL models have changed. Other providers' requests must keep working.
-            if dags.any_instance(*place[:3], is_handoff_task):
+            if dags.any_instance(*task_key[:3], is_handoff_task):
                 raise
             return False
         try:
-            return record is not None and is_ours(record)
+            return record is not None and is_managed(record)
         except HandoffError:
             return True  # The answer service reports the error to authorized users.
 

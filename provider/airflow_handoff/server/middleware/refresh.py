@@ -16,7 +16,7 @@ from airflow_handoff.compat.versions import HAS_REPLACED_QUESTIONS
 from airflow_handoff.hitl.question import RESUMES, Respondent
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.services import audit
-from airflow_handoff.server.services.request import Place, is_ours
+from airflow_handoff.server.services.request import TaskKey, is_managed
 from airflow_handoff.server.services.respondents import unknown_people, unknown_warning
 
 log = logging.getLogger(__name__)
@@ -28,7 +28,7 @@ def refresh(exchange: Exchange) -> BufferedResponse:
     ti_id, question = exchange.request.scope["path"].rpartition("/")[2], json.loads(exchange.sent)
     reply = exchange.reply if HAS_REPLACED_QUESTIONS else _refreshed(exchange, ti_id, question)
     try:
-        if (record := records.read_attempt(ti_id)) is not None and is_ours(record):
+        if (record := records.read_attempt(ti_id)) is not None and is_managed(record):
             audit.record_request(record)
         _note_unknown(ti_id, question)
     except Exception:
@@ -38,12 +38,12 @@ def refresh(exchange: Exchange) -> BufferedResponse:
 
 def _refreshed(exchange: Exchange, ti_id: str, question: dict[str, Any]) -> BufferedResponse:
     written = answers.refresh_question(ti_id, question, exchange.began)
-    told = {name: written.get(name, value) for name, value in exchange.reply.json().items()}
+    merged = {name: written.get(name, value) for name, value in exchange.reply.json().items()}
     resumes_at_once = answers.can_resume() and settings.switch("guard_airflow_api")
-    if resumes_at_once and isinstance(told.get("params"), dict):
+    if resumes_at_once and isinstance(merged.get("params"), dict):
         # This flag is for the task only, and is not stored in the row.
-        told["params"] = {**told["params"], RESUMES: {"value": True}}
-    return exchange.reply.with_json(told)
+        merged["params"] = {**merged["params"], RESUMES: {"value": True}}
+    return exchange.reply.with_json(merged)
 
 
 def _note_unknown(ti_id: str, upsert: dict[str, Any]) -> None:
@@ -56,7 +56,7 @@ def _note_unknown(ti_id: str, upsert: dict[str, Any]) -> None:
     if not unknown or record is None:
         return
     detail = " ".join(map(unknown_warning, unknown))
-    noted = audit.lines_of(Place(*record.coordinates), keys.Event.UNKNOWN_ASSIGNEE, limit=1000)
+    noted = audit.read_entries(TaskKey(*record.coordinates), keys.Event.UNKNOWN_ASSIGNEE, limit=1000)
     if any((one.facts.get("ti_id"), one.facts.get("detail")) == (ti_id, detail) for one in noted):
         return
     log.warning("%s of %s, run %s: %s", record.task_id, record.dag_id, record.run_id, detail)

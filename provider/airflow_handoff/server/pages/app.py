@@ -28,7 +28,7 @@ from airflow_handoff.server.pages.localization import formats_of
 from airflow_handoff.server.scope import RETURN_COOKIE
 from airflow_handoff.server.services import delegations, withdrawal
 from airflow_handoff.server.services.answer import AnswerService
-from airflow_handoff.server.services.request import OpenRequest, Place
+from airflow_handoff.server.services.request import OpenRequest, TaskKey
 
 log = logging.getLogger(__name__)
 
@@ -37,29 +37,31 @@ router = APIRouter()
 MOUNT = "/handoff"
 
 
-async def _place(
+async def _task_key(
     request: Request,
     dag_id: Annotated[str, Query(min_length=1, max_length=1000)],
     run_id: Annotated[str, Query(min_length=1, max_length=1000)],
     task_id: Annotated[str, Query(min_length=1, max_length=1000)],
     map_index: Annotated[int, Query(ge=-1, le=2**31 - 1)] = -1,
     iteration: InLoop = None,
-) -> Place:
+) -> TaskKey:
     """Parse the request's task instance. Airflow's buttons identify a loop iteration by its region."""
     try:
-        return Place(dag_id, run_id, task_id, map_index, iteration or records.Region.of(request.query_params))
+        return TaskKey(
+            dag_id, run_id, task_id, map_index, iteration or records.Region.of(request.query_params)
+        )
     except ValueError:
         raise ApiError(400, "region_id and region_index do not name a task instance.") from None
 
 
-ThePlace = Annotated[Place, Depends(_place)]
+TaskKeyParam = Annotated[TaskKey, Depends(_task_key)]
 
 
-def _found(place: Place, user: Any) -> OpenRequest:
-    """Return the request at *place*, if *user* may read it."""
-    if not apiserver.may_access(user, "GET", "HITL_DETAIL", place.dag_id):
-        raise ApiError(403, f"You may not read requests of the Dag {place.dag_id}.")
-    return forms.after_counting(OpenRequest.at(place))
+def _found(task_key: TaskKey, user: Any) -> OpenRequest:
+    """Return the request at *task_key*, if *user* may read it."""
+    if not apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id):
+        raise ApiError(403, f"You may not read requests of the Dag {task_key.dag_id}.")
+    return forms.after_counting(OpenRequest.at(task_key))
 
 
 def _page(request: Request, asked: OpenRequest, user: Any, status: int = 200, **rest: Any) -> Response:
@@ -72,28 +74,28 @@ def _page(request: Request, asked: OpenRequest, user: Any, status: int = 200, **
 
 
 @router.get("/answer")
-def answer_page(request: Request, place: ThePlace, user: User, sent: str = "") -> Response:
+def answer_page(request: Request, task_key: TaskKeyParam, user: User, sent: str = "") -> Response:
     """Show a request and its form. *sent* is the signed confirmation of the user's previous action."""
-    if records.read_request(*place) is None:
-        return history.record_page(request, place, user)
+    if records.read_request(*task_key) is None:
+        return history.record_page(request, task_key, user)
     notice = forms.read_notice(sent, user)
     if notice and "list" in request.query_params:
         notice["lines"] = [("The next request is shown below.", "")]
-    return _page(request, _found(place, user), user, notice=notice)
+    return _page(request, _found(task_key, user), user, notice=notice)
 
 
 @router.get("/record")
-def show_record(request: Request, place: ThePlace, user: User) -> Response:
+def show_record(request: Request, task_key: TaskKeyParam, user: User) -> Response:
     """Show a task instance's requests from the audit log."""
-    return history.record_page(request, place, user)
+    return history.record_page(request, task_key, user)
 
 
 @router.post("/withdraw")
-async def send_withdrawal(request: Request, place: ThePlace, user: User, airflow: Client) -> Response:
+async def send_withdrawal(request: Request, task_key: TaskKeyParam, user: User, airflow: Client) -> Response:
     """Withdraw a request from a Dag run that the user triggered."""
     sent = await forms.sent_by(request)
     forms.check_mark(sent, f"user:{user.get_id()}")
-    asked = await run_in_threadpool(_found, place, user)
+    asked = await run_in_threadpool(_found, task_key, user)
     try:
         await withdrawal.withdraw(asked, sent.get("ti_id", ""), sent.get("note", ""), user, airflow)
     except ApiError as refused:
@@ -104,20 +106,20 @@ async def send_withdrawal(request: Request, place: ThePlace, user: User, airflow
 
 
 @router.post("/hand-over")
-async def send_hand_over(request: Request, place: ThePlace, user: User) -> Response:
+async def submit_reassignment(request: Request, task_key: TaskKeyParam, user: User) -> Response:
     """Reassign a request."""
     sent = await forms.sent_by(request)
     forms.check_mark(sent, f"user:{user.get_id()}")
-    asked = await run_in_threadpool(_found, place, user)
+    asked = await run_in_threadpool(_found, task_key, user)
     whom = sent.get("to", "").strip()
     try:
         if not whom:
             raise ApiError(409, "Enter the user to reassign this request to.")
         # Only users who may reassign are allowed to search the accounts.
-        if any(await run_in_threadpool(delegations.places, asked, user)):
+        if any(await run_in_threadpool(delegations.reassignable, asked, user)):
             whom = await run_in_threadpool(users.resolve, whom)
         await run_in_threadpool(
-            delegations.hand_over, asked, user, sent.get("from"), whom, sent.get("note", "")
+            delegations.reassign, asked, user, sent.get("from"), whom, sent.get("note", "")
         )
     except ApiError as refused:
         shown = {"error": ApiError(409, refused.detail), "reassignment": dict(sent)}
@@ -129,20 +131,20 @@ async def send_hand_over(request: Request, place: ThePlace, user: User) -> Respo
 
 
 @router.post("/answer")
-async def send_answer(request: Request, place: ThePlace, user: User, airflow: Client) -> Response:
+async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airflow: Client) -> Response:
     """Process the form: submit the answer, or add a row to a table."""
     sent = await forms.sent_by(request)
     forms.check_mark(sent, f"user:{user.get_id()}")
-    asked = await run_in_threadpool(_found, place, user)
+    asked = await run_in_threadpool(_found, task_key, user)
     if "add" in sent:
-        return await run_in_threadpool(_redisplay, request, place, user, sent)
+        return await run_in_threadpool(_redisplay, request, task_key, user, sent)
     try:
-        if not await run_in_threadpool(apiserver.may_access, user, "PUT", "HITL_DETAIL", place.dag_id):
-            raise ApiError(403, f"You may not answer requests of the Dag {place.dag_id}.")
+        if not await run_in_threadpool(apiserver.may_access, user, "PUT", "HITL_DETAIL", task_key.dag_id):
+            raise ApiError(403, f"You may not answer requests of the Dag {task_key.dag_id}.")
         given = await run_in_threadpool(forms.submission, user, sent, asked, "page")
-        await AnswerService.configured().answer(place, given, airflow)
+        await AnswerService.configured().answer(task_key, given, airflow)
     except ApiError as refused:
-        return await run_in_threadpool(_redisplay, request, place, user, sent, refused)
+        return await run_in_threadpool(_redisplay, request, task_key, user, sent, refused)
     position = lists.navigation(request).get("list")
     target = f"{home(request)}/next?{position}" if position else page_of(request, asked.record)
     notice = forms.notice(user, "Answer saved.", view.confirmation(asked, given.chosen_options))
@@ -150,10 +152,10 @@ async def send_answer(request: Request, place: ThePlace, user: User, airflow: Cl
 
 
 def _redisplay(
-    request: Request, place: Place, user: Any, sent: forms.Sent, error: ApiError | None = None
+    request: Request, task_key: TaskKey, user: Any, sent: forms.Sent, error: ApiError | None = None
 ) -> Response:
     """Show the page again. The user's values are kept unless the question has changed."""
-    asked = _found(place, user)
+    asked = _found(task_key, user)
     if forms.is_current(sent, asked):
         return _page(request, asked, user, error.status if error else 200, sent=sent, error=error)
     if error is None or error.code == "asked_again":
@@ -209,7 +211,7 @@ def _message(request: Request, status: int, text: str, **more: Any) -> Response:
     return render(request, "message.html", status, title=title, text=text, **more)
 
 
-def _refused(request: Request, error: Any) -> Response:
+def _handle_api_error(request: Request, error: Any) -> Response:
     by_link = request.url.path.endswith("/link")
     current = link.current_page(request, error.record) if isinstance(error, link.Outdated) else None
     response = _message(request, error.status, error.detail, by_link=by_link, current=current)
@@ -241,8 +243,8 @@ async def _unreadable(request: Request, error: Any) -> Response:
 def build() -> ASGIApp:
     """Build the pages."""
     app = FastAPI(openapi_url=None, docs_url=None, redoc_url=None)
-    app.add_exception_handler(ApiError, _refused)
-    handle_database_errors(app, _refused)
+    app.add_exception_handler(ApiError, _handle_api_error)
+    handle_database_errors(app, _handle_api_error)
     app.add_exception_handler(HTTPException, _http)
     app.add_exception_handler(HandoffError, _unreadable)
     app.add_exception_handler(RequestValidationError, _malformed)

@@ -26,7 +26,7 @@ from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.services.answer import AnswerService
-from airflow_handoff.server.services.request import OpenRequest, Place
+from airflow_handoff.server.services.request import OpenRequest, TaskKey
 from airflow_handoff.server.services.validation import Submission
 
 #: The maximum size of a batch, and the number of answers that are processed concurrently.
@@ -105,14 +105,14 @@ def pack(request: OpenRequest) -> str:
     return base64.urlsafe_b64encode(json.dumps(facts).encode()).decode().rstrip("=")
 
 
-def unpack(text: str) -> tuple[Place, dict[str, Any]]:
+def unpack(text: str) -> tuple[TaskKey, dict[str, Any]]:
     """Decode the value of a checkbox."""
     try:
         facts = _SELECTION.validate_json(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)), strict=True)
         UUID(facts.ti_id)
     except ValueError:
         raise ApiError(400, "The selection cannot be read. Reload the inbox.") from None
-    return Place(*facts[:4], facts.iteration), {"ti_id": facts.ti_id, "digest": facts.digest}
+    return TaskKey(*facts[:4], facts.iteration), {"ti_id": facts.ti_id, "digest": facts.digest}
 
 
 def _load(
@@ -127,13 +127,17 @@ def _load(
         with contextlib.suppress(ApiError):
             seen[packed] = unpack(packed)
     # Look up by attempt ID, because finding many map indexes of a large mapped task takes seconds.
-    read = {place: records.read_attempt(said["ti_id"]) for place, said in seen.values()}
+    read = {task_key: records.read_attempt(expected["ti_id"]) for task_key, expected in seen.values()}
     rows = [record for record in read.values() if record]
-    rows += records.read_requests([place for place, record in read.items() if record is None])
-    found = {one.place: one for one in (OpenRequest.leniently(record) for record in rows if record.row)}
-    dag_ids = {place.dag_id for place, _ in seen.values()}
+    rows += records.read_requests([task_key for task_key, record in read.items() if record is None])
+    found = {one.task_key: one for one in (OpenRequest.leniently(record) for record in rows if record.row)}
+    dag_ids = {task_key.dag_id for task_key, _ in seen.values()}
     may = {dag_id: apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id) for dag_id in dag_ids}
-    return {packed: (found[place], said) for packed, (place, said) in seen.items() if place in found}, may
+    return {
+        packed: (found[task_key], expected)
+        for packed, (task_key, expected) in seen.items()
+        if task_key in found
+    }, may
 
 
 async def answer(
@@ -158,22 +162,22 @@ async def answer(
         for packed, (known, expected) in asked.items()
         if may[known.record.dag_id] and not needs_review(known, option)
     }
-    taken = dict(zip(together, await service.answer_together(list(together.values())), strict=True))
+    accepted = dict(zip(together, await service.answer_together(list(together.values())), strict=True))
 
     async def one(packed: str) -> Result:
-        if done := taken.get(packed):
+        if done := accepted.get(packed):
             return Result(True, done.progress or "")
         name = ""
         try:
-            place, expected = unpack(packed)
-            if not may[place.dag_id]:
-                raise ApiError(403, f"You may not answer requests of the Dag {place.dag_id}.")
+            task_key, expected = unpack(packed)
+            if not may[task_key.dag_id]:
+                raise ApiError(403, f"You may not answer requests of the Dag {task_key.dag_id}.")
             known, _ = asked.get(packed, (None, None))
-            name = f"{known.record.row.subject if known and known.record.row else ''} ({place})"
+            name = f"{known.record.row.subject if known and known.record.row else ''} ({task_key})"
             if known and (needs := needs_review(known, option)):
                 return Result(False, f"{name} {needs}", url_of(known))
             async with at_once:
-                alone = await service.answer(place, given(expected), airflow)
+                alone = await service.answer(task_key, given(expected), airflow)
         except HandoffError as refused:
             reason = textwrap.shorten(str(refused), _MAX_REASON, placeholder=" …")
             return Result(False, f"{name}: {reason}" if name else reason)

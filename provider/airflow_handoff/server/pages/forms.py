@@ -17,7 +17,7 @@ from airflow_handoff.server.pages.controls import Form
 from airflow_handoff.server.pages.localization import submitted_formats
 from airflow_handoff.server.services import signing
 from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.validation import Submission, asked_again, refuse_if_closed
+from airflow_handoff.server.services.validation import Submission, asked_again, require_pending
 
 #: The lifetime of a CSRF token, in seconds.
 MAX_AGE = 24 * 3600
@@ -56,7 +56,7 @@ def after_counting(asked: OpenRequest, seconds: float = 5.0) -> OpenRequest:
     may_change = asked.state and asked.state.policy and asked.state.question.form
     while may_change and asked.record.state == "running" and time.monotonic() < give_up:
         time.sleep(0.2)
-        asked = OpenRequest.at(asked.place)
+        asked = OpenRequest.at(asked.task_key)
     return asked
 
 
@@ -72,7 +72,7 @@ def submission(user: Any, sent: Sent, asked: OpenRequest, channel: str) -> Submi
     :raises InvalidForm: If a field is invalid, unless the user rejects an approval.
     """
     current, chosen = asked.once_counted(), tuple(sent.getlist("option"))
-    refuse_if_closed(current)
+    require_pending(current)
     if current.question.form and not is_current(sent, asked):
         raise asked_again(current)  # The controls belong to other fields or rows.
     form = Form(current.question.form, submitted_formats(sent), sent)

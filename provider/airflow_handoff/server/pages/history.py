@@ -26,7 +26,7 @@ from airflow_handoff.server.pages.status import (
 from airflow_handoff.server.pages.timeline import Entry, via
 from airflow_handoff.server.services import history
 from airflow_handoff.server.services.history import Attempt
-from airflow_handoff.server.services.request import Place
+from airflow_handoff.server.services.request import TaskKey
 from airflow_handoff.server.services.runs import outcomes_of
 
 
@@ -34,7 +34,7 @@ def rows(request: Request, attempts: Sequence[Attempt]) -> Iterator[dict[str, An
     """Yield the rows of the history list."""
     outcomes = outcomes_of([one.request for one in attempts if one.request])
     for attempt in attempts:
-        row, place = _summary(attempt) | {"notes": list(_notes(attempt))}, attempt.place
+        row, task_key = _summary(attempt) | {"notes": list(_notes(attempt))}, attempt.task_key
         if (current := attempt.request) and current.record.row:
             yield row | {
                 "subject": current.record.row.subject,
@@ -43,28 +43,30 @@ def rows(request: Request, attempts: Sequence[Attempt]) -> Iterator[dict[str, An
                 "result": task_result(current, outcomes.get(attempt.ti_id)),
             }
         else:
-            query = request_query(*place[:4], place.iteration if isinstance(place.iteration, int) else None)
+            query = request_query(
+                *task_key[:4], task_key.iteration if isinstance(task_key.iteration, int) else None
+            )
             yield row | {"url": f"{home(request)}/record?{query}#{attempt.ti_id}"}
 
 
-def record_page(request: Request, place: Place, user: Any) -> Response:
+def record_page(request: Request, task_key: TaskKey, user: Any) -> Response:
     """Render everything that the audit log has about a task instance's requests."""
-    if not apiserver.may_access(user, "GET", "HITL_DETAIL", place.dag_id):
-        raise ApiError(403, f"You may not read requests of the Dag {place.dag_id}.")
-    if not (attempts := history.recorded(user, place)):
-        raise ApiError(404, f"There is no record of {place}. Its Dag run may have been deleted.")
-    current = records.read_request(*place)
+    if not apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id):
+        raise ApiError(403, f"You may not read requests of the Dag {task_key.dag_id}.")
+    if not (attempts := history.recorded(user, task_key)):
+        raise ApiError(404, f"There is no record of {task_key}. Its Dag run may have been deleted.")
+    current = records.read_request(*task_key)
     if current and current.state in records.SUSPENDED_STATES:
         attempts = [one for one in attempts if one.ti_id != current.ti_id]
-    only = None if apiserver.may_access(user, "GET", "AUDIT_LOG", place.dag_id) else str(user.get_name())
+    only = None if apiserver.may_access(user, "GET", "AUDIT_LOG", task_key.dag_id) else str(user.get_name())
     return render(
         request,
         "record.html",
         **users.header(user),
-        place=place,
+        place=task_key,
         sections=[_summary(one) | _details(one, only) for one in attempts],
         current=current and current.row and page_of(request, current),
-        deleted=not records.read_runs(place.run_id, place.dag_id),
+        deleted=not records.read_runs(task_key.run_id, task_key.dag_id),
         withheld=only is not None,
     )
 
@@ -72,8 +74,8 @@ def record_page(request: Request, place: Place, user: Any) -> Response:
 def _summary(attempt: Attempt) -> dict[str, Any]:
     started = attempt.fact("requester")
     return {
-        "subject": (attempt.fact("question") or {}).get("subject") or attempt.place.task_id,
-        "place": attempt.place,
+        "subject": (attempt.fact("question") or {}).get("subject") or attempt.task_key.task_id,
+        "place": attempt.task_key,
         "requester": starter(started.get("name"), started.get("run_type")) if started else "",
         "status": _status(attempt),
         "answered_at": attempt.at,

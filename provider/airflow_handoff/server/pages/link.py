@@ -29,8 +29,8 @@ from airflow_handoff.server.scope import HELD_QUERY
 from airflow_handoff.server.services import audit, signing
 from airflow_handoff.server.services.answer import MAX_VOTE_ATTEMPTS, AnswerService
 from airflow_handoff.server.services.identity import SignedUser
-from airflow_handoff.server.services.request import OpenRequest, Place, RequestStatus
-from airflow_handoff.server.services.respondents import barred
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus, TaskKey
+from airflow_handoff.server.services.respondents import link_denial
 
 router = APIRouter()
 _OFF = "Signed links are not enabled. Please log in to answer this request."
@@ -102,8 +102,8 @@ def _asked(link: Opened) -> OpenRequest:
     record = records.read_attempt(link.claim.ti_id)
     if record is None:
         raise ApiError(410, _GONE)
-    if reason := barred(link.person, record.dag_id):
-        raise ApiError(403, reason, code="barred")
+    if reason := link_denial(link.person, record.dag_id):
+        raise ApiError(403, reason, code="link_denial")
     asked = OpenRequest.of(record)
     if asked.state is not None:
         if not asked.state.signed_links:
@@ -127,8 +127,8 @@ def _was_answered(record: records.RequestRecord, claim: LinkClaim) -> bool:
     """
     if record.row is None:
         return False
-    place = Place(*record.coordinates)
-    lines = audit.lines_of(place, audit.ANSWER, limit=MAX_VOTE_ATTEMPTS, since=record.row.created_at)
+    task_key = TaskKey(*record.coordinates)
+    lines = audit.read_entries(task_key, audit.ANSWER, limit=MAX_VOTE_ATTEMPTS, since=record.row.created_at)
     facts = (line.facts for line in lines)
     return any((one.get("ti_id"), one.get("digest")) == (claim.ti_id, claim.digest) for one in facts)
 
@@ -177,7 +177,7 @@ async def answer_link(request: Request) -> Response:
         # The signed claims identify the question, not the form's hidden fields.
         expected = {"ti_id": link.claim.ti_id, "digest": link.claim.digest}
         given = await run_in_threadpool(forms.submission, link.person, sent, asked, "link")
-        await AnswerService.configured().answer(asked.place, replace(given, expected=expected))
+        await AnswerService.configured().answer(asked.task_key, replace(given, expected=expected))
     except ApiError as refused:
         again, shown = await run_in_threadpool(_asked, link), {"sent": sent, "error": refused}
         return await run_in_threadpool(_page, request, again, link, refused.status, **shown)

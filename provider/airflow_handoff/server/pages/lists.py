@@ -199,7 +199,7 @@ def _row(request: OpenRequest, formats: Formats, abandoned: bool, names: users.N
     status, state = status_of(request, names), request.state
     row = {
         "subject": request.question.subject,
-        "place": request.place,
+        "place": request.task_key,
         "requester": names.with_username(requester(request)),
         "status": status,
     }

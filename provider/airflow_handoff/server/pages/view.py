@@ -156,7 +156,7 @@ def for_account(page: dict[str, Any], user: Any, formats: Formats) -> dict[str, 
     task = links.task_path(*record.coordinates[:4])
     query = f"?{urlencode(record.region.query)}" if record.region and record.iteration else ""
     conf = records.read_conf(record.dag_id, record.run_id)
-    own, others = delegations.places(request, user)
+    own, others = delegations.reassignable(request, user)
     return {
         **content,
         "airflow": {

@@ -32,7 +32,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import WriteLimiter
 from airflow_handoff.server.services import audit, other_providers, telemetry
 from airflow_handoff.server.services.identity import SignedUser
-from airflow_handoff.server.services.request import OpenRequest, Place, RequestStatus
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus, TaskKey
 from airflow_handoff.server.services.respondents import with_live_rules
 from airflow_handoff.server.services.validation import Submission, asked_again, evaluate_answer
 
@@ -59,7 +59,7 @@ _RUNNING = "The task is still running. Try again in a few seconds."
 
 
 @dataclass(frozen=True)
-class Taken:
+class AcceptedAnswer:
     """A stored answer, with the response body in Airflow's format and the voting progress."""
 
     response: Mapping[str, Any]
@@ -86,19 +86,23 @@ class AnswerService:
         """Return the service of this process, configured by ``[handoff] settle_seconds``."""
         return cls(settle_time(), turn=WriteLimiter(1 if answers.is_sqlite() else AT_ONCE))
 
-    async def answer(self, place: Place, given: Submission, airflow: AirflowClient | None = None) -> Taken:
+    async def answer(
+        self, task_key: TaskKey, given: Submission, airflow: AirflowClient | None = None
+    ) -> AcceptedAnswer:
         """Validate and store an answer.
 
         :param airflow: A client with the user's credentials, required for other providers' requests.
         :raises ApiError: If the answer is not accepted.
         """
         try:
-            return await self._take(place, given, airflow)
+            return await self._take(task_key, given, airflow)
         except ApiError as refused:
             telemetry.refused(refused.code)
             raise
 
-    async def answer_together(self, asked: Sequence[tuple[OpenRequest, Submission]]) -> list[Taken | None]:
+    async def answer_together(
+        self, asked: Sequence[tuple[OpenRequest, Submission]]
+    ) -> list[AcceptedAnswer | None]:
         """Store all answers that are ready in one transaction.
 
         :param asked: Freshly loaded requests, with answers as for :meth:`answer`.
@@ -107,7 +111,7 @@ class AnswerService:
         async with self.turn:
             return await run_in_threadpool(self._write_together, asked)
 
-    def _write_together(self, asked: Sequence[tuple[OpenRequest, Submission]]) -> list[Taken | None]:
+    def _write_together(self, asked: Sequence[tuple[OpenRequest, Submission]]) -> list[AcceptedAnswer | None]:
         now, validated = datetime.now(timezone.utc), {}
         for number, (request, given) in enumerate(asked):
             if (
@@ -124,24 +128,27 @@ class AnswerService:
             log.exception("Could not store %d answers as a batch; retrying them individually", len(validated))
             results = {}
         return [
-            one if isinstance(one := results.get(number), Taken) else None for number in range(len(asked))
+            one if isinstance(one := results.get(number), AcceptedAnswer) else None
+            for number in range(len(asked))
         ]
 
-    async def _take(self, place: Place, given: Submission, airflow: AirflowClient | None) -> Taken:
-        request = await _read(place)
+    async def _take(
+        self, task_key: TaskKey, given: Submission, airflow: AirflowClient | None
+    ) -> AcceptedAnswer:
+        request = await _read(task_key)
         for attempt in itertools.count(1):
-            request, decided = await self._ready(place, given, request)
+            request, decided = await self._ready(task_key, given, request)
             async with self.turn:
                 result = await self._write(request, given, decided, airflow)
-            if isinstance(result, Taken):
+            if isinstance(result, AcceptedAnswer):
                 return result
             if attempt >= (MAX_VOTE_ATTEMPTS if request.state and request.state.policy else ATTEMPTS):
                 break
-            request = await _read(place, request)
+            request = await _read(task_key, request)
         raise ApiError(409, str(result))
 
     async def _ready(
-        self, place: Place, given: Submission, request: OpenRequest
+        self, task_key: TaskKey, given: Submission, request: OpenRequest
     ) -> tuple[OpenRequest, Decision | None]:
         """Validate the answer and wait until Airflow can safely accept it."""
         read, give_up, counted, held = request, 0.0, None, False
@@ -170,7 +177,7 @@ class AnswerService:
                 telemetry.held(why)
             held = True
             await asyncio.sleep(wait)
-            request = await _read(place, None if is_ahead and given.expected.get("ti_id") else read)
+            request = await _read(task_key, None if is_ahead and given.expected.get("ti_id") else read)
 
     async def _validate(
         self, request: OpenRequest, given: Submission
@@ -185,7 +192,7 @@ class AnswerService:
             if request.state is not None and request.state.events:
                 # The task is traced, so add the error to its span.
                 async with self.turn:
-                    await run_in_threadpool(telemetry.note_refusal, request, error.code)
+                    await run_in_threadpool(telemetry.record_answer_error, request, error.code)
             raise
 
     async def _asks_resolver(self, request: OpenRequest, user: Any) -> bool:
@@ -204,15 +211,15 @@ class AnswerService:
 
     async def _write(
         self, request: OpenRequest, given: Submission, decided: Decision | None, airflow: AirflowClient | None
-    ) -> Taken | str:
+    ) -> AcceptedAnswer | str:
         """Store the answer, or return how the request has changed since it was validated."""
-        if request.state is not None or request.record.foreign:
+        if request.state is not None or request.record.non_python:
             return (await run_in_threadpool(_store, [(request, given, decided)]))[0]
         if airflow is None:
             raise ApiError(403, "Log in to answer this request.")
         response = await other_providers.forward(request, given, airflow)
         telemetry.taken(request, given, decided)
-        return Taken(response, request)
+        return AcceptedAnswer(response, request)
 
 
 def _check_can_wait(request: OpenRequest, give_up: float, message: str) -> None:
@@ -224,9 +231,9 @@ def _check_can_wait(request: OpenRequest, give_up: float, message: str) -> None:
         raise ApiError(425, message, retry_after=5)
 
 
-async def _read(place: Place, earlier: OpenRequest | None = None) -> OpenRequest:
-    """Load the request at *place*, and raise if its question differs from *earlier*."""
-    request = await run_in_threadpool(OpenRequest.at, place)
+async def _read(task_key: TaskKey, earlier: OpenRequest | None = None) -> OpenRequest:
+    """Load the request at *task_key*, and raise if its question differs from *earlier*."""
+    request = await run_in_threadpool(OpenRequest.at, task_key)
     if earlier is not None and not request.same_question_as(earlier):
         raise asked_again(request)
     return request
@@ -296,12 +303,14 @@ def _write_with_retries(valid: Sequence[answers.ValidAnswer]) -> list[datetime |
     return answers.write(valid, RESUMABLE_TRIGGERS)
 
 
-def _store(validated: Sequence[tuple[OpenRequest, Submission, Decision | None]]) -> list[Taken | str]:
+def _store(
+    validated: Sequence[tuple[OpenRequest, Submission, Decision | None]],
+) -> list[AcceptedAnswer | str]:
     """Write answers in one transaction. Every answer to a Handoff request passes through here.
 
     :returns: For each answer, the result or the reason why its request no longer accepts it.
     """
-    valid, results = [_valid_answer(*one) for one in validated], list[Taken | str]()
+    valid, results = [_valid_answer(*one) for one in validated], list[AcceptedAnswer | str]()
     written = _write_with_retries(valid)
     for (request, given, decided), answer, at in zip(validated, valid, written, strict=True):
         if isinstance(at, str):
@@ -309,5 +318,5 @@ def _store(validated: Sequence[tuple[OpenRequest, Submission, Decision | None]])
             continue
         telemetry.taken(request, given, decided)
         response = {**given.values, "responded_by": answer.person, "responded_at": to_jsonable_python(at)}
-        results.append(Taken(response, request, _progress(request, decided)))
+        results.append(AcceptedAnswer(response, request, _progress(request, decided)))
     return results

@@ -21,7 +21,7 @@ from airflow_handoff.hitl.values import shortened
 from airflow_handoff.hitl.verdict import Counted, Decision
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Audit, AuditEntry
-from airflow_handoff.server.services.request import OpenRequest, Place
+from airflow_handoff.server.services.request import OpenRequest, TaskKey
 from airflow_handoff.server.services.validation import Submission
 
 ANSWER = keys.Event.ANSWER
@@ -48,10 +48,10 @@ class AuditQuery(BaseModel):
     )
 
 
-def lines_of(place: Place, *events: str, limit: int, **narrower: Any) -> list[audit_log.LogEntry]:
+def read_entries(task_key: TaskKey, *events: str, limit: int, **narrower: Any) -> list[audit_log.LogEntry]:
     """Read a task instance's audit log entries. Blocks on the database."""
-    where: Any = {name: value for name, value in place._asdict().items() if name != "dag_id"}
-    return audit_log.read_audit(events, dag_ids=[place.dag_id], limit=limit, **where, **narrower)
+    where: Any = {name: value for name, value in task_key._asdict().items() if name != "dag_id"}
+    return audit_log.read_audit(events, dag_ids=[task_key.dag_id], limit=limit, **where, **narrower)
 
 
 def facts_of(line: audit_log.LogEntry) -> Mapping[str, Any]:
@@ -204,7 +204,9 @@ def masked(values: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _last_event(record: RequestRecord) -> str | None:
-    entries = lines_of(Place(*record.coordinates), keys.Event.REQUESTED, keys.Event.OUTCOME, limit=5_000)
+    entries = read_entries(
+        TaskKey(*record.coordinates), keys.Event.REQUESTED, keys.Event.OUTCOME, limit=5_000
+    )
     return next((one.event for one in reversed(entries) if one.facts.get("ti_id") == record.ti_id), None)
 
 

@@ -32,7 +32,7 @@ from airflow_handoff.server.models import CallbackTaken
 from airflow_handoff.server.services import approval_keys, audit, recovery, runs, signing, telemetry
 from airflow_handoff.server.services.answer import POLL_INTERVAL, AnswerService
 from airflow_handoff.server.services.identity import SignedUser
-from airflow_handoff.server.services.request import OpenRequest, Place, RequestStatus
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus, TaskKey
 from airflow_handoff.server.services.validation import Submission
 
 #: Headers of a post.
@@ -53,14 +53,14 @@ _COUNTED_ELSEWHERE = frozenset({"answered", "asked_again", "busy"})
 class Posted:
     """An authenticated callback.
 
-    :param place: The task instance that receives it.
+    :param task_key: The task instance that receives it.
     :param who: The sender's name for the audit log.
     :param idempotency: A hash of the idempotency key.
     :param digest: The SHA-256 of the body.
     """
 
     address: Address
-    place: Place
+    task_key: TaskKey
     post: Post
     who: str
     idempotency: str
@@ -85,7 +85,7 @@ class Posted:
     def taken(self, facts: Mapping[str, Any]) -> CallbackTaken:
         """Build the response from an audit log entry."""
         return CallbackTaken(
-            **self.place._asdict(),
+            **self.task_key._asdict(),
             callback_key=self.address.key,
             status=facts["status"],
             received_at=facts["received_at"],
@@ -134,9 +134,9 @@ async def _read(request: Request, address: Address) -> tuple[Posted, CallbackSet
             f'Expected {{"status": "success", "fatal" or "progress", "payload": ...}}: {reasons[0]}',
             reasons=reasons,
         ) from None
-    place, terms = await run_in_threadpool(_task_of, address)
+    task_key, terms = await run_in_threadpool(_task_of, address)
     once, now = named or signature or f"{time.time_ns()}", datetime.now(timezone.utc)
-    return Posted(address, place, post, who, _hash(once.encode())[:32], _hash(body), now, not named), terms
+    return Posted(address, task_key, post, who, _hash(once.encode())[:32], _hash(body), now, not named), terms
 
 
 def _dag_for(user: Any, dag_ids: list[str], run_id: str) -> str:
@@ -175,7 +175,7 @@ async def _act(service: AnswerService, posted: Posted, terms: CallbackSettings) 
     for _ in range(_ATTEMPTS):
         if (known := await run_in_threadpool(_known, posted)) is not None:
             return known
-        asked = await _asked(service, posted.place)
+        asked = await _asked(service, posted.task_key)
         if asked is None:
             if await _keep_early(service, posted, terms):
                 return posted.taken(posted.facts(held=True))
@@ -191,11 +191,11 @@ async def _act(service: AnswerService, posted: Posted, terms: CallbackSettings) 
     raise ApiError(425, "The request is being updated. Try again in a few seconds.", retry_after=5)
 
 
-async def _asked(service: AnswerService, place: Place) -> OpenRequest | None:
+async def _asked(service: AnswerService, task_key: TaskKey) -> OpenRequest | None:
     """Wait while the task suspends or resumes, then return its request, or ``None`` if there is none."""
     give_up = time.monotonic() + service.running_wait
     while True:
-        record = await run_in_threadpool(records.read_request, *place)
+        record = await run_in_threadpool(records.read_request, *task_key)
         if record is None:
             return None
         asked = OpenRequest.of(record)
@@ -214,7 +214,7 @@ async def _end(service: AnswerService, posted: Posted) -> CallbackTaken:
     system = SignedUser(Respondent(id=callback.SYSTEM.id, name=posted.who))
     given = Submission(system, (callback.RECEIVED,), values, "callback", facts=posted.facts())
     try:
-        await service.answer(posted.place, given)
+        await service.answer(posted.task_key, given)
     except ApiError:
         # A duplicate of this callback may have been accepted concurrently.
         if (known := await run_in_threadpool(_known, posted)) is None:
@@ -231,10 +231,10 @@ def _progress(asked: OpenRequest, posted: Posted) -> bool:
     at, extends = posted.received_at, state.callback.extends
     deadline = None if extends is None else at + timedelta(seconds=extends)
     event = Event(at=at, name="progressed") if state.events else None
-    told = (at.isoformat(), post.message or "")
-    changed = RequestState.amended(record.next_kwargs, progress=told, event=event, deadline=deadline)
-    said = escaped(" ".join((post.message or "no message").split()))
-    line = f"**Progress** at {at.strftime('%H:%M:%S')} UTC: {said}"
+    progress = (at.isoformat(), post.message or "")
+    changed = RequestState.amended(record.next_kwargs, progress=progress, event=event, deadline=deadline)
+    message = escaped(" ".join((post.message or "no message").split()))
+    line = f"**Progress** at {at.strftime('%H:%M:%S')} UTC: {message}"
     body = "\n\n".join(filter(None, (state.question.body, line)))
     return answers.note_progress(record, changed, body, keys.Event.CALLBACK, posted.facts())
 
@@ -248,7 +248,7 @@ async def _keep_early(service: AnswerService, posted: Posted, terms: CallbackSet
     telemetry.held("early")
     # The task checks the queue before and after writing its row. If it suspends anyway, it has missed this
     # callback.
-    return not _awaits_callback(await _asked(service, posted.place))
+    return not _awaits_callback(await _asked(service, posted.task_key))
 
 
 def _awaits_callback(request: OpenRequest | None) -> bool:
@@ -257,10 +257,10 @@ def _awaits_callback(request: OpenRequest | None) -> bool:
 
 def _write_early(posted: Posted) -> None:
     """Queue a callback together with the audit log entry against which its task verifies it."""
-    record = records.read_request(*posted.place)
+    record = records.read_request(*posted.task_key)
 
     def appended(stored: str | None) -> str:
-        valid = {entry.facts["idempotency"] for entry in recovery.early_callbacks(posted.place, record)}
+        valid = {entry.facts["idempotency"] for entry in recovery.early_callbacks(posted.task_key, record)}
         queue = [one for one in callback.queued(stored) if one["idempotency"] in valid - {posted.idempotency}]
         results = [(one["status"], one["payload"]) for one in queue if one["status"] != "progress"]
         if (
@@ -275,18 +275,18 @@ def _write_early(posted: Posted) -> None:
         return json.dumps([*queue, callback.kept(posted.post, posted.received_at, posted.idempotency)])
 
     facts = {**posted.facts(held=True), "iteration": posted.address.iteration}
-    entry = audit_log.entry(keys.Event.CALLBACK, record or posted.place, posted.who, facts)
-    variables.change(posted.address.variable, appended, entry, dag_id=posted.place.dag_id)
+    entry = audit_log.entry(keys.Event.CALLBACK, record or posted.task_key, posted.who, facts)
+    variables.change(posted.address.variable, appended, entry, dag_id=posted.task_key.dag_id)
 
 
 def _was_missed(posted: Posted, entry: audit_log.LogEntry) -> bool:
     """Return whether a queued result still has to be delivered, because its task is waiting without it."""
     if not entry.facts.get("held") or posted.post.status == "progress":
         return False
-    record = records.read_request(*posted.place)
+    record = records.read_request(*posted.task_key)
     if record is None or not _awaits_callback(OpenRequest.of(record)):
         return False
-    return entry in recovery.early_callbacks(posted.place, record)
+    return entry in recovery.early_callbacks(posted.task_key, record)
 
 
 # -- Lookups
@@ -294,10 +294,12 @@ def _was_missed(posted: Posted, entry: audit_log.LogEntry) -> bool:
 
 def _known(posted: Posted) -> CallbackTaken | None:
     """Return the response to an earlier post with the same idempotency key."""
-    lines = audit.lines_of(posted.place, audit.ANSWER, keys.Event.CALLBACK, limit=MAX_POSTS + MAX_EARLY)
+    lines = audit.read_entries(
+        posted.task_key, audit.ANSWER, keys.Event.CALLBACK, limit=MAX_POSTS + MAX_EARLY
+    )
     # A deleted run's keys are free again, but a captured signature must not answer its successor.
     if lines and not posted.keyed_by_signature:
-        since = attempts.run_created_at(posted.place.dag_id, posted.place.run_id)
+        since = attempts.run_created_at(posted.task_key.dag_id, posted.task_key.run_id)
         lines = [entry for entry in lines if entry.when >= since]
     for entry in reversed(lines):
         facts = entry.facts
@@ -312,7 +314,7 @@ def _known(posted: Posted) -> CallbackTaken | None:
     return None
 
 
-def _task_of(address: Address) -> tuple[Place, CallbackSettings]:
+def _task_of(address: Address) -> tuple[TaskKey, CallbackSettings]:
     """Find a callback's task instance and payload schema."""
     version = records.read_run_version(address.dag_id, address.run_id)
     tasks, keys = dags.read_dag(address.dag_id, version), approval_keys.of_dag(address.dag_id, version)
@@ -331,6 +333,6 @@ def _task_of(address: Address) -> tuple[Place, CallbackSettings]:
         ]
     if not mine:
         raise ApiError(404, f"This run has no callback {address.key}.")
-    place = Place(address.dag_id, address.run_id, mine[0], address.map_index, address.iteration)
+    task_key = TaskKey(address.dag_id, address.run_id, mine[0], address.map_index, address.iteration)
     schema = unwrapped(tasks.get(mine[0], {}).get("payload_schema"))
-    return place, CallbackSettings(schema_=schema) if isinstance(schema, dict) else CallbackSettings()
+    return task_key, CallbackSettings(schema_=schema) if isinstance(schema, dict) else CallbackSettings()

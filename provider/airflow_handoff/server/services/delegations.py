@@ -26,7 +26,7 @@ from airflow_handoff.server.services.answer import POLL_INTERVAL, RUNNING_WAIT, 
 from airflow_handoff.server.services.identity import respondent
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.respondents import eligibility_of, unknown_people, with_live_rules
-from airflow_handoff.server.services.validation import refuse_if_closed
+from airflow_handoff.server.services.validation import require_pending
 
 log = logging.getLogger(__name__)
 
@@ -98,7 +98,7 @@ def end(user: Any, giver: str | None, receiver: str) -> int:
     return _change(respondent(user), remove, ended)
 
 
-def places(request: OpenRequest, user: Any) -> tuple[list[Respondent], list[Respondent]]:
+def reassignable(request: OpenRequest, user: Any) -> tuple[list[Respondent], list[Respondent]]:
     """Return the assignments that *user* may reassign, as their own and those of other users.
 
     Permission to edit the Dag run allows reassigning deactivated users. Permission to edit Variables allows
@@ -122,18 +122,18 @@ def places(request: OpenRequest, user: Any) -> tuple[list[Respondent], list[Resp
     return mine, [one for one in others if one not in mine]
 
 
-def hand_over(request: OpenRequest, user: Any, giver: str | None, receiver: str, note: str) -> Delegation:
+def reassign(request: OpenRequest, user: Any, giver: str | None, receiver: str, note: str) -> Delegation:
     """Reassign a request from *giver*, which defaults to the caller, to *receiver*.
 
     This applies to all of the task's requests in this Dag run, until *giver* is reassigned again.
     """
-    refuse_if_closed(request)
+    require_pending(request)
     state, record, caller, new = request.state, request.record, respondent(user), Respondent.of(receiver)
     if state is None or not state.question.assigned_users:
         raise ApiError(
             409, "This request has no assignees. Any user with permission on the Dag can answer it."
         )
-    own, others = places(request, user)
+    own, others = reassignable(request, user)
     found = [one for one in (*own, *others) if giver in one.known_by] if giver else own
     if not found:
         names = ", ".join(one.name for one in state.question.assigned_users)
@@ -142,15 +142,15 @@ def hand_over(request: OpenRequest, user: Any, giver: str | None, receiver: str,
             f"Assignees ({names}) can reassign only their own assignment. Reassigning a deactivated "
             "user requires permission to edit the Dag run.",
         )
-    place = found[0]
+    assignee = found[0]
     if objection := _against(with_live_rules(request, user).state or state, record.dag_id, new):
         raise ApiError(400, objection)
-    given = Delegation(giver=place.id, receiver=receiver, until=delegation.NO_EXPIRY)
-    handed = (*(one for one in state.handed if one.giver != place.id), given)
+    given = Delegation(giver=assignee.id, receiver=receiver, until=delegation.NO_EXPIRY)
+    handed = (*(one for one in state.handed if one.giver != assignee.id), given)
     people = open_to(state.model_copy(update={"handed": handed}), datetime.now(timezone.utc))
     kwargs = RequestState.amended(record.next_kwargs, handed=handed)
-    said = f"{new.name} for {place.name}, reassigned by {caller.name}"
-    facts = {"detail": said, "note": note, "from": place.id, "to": receiver}
+    detail = f"{new.name} for {assignee.name}, reassigned by {caller.name}"
+    facts = {"detail": detail, "note": note, "from": assignee.id, "to": receiver}
     if not answers.reassign(
         record, kwargs, [one.model_dump() for one in people], delegation.HANDED_OVER, caller.name, facts
     ):
@@ -210,11 +210,11 @@ def _check_variables(user: Any, person: str, name: str, what: str) -> None:
 
 
 def _sentence(holding: Any) -> str:
-    told = [f"{one.receiver} for {one.giver} until {one.until.isoformat()}" for one in holding]
-    return f"Active delegations: {', '.join(told)}." if told else "No active delegations."
+    descriptions = [f"{one.receiver} for {one.giver} until {one.until.isoformat()}" for one in holding]
+    return f"Active delegations: {', '.join(descriptions)}." if descriptions else "No active delegations."
 
 
-def end_links(user: Any, person: str) -> tuple[datetime, int]:
+def revoke_links(user: Any, person: str) -> tuple[datetime, int]:
     """Revoke all existing links of *person*, given by ID or name.
 
     :returns: The revocation time, and the number of pending requests with signed links assigned to the user.

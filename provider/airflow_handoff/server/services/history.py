@@ -14,7 +14,7 @@ from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff._store.keys import Event
 from airflow_handoff.server.services import audit
 from airflow_handoff.server.services.inbox import READ, is_pending
-from airflow_handoff.server.services.request import OpenRequest, Place
+from airflow_handoff.server.services.request import OpenRequest, TaskKey
 
 #: Counting stops here, because an exact count would scan the whole audit log.
 MAX_COUNT = 200
@@ -34,14 +34,14 @@ class Attempt:
     request: OpenRequest | None = None
 
     @property
-    def place(self) -> Place:
+    def task_key(self) -> TaskKey:
         """The task instance."""
         if self.request:
-            return self.request.place
+            return self.request.task_key
         entry = self.entries[-1]
         index = -1 if entry.map_index is None else entry.map_index
         iteration = entry.iteration or self.fact("iteration")
-        return Place(entry.dag_id or "", entry.run_id or "", entry.task_id or "", index, iteration)
+        return TaskKey(entry.dag_id or "", entry.run_id or "", entry.task_id or "", index, iteration)
 
     @property
     def outcome(self) -> Mapping[str, Any]:
@@ -87,15 +87,17 @@ def listed(user: Any, filters: inbox.Filters, order: inbox.Order, limit: int, of
     return Page(attempts, min(len(keys), cap), len(keys) > cap)
 
 
-def recorded(user: Any, place: Place) -> list[Attempt]:
+def recorded(user: Any, task_key: TaskKey) -> list[Attempt]:
     """Return all recorded attempts of a task instance that *user* may read, latest first."""
-    if not permitted_dags(user, [place.dag_id], READ):
+    if not permitted_dags(user, [task_key.dag_id], READ):
         return []
     # After a run is deleted, only the entries themselves record their iteration.
-    entries = _by_attempt(audit.lines_of(place._replace(iteration=None), *history.EVENTS, limit=5_000))
+    entries = _by_attempt(audit.read_entries(task_key._replace(iteration=None), *history.EVENTS, limit=5_000))
     attempts = [Attempt(ti_id, found[-1].when, found) for ti_id, found in reversed(entries.items())]
-    wanted = place.iteration
-    return [one for one in attempts if not isinstance(wanted, int) or one.place.iteration in (None, wanted)]
+    wanted = task_key.iteration
+    return [
+        one for one in attempts if not isinstance(wanted, int) or one.task_key.iteration in (None, wanted)
+    ]
 
 
 def _closed(filters: inbox.Filters, order: inbox.Order, limit: int) -> list[history.Key]:

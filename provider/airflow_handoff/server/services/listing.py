@@ -28,7 +28,7 @@ from airflow_handoff.server.models import HandoffFacts, PendingRequests, Person,
 from airflow_handoff.server.services import shown_question
 from airflow_handoff.server.services.identity import respondent
 from airflow_handoff.server.services.inbox import ANSWER, READ, is_pending
-from airflow_handoff.server.services.request import OpenRequest, Place
+from airflow_handoff.server.services.request import OpenRequest, TaskKey
 from airflow_handoff.server.services.respondents import eligibility_of, unknown_people, unknown_warning
 
 #: Filters of Airflow's list in all supported versions. Newer ones are passed on undocumented.
@@ -126,21 +126,23 @@ class _Viewer:
         self.unknown_people = functools.cache(unknown_people)
 
 
-async def shown(place: Place, try_number: int | None, user: Any, airflow: AirflowClient) -> dict[str, Any]:
+async def shown(
+    task_key: TaskKey, try_number: int | None, user: Any, airflow: AirflowClient
+) -> dict[str, Any]:
     """Return one request that the caller may read, or an earlier try of it."""
     # Airflow's endpoint needs the region of a request in a loop.
-    known = await run_in_threadpool(records.read_request, *place) if HAS_REGIONS else None
+    known = await run_in_threadpool(records.read_request, *task_key) if HAS_REGIONS else None
     if (
         known is None
-        and place.iteration is not None
-        and apiserver.may_access(user, "GET", "HITL_DETAIL", place.dag_id)
+        and task_key.iteration is not None
+        and apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id)
     ):
-        raise ApiError(404, f"There is no task instance {place}.")
+        raise ApiError(404, f"There is no task instance {task_key}.")
     tries = () if try_number is None or not HAS_ANSWER_HISTORY else ("tries", str(try_number))
     found: dict[str, Any] = _content(
         await airflow.call(
-            *("dags", place.dag_id, "dagRuns", place.run_id, "taskInstances", place.task_id),
-            *(str(place.map_index), "hitlDetails", *tries),
+            *("dags", task_key.dag_id, "dagRuns", task_key.run_id, "taskInstances", task_key.task_id),
+            *(str(task_key.map_index), "hitlDetails", *tries),
             query=known.region.query if known and known.region else {},
         )
     )
@@ -165,18 +167,18 @@ def _content(reply: BufferedResponse) -> Any:
 
 def _enrich(items: list[dict[str, Any]], user: Any) -> None:
     """Add the ``handoff`` and ``mine`` fields to Airflow's HITL details."""
-    places = [shown_question.place_of(item) for item in items]
-    known = records.read_kwargs([place for place in places if place is not None])
+    task_keys = [shown_question.task_key_of(item) for item in items]
+    known = records.read_kwargs([task_key for task_key in task_keys if task_key is not None])
     may: dict[str, bool] = {}
     viewer = _Viewer(user)
-    for place, item in zip(places, items, strict=True):
+    for task_key, item in zip(task_keys, items, strict=True):
         item.update(handoff=None, mine=False)
-        if place is None:
+        if task_key is None:
             continue
-        kwargs, updated_at = known.get(place, (None, None))
-        if place[0] not in may:
-            may[place[0]] = apiserver.may_access(user, "PUT", "HITL_DETAIL", place[0])
-        item.update(_additions(item, _state(kwargs), updated_at, viewer, may[place[0]]))
+        kwargs, updated_at = known.get(task_key, (None, None))
+        if task_key[0] not in may:
+            may[task_key[0]] = apiserver.may_access(user, "PUT", "HITL_DETAIL", task_key[0])
+        item.update(_additions(item, _state(kwargs), updated_at, viewer, may[task_key[0]]))
 
 
 def _additions(

@@ -16,7 +16,7 @@ from airflow_handoff._store.records import RequestRecord, RequestRow
 from airflow_handoff.hitl.question import COMMENT, SEEN, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.server.services import audit
-from airflow_handoff.server.services.request import Place
+from airflow_handoff.server.services.request import TaskKey
 
 MAX_ENTRIES = 5_000
 #: The entry for a new run can be this much younger than the run's task instances.
@@ -34,13 +34,13 @@ def entries_of(record: RequestRecord, *events: str, of: Sequence[Attempt] | None
             return entry.facts["ti_id"] in ids
         return entry.try_number in tries and entry.when >= since  # Format version 1
 
-    return list(filter(belongs, audit.lines_of(Place(*record.coordinates), *events, limit=MAX_ENTRIES)))
+    return list(filter(belongs, audit.read_entries(TaskKey(*record.coordinates), *events, limit=MAX_ENTRIES)))
 
 
 def describe_attempts(record: RequestRecord) -> AttemptsInfo:
     """Describe the attempts since the last clear."""
     ids = [one.id for one in attempts.read(record).current]
-    queued = early_callbacks(Place(*record.coordinates), record)
+    queued = early_callbacks(TaskKey(*record.coordinates), record)
     return AttemptsInfo(
         ids=ids,
         log_complete=audit_log.reaches_back_to(attempts.created_at(ids) + _CLOCK_SLACK),
@@ -48,13 +48,13 @@ def describe_attempts(record: RequestRecord) -> AttemptsInfo:
     )
 
 
-def early_callbacks(place: Place, record: RequestRecord | None) -> list[LogEntry]:
+def early_callbacks(task_key: TaskKey, record: RequestRecord | None) -> list[LogEntry]:
     """Read the early callbacks of this run that no attempt before the last clear has used."""
-    entries = audit.lines_of(place._replace(iteration=None), Event.CALLBACK, limit=MAX_ENTRIES)
+    entries = audit.read_entries(task_key._replace(iteration=None), Event.CALLBACK, limit=MAX_ENTRIES)
     entries = [
         one
         for one in entries
-        if one.facts.get("held") and one.facts.get("iteration") in (None, place.iteration)
+        if one.facts.get("held") and one.facts.get("iteration") in (None, task_key.iteration)
     ]
     if not entries:
         return []
@@ -62,7 +62,7 @@ def early_callbacks(place: Place, record: RequestRecord | None) -> list[LogEntry
     ends = [
         one.end_date for one in cleared if one.end_date and one.try_number and one.state != "upstream_failed"
     ]
-    since = max([attempts.run_created_at(place.dag_id, place.run_id), *ends])
+    since = max([attempts.run_created_at(task_key.dag_id, task_key.run_id), *ends])
     return [entry for entry in entries if entry.when >= since]
 
 

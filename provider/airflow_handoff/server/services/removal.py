@@ -37,17 +37,17 @@ def to_standard(now: bool) -> None:
             if state is None:
                 continue  # Created by another provider.
             if state.policy is not None and state.policy.model_copy(update={"first": ()}) != Rules():
-                said = "not migrated: it has a policy. Answer it first, or clear it after the switch."
+                status = "not migrated: it has a policy. Answer it first, or clear it after the switch."
             elif state.callback is not None or (record.operator or "").startswith("@"):
-                said = f"not migrated: the standard provider has no {record.operator}. Answer it first."
+                status = f"not migrated: the standard provider has no {record.operator}. Answer it first."
             elif not now:
-                said = "can be migrated with --now"
+                status = "can be migrated with --now"
             elif answers.convert_to_standard(
                 record, RequestState.removed(record.next_kwargs), state.defaults, state.deadline
             ):
-                said = "migrated"
+                status = "migrated"
             else:
-                said = "not migrated: the request has changed. Run the command again."
-            left += said.startswith("not migrated")
-            print(f"{request.place}: {said}", file=out)
+                status = "not migrated: the request has changed. Run the command again."
+            left += status.startswith("not migrated")
+            print(f"{request.task_key}: {status}", file=out)
     raise SystemExit(bool(left))

@@ -31,7 +31,7 @@ _EARLY = timedelta(seconds=1)
 HEARTBEAT_POLL = 0.5
 
 
-class Place(NamedTuple):
+class TaskKey(NamedTuple):
     """Identifies a task instance. In a loop, *iteration* defaults to the latest."""
 
     dag_id: str
@@ -71,11 +71,11 @@ class OpenRequest:
     state: RequestState | None
 
     @classmethod
-    def at(cls, place: Place) -> OpenRequest:
-        """Read the request at *place*; blocks on the database."""
-        record = records.read_request(*place)
+    def at(cls, task_key: TaskKey) -> OpenRequest:
+        """Read the request at *task_key*; blocks on the database."""
+        record = records.read_request(*task_key)
         if record is None:
-            raise ApiError(404, f"There is no task instance {place}.")
+            raise ApiError(404, f"There is no task instance {task_key}.")
         return cls.of(record)
 
     @classmethod
@@ -91,7 +91,7 @@ class OpenRequest:
             raise
         except ValueError as error:
             raise UnreadableState(
-                f"The stored state of {record.task_id} cannot be read ({_places(error)}). Clear the "
+                f"The stored state of {record.task_id} cannot be read ({_invalid_fields(error)}). Clear the "
                 "task to ask again."
             ) from None
 
@@ -104,9 +104,9 @@ class OpenRequest:
             return cls(record, None)
 
     @property
-    def place(self) -> Place:
+    def task_key(self) -> TaskKey:
         """The task instance."""
-        return Place(*self.record.coordinates)
+        return TaskKey(*self.record.coordinates)
 
     @property
     def status(self) -> RequestStatus:
@@ -235,7 +235,7 @@ class OpenRequest:
         )
 
 
-def _places(error: ValueError) -> str:
+def _invalid_fields(error: ValueError) -> str:
     """List the invalid fields of a state. Values are omitted because they may be confidential."""
     if not isinstance(error, ValidationError):
         return type(error).__name__
@@ -243,13 +243,13 @@ def _places(error: ValueError) -> str:
     return "; ".join(f"{'.'.join(map(str, item['loc'][:3]))}: {item['type']}" for item in found[:3])
 
 
-def is_ours(record: RequestRecord) -> bool:
+def is_managed(record: RequestRecord) -> bool:
     """Return whether the answer service handles this request. May block on the database.
 
     It handles Handoff operators, identified by the serialized Dag if the task is not suspended. It also
     handles non-Python tasks, because Airflow would lose an early answer to them.
     """
-    if record.foreign and record.row is not None:
+    if record.non_python and record.row is not None:
         return True
     ours = OpenRequest.of(record).state is not None
     return ours or record.task_id in approval_keys.of_dag(record.dag_id, record.dag_version_id)

@@ -25,7 +25,7 @@ log = logging.getLogger(__name__)
 Delegations = tuple[delegation.Delegated, ...]
 
 
-def barred(user: SignedUser, dag_id: str) -> str | None:
+def link_denial(user: SignedUser, dag_id: str) -> str | None:
     """Return why a link is no longer valid for its user, or ``None``. Blocks on the database.
 
     A link has its user's current permissions, if the auth manager can check them without a login.

@@ -25,7 +25,7 @@ class Run(NamedTuple):
     run_id: str
 
 
-class Gate(NamedTuple):
+class RequestRef(NamedTuple):
     """A request in a URL.
 
     :param key: The approval key, or the task ID if several tasks share the key.
@@ -67,23 +67,23 @@ def _find_run(user: Any, named: Run) -> records.RunRecord:
     return runs[0]
 
 
-def find_gate(user: Any, gate: Gate) -> OpenRequest:
+def find_by_key(user: Any, ref: RequestRef) -> OpenRequest:
     """Find a request by approval key. Blocks on the database."""
-    run = _find_run(user, gate.run)
+    run = _find_run(user, ref.run)
     if not apiserver.may_access(user, "PUT", "HITL_DETAIL", run.dag_id):
         raise ApiError(403, f"You may not answer requests of {run.dag_id}.")
-    known, key = asked_in(run), gate.key
+    known, key = asked_in(run), ref.key
     # If several tasks share a key, the task ID selects one.
     asked = [one.request for one in known if one.key == key] or [
         one.request for one in known if one.request.record.task_id == key
     ]
-    if asked and gate.iteration is not None:
-        asked = [request for request in asked if request.record.iteration == gate.iteration]
+    if asked and ref.iteration is not None:
+        asked = [request for request in asked if request.record.iteration == ref.iteration]
         if not asked:
-            raise ApiError(404, f"Request {key} does not exist in iteration {gate.iteration}.")
+            raise ApiError(404, f"Request {key} does not exist in iteration {ref.iteration}.")
     # In a loop, use the latest iteration.
     asked = list({(one.record.task_id, one.record.map_index): one for one in asked}.values())
-    found = [request for request in asked if gate.map_index in (None, request.record.map_index)]
+    found = [request for request in asked if ref.map_index in (None, request.record.map_index)]
     indexes = sorted(request.record.map_index for request in found or asked)
     if asked and not found:
         instances = "is not mapped: omit map_index" if indexes == [-1] else "has no such map index"
@@ -119,14 +119,14 @@ def asked_in(run: records.RunRecord) -> list[Asked]:
 def outcomes_of(requests: Sequence[OpenRequest]) -> dict[str, Outcome]:
     """Read the outcomes of the latest attempts of *requests*, by attempt; blocks on the database."""
     attempts = {one.record.coordinates: one.record for one in requests}
-    places, found = list(attempts), dict[str, Outcome]()
+    task_keys, found = list(attempts), dict[str, Outcome]()
     for name in (keys.XCom.OUTCOME, keys.XCom.OUTCOME_SUMMARY):
-        for place, value in xcoms.read_xcoms_at(places, name).items():
-            outcome, record = unwrapped(value), attempts[place]
+        for task_key, value in xcoms.read_xcoms_at(task_keys, name).items():
+            outcome, record = unwrapped(value), attempts[task_key]
             formats.OUTCOME.check(outcome)
             # With a custom XCom backend, the value may be only a reference.
             if isinstance(outcome, Mapping) and isinstance(outcome.get("outcome"), str):
-                places.remove(place)
+                task_keys.remove(task_key)
                 if outcome.get("try_number", record.try_number) == record.try_number:
                     found[record.ti_id] = outcome
     return found
@@ -190,7 +190,7 @@ def _result(user: Any, run: records.RunRecord) -> dict[str, Any]:
     values = xcoms.read_xcoms(run.dag_id, run.run_id, RETURN_VALUE, task_ids=leaves)
     result: dict[str, Any] = {}
     for task_id in leaves:
-        mine = {place[3]: unwrapped(value) for place, value in values.items() if place[2] == task_id}
+        mine = {task_key[3]: unwrapped(value) for task_key, value in values.items() if task_key[2] == task_id}
         if -1 in mine:
             result[task_id] = mine[-1]
         elif mine:

@@ -114,7 +114,7 @@ def cookie(detail: Any, requests: Mapping[Coordinates, OpenRequest], path: str) 
     )
 
 
-def place_of(detail: Any) -> Coordinates | None:
+def task_key_of(detail: Any) -> Coordinates | None:
     """Return the task instance key in a HITL detail."""
     task = detail.get("task_instance") if isinstance(detail, Mapping) else None
     if not isinstance(task, Mapping):
@@ -125,8 +125,8 @@ def place_of(detail: Any) -> Coordinates | None:
 
 def _shown(detail: Any, requests: Mapping[Coordinates, OpenRequest]) -> str | None:
     """Return a pending request's marker, or an empty string if *detail* is already outdated."""
-    place = place_of(detail)
-    request = requests.get(place) if place else None
+    task_key = task_key_of(detail)
+    request = requests.get(task_key) if task_key else None
     if request is None or detail.get("response_received"):
         return None
     if request.status not in (RequestStatus.OPEN, RequestStatus.BUSY):

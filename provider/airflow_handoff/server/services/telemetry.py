@@ -57,7 +57,7 @@ def held(why: str) -> None:
     metrics.incr(HELD, {"why": why})
 
 
-def note_refusal(request: OpenRequest, code: str) -> None:
+def record_answer_error(request: OpenRequest, code: str) -> None:
     """Add an invalid or denied answer to the request's trace. Blocks on the row lock."""
     record, kwargs = request.record, request.record.next_kwargs
     event = Event(at=datetime.now(timezone.utc), name="refused", detail=code)

@@ -21,7 +21,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import shown_question
 from airflow_handoff.server.services.identity import SignedUser, respondent
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.respondents import Delegations, barred, may_answer, with_live_rules
+from airflow_handoff.server.services.respondents import Delegations, link_denial, may_answer, with_live_rules
 
 #: The HTTP status for each validation failure.
 STATUS = {"answer": 400, "voted": 409, "excluded": 403, "not_assigned": 403, "person": 403}
@@ -66,7 +66,7 @@ def evaluate_answer(request: OpenRequest, given: Submission) -> Decision | None:
     """
     user = given.user
     _require_permission(user, request.record.dag_id)
-    refuse_if_closed(request)
+    require_pending(request)
     if request.record.dag_gone and request.status is RequestStatus.OPEN:
         raise ApiError(
             409,
@@ -97,8 +97,8 @@ def evaluate_answer(request: OpenRequest, given: Submission) -> Decision | None:
 
 def _require_permission(user: Any, dag_id: str) -> None:
     if isinstance(user, SignedUser):
-        if reason := barred(user, dag_id):
-            raise ApiError(403, reason, code="barred")
+        if reason := link_denial(user, dag_id):
+            raise ApiError(403, reason, code="link_denial")
     elif not apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id):
         raise ApiError(403, f"You may not answer requests of the Dag {dag_id}.")
 
@@ -115,7 +115,7 @@ def _validate_against_row(request: OpenRequest, given: Submission) -> None:
     if isinstance(user, SignedUser) or (assigned and not apiserver.admits(user, assigned)):
         raise ApiError(403, f"{user.get_name()} is not assigned to this request.", code="not_assigned")
     # A program receives whatever was sent, so its form does not restrict the field names.
-    values = given.params_input if request.record.foreign else row_values(request, given)
+    values = given.params_input if request.record.non_python else row_values(request, given)
     untyped = {name: FormField(name, has_default=True) for name in values}
     state = RequestState(approval_key="", kind="hitl", question=question.model_copy(update={"form": untyped}))
     verdict = validate_answer(state, Answer(**given.values))
@@ -132,14 +132,14 @@ def sentence(text: str) -> str:
     return f"{text[:1].upper()}{text[1:]}"
 
 
-def refuse_if_closed(request: OpenRequest) -> None:
+def require_pending(request: OpenRequest) -> None:
     """Raise if the request is no longer pending or does not exist yet."""
     status, row = request.status, request.record.row
     if status in (RequestStatus.ANSWERED, RequestStatus.OVER) and row is not None and row.responded_at:
         by = (row.responded_by or {}).get("name") or "the system"
         at = row.responded_at.astimezone(timezone.utc).isoformat(timespec="seconds").replace("+00:00", "Z")
-        said = f"This request has already been answered by {by} at {at}."
-        raise ApiError(409, said, code="answered", answered_by=by, answered_at=at)
+        message = f"This request has already been answered by {by} at {at}."
+        raise ApiError(409, message, code="answered", answered_by=by, answered_at=at)
     if status is RequestStatus.OVER:
         raise ApiError(409, over(request))
     if status is RequestStatus.NOT_ASKED:
@@ -159,7 +159,7 @@ def over(request: OpenRequest) -> str:
 def asked_again(request: OpenRequest) -> ApiError:
     """Return the error for an answer to an outdated question."""
     try:
-        refuse_if_closed(request)
+        require_pending(request)
     except ApiError as refused:
         return refused
     page = _page_of(request)

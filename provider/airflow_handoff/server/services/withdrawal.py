@@ -14,7 +14,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import audit, identity
 from airflow_handoff.server.services.answer import wake
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.validation import asked_again, refuse_if_closed
+from airflow_handoff.server.services.validation import asked_again, require_pending
 
 
 def may_withdraw(request: OpenRequest, user: Any) -> bool:
@@ -37,19 +37,19 @@ async def withdraw(request: OpenRequest, ti_id: str, note: str, user: Any, airfl
     :param ti_id: The attempt whose request the caller saw.
     :param note: A note for the audit log.
     """
-    refuse_if_closed(request)
+    require_pending(request)
     record = request.record
     if record.ti_id != ti_id:
         raise asked_again(request)
-    if said := await run_in_threadpool(withdrawn, request):
-        raise ApiError(409, said)
+    if message := await run_in_threadpool(withdrawn, request):
+        raise ApiError(409, message)
     if not await run_in_threadpool(may_withdraw, request, user):
         who = record.started_by or "unknown"
         raise ApiError(403, f"Only the user who triggered this run ({who}) can withdraw its requests.")
     name = str(user.get_name())
     event = {"error": f"{name} has withdrawn it.", "error_type": WITHDRAWN, "by": name, "note": note}
-    told = request.state is not None and bool(request.state.told)
-    if not (told and await run_in_threadpool(wake, ti_id, event)):
+    notified = request.state is not None and bool(request.state.told)
+    if not (notified and await run_in_threadpool(wake, ti_id, event)):
         reply = await airflow.call(
             *("dags", record.dag_id, "dagRuns", record.run_id, "taskInstances", record.task_id),
             str(record.map_index),
@@ -63,7 +63,7 @@ async def withdraw(request: OpenRequest, ti_id: str, note: str, user: Any, airfl
 
 def withdrawn(request: OpenRequest) -> str | None:
     """Describe who withdrew a request and why, if it was withdrawn. Blocks on the database."""
-    for line in audit.lines_of(request.place, keys.Event.WITHDRAWN, limit=100):
+    for line in audit.read_entries(request.task_key, keys.Event.WITHDRAWN, limit=100):
         facts = audit.facts_of(line)
         if facts.get("ti_id") == request.record.ti_id:
             note = f" Note: {facts['note']}" if facts.get("note") else ""

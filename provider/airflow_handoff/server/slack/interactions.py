@@ -23,12 +23,12 @@ from airflow_handoff.server.services import recovery
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.identity import SignedUser
 from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.respondents import barred, with_live_rules
+from airflow_handoff.server.services.respondents import link_denial, with_live_rules
 from airflow_handoff.server.services.validation import (
     Submission,
     evaluate_answer,
     obstacle,
-    refuse_if_closed,
+    require_pending,
     sentence,
 )
 from airflow_handoff.server.slack import modal
@@ -115,13 +115,13 @@ async def process(interaction: Interaction) -> None:
 async def _answer(interaction: Interaction) -> str:
     try:
         request, given = await run_in_threadpool(_submission, interaction)
-        taken = await AnswerService.configured().answer(request.place, given)
+        accepted = await AnswerService.configured().answer(request.task_key, given)
     except ApiError as error:
         return f"Your answer was not saved. {sentence(error.detail)}"
     except Exception:
         log.exception("Could not store the answer of Slack member %s", interaction.member)
         return "Airflow could not confirm your answer. Try again in a few seconds."
-    return f"Answer saved. {confirmation(request, given.chosen_options)}\n{taken.progress or ''}".strip()
+    return f"Answer saved. {confirmation(request, given.chosen_options)}\n{accepted.progress or ''}".strip()
 
 
 def _open_modal(client: Any, interaction: Interaction) -> None:
@@ -157,11 +157,11 @@ def _authorize(interaction: Interaction) -> tuple[OpenRequest, SignedUser]:
     user = SignedUser.of(
         LinkClaim(record.ti_id, click.digest, person, now, made_at=state.asked_at or record.row.created_at)
     )
-    if reason := barred(user, record.dag_id):
-        raise ApiError(403, reason, code="barred")
+    if reason := link_denial(user, record.dag_id):
+        raise ApiError(403, reason, code="link_denial")
     if (click.digest, click.round) != (request.digest, state.round):
         raise ApiError(409, _OUTDATED)
-    refuse_if_closed(request)
+    require_pending(request)
     # A signature stays valid for five minutes, during which a replay could undo the user's later answer.
     for entry in recovery.entries_of(record, keys.Event.ANSWER):
         if entry.when.timestamp() >= click.at and user.person.is_same_as(

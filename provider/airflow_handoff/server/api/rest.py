@@ -1,4 +1,4 @@
-"""The REST API below ``/handoff``, and the replacement for Airflow's answer endpoint."""
+"""The REST API below ``/handoff``."""
 
 from __future__ import annotations
 
@@ -7,29 +7,26 @@ from collections.abc import Callable
 from dataclasses import asdict
 from typing import Annotated, Any, TypeVar
 
-from fastapi import Depends, FastAPI, Query, Request, Response
-from fastapi.responses import JSONResponse
+from fastapi import Depends, FastAPI, Query, Request
 from fastapi.routing import APIRouter
 from starlette.concurrency import run_in_threadpool
 from starlette.types import ASGIApp
 
 from airflow_handoff import __version__
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import records
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.callback import Address, Post
 from airflow_handoff.hitl.delegation import Delegated
 from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
 from airflow_handoff.server import models
 from airflow_handoff.server.caller import JSON_ONLY, Client, Index, InLoop, Name, User
-from airflow_handoff.server.errors import ApiError, ProblemResponse, handle_errors
+from airflow_handoff.server.errors import ApiError, handle_errors
 from airflow_handoff.server.limits import Limits
-from airflow_handoff.server.middleware import airflow_ui
 from airflow_handoff.server.pages import app as pages
-from airflow_handoff.server.services import audit, callbacks, delegations, listing, runs, shown_question
+from airflow_handoff.server.services import audit, callbacks, delegations, listing, runs
 from airflow_handoff.server.services.answer import AnswerService
-from airflow_handoff.server.services.request import OpenRequest, Place
-from airflow_handoff.server.services.runs import Gate, Run
+from airflow_handoff.server.services.request import OpenRequest, TaskKey
+from airflow_handoff.server.services.runs import RequestRef, Run
 from airflow_handoff.server.services.validation import Submission
 from airflow_handoff.server.slack import endpoint as slack
 
@@ -89,40 +86,44 @@ async def _address(
     return Address(request.path_params.get("dag_id", ""), run_id, callback_key, map_index, iteration)
 
 
-async def _gate(
+async def _request_ref(
     request: Request,
     run_id: Name,
     approval_key: Name,
     map_index: Annotated[Index | None, Query(description="The map index of a mapped task.")] = None,
     iteration: InLoop = None,
-) -> Gate:
-    return Gate(Run(request.path_params.get("dag_id"), run_id), approval_key, map_index, iteration)
+) -> RequestRef:
+    return RequestRef(Run(request.path_params.get("dag_id"), run_id), approval_key, map_index, iteration)
 
 
-TheGate = Annotated[Gate, Depends(_gate)]
+RequestRefParam = Annotated[RequestRef, Depends(_request_ref)]
 
 
 _for_answers = functools.partial(_of_a_run, "POST", responses=_PROBLEMS, dependencies=[JSON_ONLY])
 
 
 @_for_answers("/approve/{approval_key:path}", "Approve or reject a request in a run of the given Dag.")
-async def approve(gate: TheGate, body: models.Approval, user: User, airflow: Client) -> models.AnswerTaken:
+async def approve(
+    ref: RequestRefParam, body: models.Approval, user: User, airflow: Client
+) -> models.AnswerTaken:
     """Approve or reject a request by run ID and approval key."""
-    request = await run_in_threadpool(runs.find_gate, user, gate)
+    request = await run_in_threadpool(runs.find_by_key, user, ref)
     options = request.question.options
     if set(options) != {APPROVE, REJECT}:
         text = f"This request is not an approval. Choose from {', '.join(options)} "
         allowed = {"options": list(options), "multiple": request.question.multiple}
-        raise ApiError(400, f"{text}with .../answer/{gate.key}.", allowed=allowed)
+        raise ApiError(400, f"{text}with .../answer/{ref.key}.", allowed=allowed)
     given = _given(user, (APPROVE if body.approved else REJECT,), body, "approve")
-    return await _answer(request, gate, given, airflow)
+    return await _answer(request, ref, given, airflow)
 
 
 @_for_answers("/answer/{approval_key:path}", "Answer a request in a run of the given Dag.")
-async def answer(gate: TheGate, body: models.Choice, user: User, airflow: Client) -> models.AnswerTaken:
+async def answer(
+    ref: RequestRefParam, body: models.Choice, user: User, airflow: Client
+) -> models.AnswerTaken:
     """Answer a request by run ID and approval key."""
-    request = await run_in_threadpool(runs.find_gate, user, gate)
-    return await _answer(request, gate, _given(user, tuple(body.options), body, "answer"), airflow)
+    request = await run_in_threadpool(runs.find_by_key, user, ref)
+    return await _answer(request, ref, _given(user, tuple(body.options), body, "answer"), airflow)
 
 
 def _given(
@@ -136,18 +137,20 @@ def _given(
     return Submission(user, chosen, inputs, channel, {"digest": body.digest, "try_number": body.try_number})
 
 
-async def _answer(request: OpenRequest, gate: Gate, given: Submission, airflow: Any) -> models.AnswerTaken:
-    taken = await AnswerService.configured().answer(request.place, given, airflow)
-    reply = taken.response
+async def _answer(
+    request: OpenRequest, ref: RequestRef, given: Submission, airflow: Any
+) -> models.AnswerTaken:
+    accepted = await AnswerService.configured().answer(request.task_key, given, airflow)
+    reply = accepted.response
     return models.AnswerTaken(
-        **taken.request.place._asdict(),
-        approval_key=gate.key,
-        try_number=taken.request.record.try_number,
+        **accepted.request.task_key._asdict(),
+        approval_key=ref.key,
+        try_number=accepted.request.record.try_number,
         chosen_options=reply.get("chosen_options") or [],
         responded_by=reply.get("responded_by"),
         responded_at=reply.get("responded_at"),
-        digest=taken.request.digest,
-        progress=taken.progress,
+        digest=accepted.request.digest,
+        progress=accepted.progress,
     )
 
 
@@ -227,8 +230,8 @@ async def show_request(
     try_number: Annotated[int | None, Query(alias="try", ge=1, le=2**31 - 1)] = None,
 ) -> dict[str, Any]:
     """Get a request with an additional ``handoff`` field. Earlier tries require Airflow 3.2+."""
-    place = Place(dag_id, run_id, task_id, map_index, iteration)
-    return await listing.shown(place, try_number, user, airflow)
+    task_key = TaskKey(dag_id, run_id, task_id, map_index, iteration)
+    return await listing.shown(task_key, try_number, user, airflow)
 
 
 @router.post(
@@ -246,8 +249,8 @@ def hand_over(
     iteration: InLoop = None,
 ) -> models.HandedOver:
     """Reassign a request to another user."""
-    request = OpenRequest.at(Place(dag_id, run_id, task_id, map_index, iteration))
-    given = delegations.hand_over(request, user, body.giver, body.receiver, body.note)
+    request = OpenRequest.at(TaskKey(dag_id, run_id, task_id, map_index, iteration))
+    given = delegations.reassign(request, user, body.giver, body.receiver, body.note)
     checked = delegations.can_verify_user(given.receiver)
     return models.HandedOver(**{"from": given.giver, "to": given.receiver, "checked": checked})
 
@@ -281,7 +284,7 @@ def end_delegation(user: User, body: models.EndedDelegation) -> models.Delegatio
 @router.post("/links/end", responses=_PROBLEMS, dependencies=[JSON_ONLY])
 def end_links(user: User, body: models.WhoseLinks) -> models.LinksEnded:
     """Revoke all existing signed links of a user. Links created later are valid."""
-    ended_at, asked = delegations.end_links(user, body.person)
+    ended_at, asked = delegations.revoke_links(user, body.person)
     return models.LinksEnded(person=body.person, ended_at=ended_at, open_requests=asked)
 
 
@@ -299,7 +302,8 @@ def describe_service(_user: User) -> models.Service:
     )
 
 
-def _app(**options: Any) -> FastAPI:
+def create_app(**options: Any) -> FastAPI:
+    """Create an application with Handoff's error handlers."""
     app = FastAPI(docs_url=None, redoc_url=None, version=__version__, **options)
     handle_errors(app)
     return app
@@ -308,64 +312,8 @@ def _app(**options: Any) -> FastAPI:
 @functools.cache
 def build() -> ASGIApp:
     """Build the application that Airflow mounts at ``/handoff``."""
-    app = _app(title="Handoff", description="Answer human-in-the-loop requests in Apache Airflow.")
+    app = create_app(title="Handoff", description="Answer human-in-the-loop requests in Apache Airflow.")
     app.include_router(router)
     app.include_router(slack.router)
     app.mount("", pages.build())
-    return Limits(app)
-
-
-Payload = apiserver.answer_payload_model()
-
-
-async def _airflow_answer(
-    dag_id: str,
-    dag_run_id: str,
-    task_id: str,
-    map_index: int,
-    payload: Payload,  # type: ignore[valid-type]
-    request: Request,
-    user: User,
-    airflow: Client,
-) -> Response:
-    inputs = dict(payload.params_input)  # type: ignore[attr-defined]
-    expected = {**_what_was_read(request, inputs), "asked_at": getattr(payload, "request_created_at", None)}
-    given = Submission(user, tuple(payload.chosen_options), inputs, "airflow", expected)  # type: ignore[attr-defined]
-    place = Place(dag_id, dag_run_id, task_id, map_index, records.Region.of(request.query_params))
-    path = shown_question.answer_path(request.scope)
-    try:
-        taken = await AnswerService.configured().answer(place, given, airflow)
-    except ApiError as refused:
-        if not shown_question.from_a_page(request.headers):
-            raise
-        # The Airflow UI shows only the status code, so store the message until it reloads the request.
-        await run_in_threadpool(airflow_ui.note_refusal, place, str(user.get_name()), refused)
-        response: Response = ProblemResponse.of(refused)
-        response.headers.append("set-cookie", airflow_ui.refusal_cookie(refused.detail, path))
-        return response
-    response = JSONResponse(taken.response)
-    if airflow_ui.COOKIE in request.cookies:
-        response.headers.append("set-cookie", airflow_ui.refusal_cookie("", path))
-    return response
-
-
-def _what_was_read(request: Request, inputs: dict[str, Any]) -> dict[str, Any]:
-    """Return the client's marker for the question that it displayed."""
-    shown = inputs.pop(shown_question.FIELD, None)
-    if blanks := shown_question.blanks_after(request.path_params["map_index"]):
-        return {"blanks": blanks}
-    if shown is None:
-        headers, cookies = request.headers, request.cookies
-        shown = headers.get(shown_question.HEADER) or cookies.get(shown_question.COOKIE)
-    return {} if shown is None else shown_question.expectation(shown)
-
-
-@functools.cache
-def guarded_answer_route() -> ASGIApp:
-    """Build the application that replaces Airflow's answer endpoint for Handoff tasks."""
-    app = _app(openapi_url=None)
-    app.patch(
-        "/api/v2/dags/{dag_id}/dagRuns/{dag_run_id}/taskInstances/{task_id}/{map_index}/hitlDetails",
-        dependencies=[Depends(apiserver.access_dependency("PUT", "HITL_DETAIL"))],
-    )(_airflow_answer)
     return Limits(app)
