@@ -36,7 +36,7 @@ RATIOS = {
     "rows_memory": ("MB peak to pull and push 100,000 rows", 1.0, True),
     "records_time": ("CPU s to pull and push 100,000 rows with nulls, decimals and dates", 1.0, True),
     "records_memory": ("MB peak to pull and push 100,000 rows with nulls, decimals and dates", 1.0, True),
-    "string_memory": ("MB peak to pull and push a 100 MB string", 1.0, True),
+    "string_memory": ("MB peak to pull and push a 100 MB string", 0.75, True),
     "bundles_index": ("s to find one of 2,000 bundles, with the index", 0.15, True),
     "bundles_cold": ("s to find one of 2,000 bundles, without the index", 1.1, True),
 }
