@@ -1,7 +1,7 @@
 # Each target creates the virtual environments that it needs, unless they are up to date.
 PYTHON ?= python3
 # There is one constraints file per Airflow version.
-VERSIONS := $(patsubst constraints/airflow-%.txt,%,$(filter-out %-fab.txt,$(sort $(wildcard constraints/airflow-*.txt))))
+VERSIONS := $(patsubst constraints/airflow-%.txt,%,$(filter-out %-fab.txt %-3.1.0.txt,$(sort $(wildcard constraints/airflow-*.txt))))
 NEWEST := $(lastword $(VERSIONS))
 OLDER := $(filter-out $(NEWEST),$(VERSIONS))
 AIRFLOW ?= $(NEWEST)

@@ -602,9 +602,9 @@ async def test_a_form_below_the_cap_is_taken_however_it_is_encoded(api, dag_id, 
 async def test_other_operators_answers_pass_as_they_are(api, dag_id):
     """No key in the resume kwargs: Airflow's plain rules, no hold, Airflow's own bytes."""
     rows.add_task(dag_id, "run", "gate", ours=False, age=0.0)
-    response = await api.patch(dag_id, "gate", ["Approve"], {"whatever": 1})
+    response = await api.patch(dag_id, "gate", ["Approve"], {"n": 4})
     assert response.status_code == 200
-    assert rows.stored(dag_id, "run", "gate")[1].params_input == {"whatever": 1}
+    assert rows.stored(dag_id, "run", "gate")[1].params_input == {"n": 4}
 
 
 @pytest.mark.parametrize(
