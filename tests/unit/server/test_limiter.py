@@ -67,7 +67,7 @@ def test_refusals_of_a_traced_request_take_turns_too(monkeypatch: pytest.MonkeyP
 
     def read(_place: Any) -> Any:
         state = SimpleNamespace(events=("asked",), votes=())
-        return SimpleNamespace(state=state, status=None, vote_being_counted=None)
+        return SimpleNamespace(state=state, status=None, vote_being_counted=None, digest=None)
 
     monkeypatch.setattr(answer.telemetry, "record_answer_error", note)
     monkeypatch.setattr(OpenRequest, "at", read)
