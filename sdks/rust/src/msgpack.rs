@@ -102,11 +102,17 @@ impl<'a> Reader<'a> {
         Ok(taken)
     }
 
-    /// Reads a token. Short strings, which include nearly all keys, are handled inline.
+    /// Reads a token. The most common markers are handled inline.
     #[inline(always)]
     pub(crate) fn token(&mut self) -> Result<Token<'a>> {
         match self.peek() {
             Marker::FixStr(size) => Ok(Token::Str(&self.take(u32::from(size) + 1)?[1..])),
+            Marker::FixPos(number) => self.take(1).map(|_| Token::UInt(number.into())),
+            Marker::FixMap(size) => self.take(1).map(|_| Token::Map(size.into())),
+            Marker::Null => self.take(1).map(|_| Token::Nil),
+            marker @ (Marker::True | Marker::False) => {
+                self.take(1).map(|_| Token::Bool(marker == Marker::True))
+            }
             marker => self.token_of(marker),
         }
     }
@@ -116,8 +122,6 @@ impl<'a> Reader<'a> {
         use Marker::*;
         let data = &mut self.0;
         Ok(match marker {
-            Null => self.take(1).map(|_| Token::Nil)?,
-            True | False => self.take(1).map(|_| Token::Bool(marker == True))?,
             FixPos(_) | U8 | U16 | U32 | U64 => Token::UInt(decode::read_int(data).map_err(malformed)?),
             FixNeg(_) | I8 | I16 | I32 | I64 => Token::Int(decode::read_int(data).map_err(malformed)?),
             F32 => Token::Float(decode::read_f32(data).map_err(malformed)?.into()),
@@ -152,11 +156,24 @@ impl<'a> Reader<'a> {
         let (start, mut pending) = (self.0, 1u64);
         while pending > 0 {
             pending -= 1;
-            match self.token()? {
-                Token::Array(size) => pending += u64::from(size),
-                Token::Map(size) => pending += 2 * u64::from(size),
-                _ => {}
-            }
+            // Every reply is skipped once to find its fields, so scalars are not decoded here.
+            let size = match self.peek() {
+                Marker::FixStr(size) => 1 + u32::from(size),
+                Marker::Null | Marker::True | Marker::False | Marker::FixPos(_) | Marker::FixNeg(_) => 1,
+                Marker::U8 | Marker::I8 => 2,
+                Marker::U16 | Marker::I16 => 3,
+                Marker::U32 | Marker::I32 | Marker::F32 => 5,
+                Marker::U64 | Marker::I64 | Marker::F64 => 9,
+                marker => {
+                    match self.token_of(marker)? {
+                        Token::Array(size) => pending += u64::from(size),
+                        Token::Map(size) => pending += 2 * u64::from(size),
+                        _ => {}
+                    }
+                    continue;
+                }
+            };
+            self.take(size)?;
         }
         Ok(&start[..start.len() - self.0.len()])
     }
