@@ -103,7 +103,15 @@ def sdks(results: Any) -> Iterator[str]:
     """Yield the rows for the SDKs."""
     launch, trips = results["launch_ms"], results["round_trips_per_second"]
     yield row("Rust launch, static", "", "ms", launch["rust"], ("static C", launch["c-static"]), "<= 1.2")
-    yield row("Rust round trips per second", "", "", trips["rust"], ("C", trips["c"]), ">= 0.8")
+    yield row("Rust round trips per second", "", "", trips["rust"], ("C", trips["c-static"]), ">= 0.8")
+    times = results["rows_cpu_ms"]
+    for language, library in (("Rust", "rmp-serde"), ("Go", "vmihailenco/msgpack")):
+        for action in ("read", "write"):
+            step = f"{language.lower()}_{action}"
+            peer = (library, times[f"{step}_library"] + times[f"{step}_socket"])
+            yield row(
+                f"{language}: {action} 100,000 rows, CPU", "", "ms", times[f"{step}_sdk"], peer, "<= 1.3"
+            )
     yield row("Python launch", "", "ms", launch["python"], ("no SDK", launch["bare-python"]), "<= 1.3")
     name, peer = "Python round trips per second", ("no SDK", trips["bare-python"])
     yield row(name, "", "", trips["python"], peer, ">= 0.7")
