@@ -95,3 +95,11 @@ def test_page_waits_for_a_correction_that_is_being_stored(airflow, monkeypatch):
     assert airflow.call("bob", "POST", action, data=values | {"option": "Approve"}).status_code == 303
     run.advance()
     assert run.received == [{"quantity": 5}]
+
+
+@pytest.mark.parametrize("scenario", [APPROVAL, QUORUM], ids=repr)
+def test_closed_request_shows_its_body_without_the_vote_count(airflow, scenario):
+    """A bold line of the Dag author's is kept."""
+    run = Run(airflow, scenario, body="**420 EUR for 3 chairs.**")
+    run.approve()
+    assert ("420 EUR for 3 chairs." in page(run), "1 of 2" in page(run)) == (True, False)

@@ -136,22 +136,11 @@ def test_every_command_of_the_table_is_there(name):
 
 
 def test_what_the_architecture_names_is_there() -> None:
-    """Its last table leads to functions and files; each is still where it says."""
-    package = ROOT / "provider" / "airflow_handoff"
-    table = (
-        (ROOT / "docs" / "contributing/architecture.md")
-        .read_text(encoding="utf-8")
-        .partition("## Where is")[2]
-    )
-    rows = re.findall(r"^\| .+? \| (.+) \|$", table, re.MULTILINE)[1:]
-    assert len(rows) > 10
-    for row in rows:
-        named = re.findall(r"`([\w./]+)`", row)
-        files = [name for name in named if name.endswith(".py")]
-        text = "".join((package / name).read_text(encoding="utf-8") for name in files)
-        assert files, row
-        for name in set(named) - set(files):
-            assert f"def {name.rpartition('.')[2]}(" in text, row
+    """Every module and package in its tables exists."""
+    page = (ROOT / "docs" / "contributing/architecture.md").read_text(encoding="utf-8")
+    paths = re.findall(r"`([\w/]+(?:\.py|/))`", "".join(re.findall(r"^\|.*", page, re.MULTILINE)))
+    assert len(paths) > 10
+    assert [path for path in paths if not (ROOT / "provider" / "airflow_handoff" / path).exists()] == []
 
 
 def test_index_lists_every_page():

@@ -169,7 +169,7 @@ def matrix(
     config_path: Path | None,
     as_json: bool,
 ) -> None:
-    """Generate the compatibility matrix between the markers in each target file.
+    """Write the compatibility matrix between each file's markers.
 
     Without FILES and --target, the configured SDKs and targets are used. With FILES but no --target, the
     matrix is printed.

@@ -187,7 +187,7 @@ def explain(case: str, as_json: bool) -> None:
 @conformance.command("tasks")
 @json_option
 def tasks(as_json: bool) -> None:
-    """List the tasks that a target implements, and the tier that requires each."""
+    """List the tasks that a target must implement for each tier."""
     from airflow_handoff.capabilities.dimensions import TIERS
     from airflow_handoff.conformance.case import load_cases, needed_tasks
     from airflow_handoff.conformance.session import SCHEMA

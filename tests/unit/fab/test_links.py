@@ -154,7 +154,7 @@ async def test_case_links_end_with_their_person_by_one_command(api: Api, dag_id:
         assert ended.json()["open_requests"] >= 1
     for link in (old, new):
         page = await api.call("GET", link, user=None)
-        assert (page.status_code, "All links of carol were ended" in page.text) == (403, True), page.text
+        assert (page.status_code, "were revoked" in page.text) == (403, True), page.text
     later = mailed(dag_id, CAROL, made_at=datetime.now(timezone.utc), again=True)
     assert (await approve(api, await api.call("GET", later, user=None))).status_code == 200
     assert responded_by(dag_id) == {"id": "4", "name": "carol"}

@@ -110,7 +110,7 @@ async def test_case_mine_by_name(api: Api, dag_id: str) -> None:
         found = {one["task_instance"]["task_id"] for one in listed.json()["hitl_details"] if one["mine"]}
         assert found == mine, user
         inbox = await api.call("GET", f"/handoff/inbox?dag={dag_id}", user=user, cookie=True)
-        assert set(re.findall(r'aria-label="Select ([^"]+)"', inbox.text)) == mine, user
+        assert set(re.findall(r'aria-label="Select (?!all")([^"]+)"', inbox.text)) == mine, user
 
 
 async def test_case_audit_without_permission(api: Api, dag_id: str) -> None:

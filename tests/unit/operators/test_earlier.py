@@ -112,7 +112,7 @@ def test_case_answers_outlive_their_process_with_a_result_that_is_held(driver: D
     ("changed", "fits"),
     [
         ({}, True),
-        ({"body": "**1 of 2: ada approved. Needs one more.**"}, True),
+        ({"body": "**1 of 2: ada approved. Needs one more.**"}, False),
         ({"body": "Pay Olaf."}, False),
         ({"subject": "Sell?"}, False),
         ({"options": ["a", "c"]}, False),
@@ -128,6 +128,15 @@ def test_case_answered_while_the_package_was_away(
     put_off(driver, driver.start(gate), given)
     again = driver.start(gate)
     assert again.state == ("success" if fits else PARKED), again.error
+
+
+def test_a_vote_count_in_the_row_is_ignored_with_a_policy(driver: Driver) -> None:
+    """Only tasks with a policy append one."""
+    gate = choose(comment="required")
+    asked = {"subject": "Go?", "body": "**1 of 2: ada approved. Needs one more.**", "options": ["a", "b"]}
+    given = {"chosen_options": ["b"], "comment": "fine", "stands": True, "digest": None, "asked": asked}
+    put_off(driver, driver.start(gate), given)
+    assert driver.start(gate).state == "success"
 
 
 def test_an_answer_under_timers_stands(driver: Driver) -> None:

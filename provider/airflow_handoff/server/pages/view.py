@@ -36,7 +36,7 @@ from airflow_handoff.server.services.validation import obstacle, sentence
 #: More options than this are shown as radio buttons.
 MAX_BUTTONS = 6
 #: The vote count that a task appends to the HITL row's body. It is outdated once the request has closed.
-_VOTE_COUNT = re.compile(r"(\A|\n\n)\*\*\d+ of \d+\b(?=.* Needs ).*\*\*\Z")
+_VOTE_COUNT = re.compile(r"(\A|\n\n)\*\*\d+ \w+ \d+\\?: .*\.\*\*\Z")
 
 
 def build(
