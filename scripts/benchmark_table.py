@@ -75,6 +75,27 @@ def inbox(results: Any) -> Iterator[str]:
     yield row(name, results["airflow"], "s", slowest, target=f"<= {results['bar_seconds']}")
 
 
+def scale(results: Any) -> Iterator[str]:
+    """Yield the rows for a large database."""
+    labels = {
+        "inbox": ("Inbox CPU time", "s", "<= 0.2"),
+        "history": ("History CPU time", "s", "<= 0.1"),
+        "pending": ("`handoff pending` CPU time", "s", "<= 0.1"),
+        "audit": ("`handoff audit` CPU time for 100,000 answers", "s", ""),
+        "delegation": ("Delegation CPU time", "s", "<= 0.05"),
+        "memory": ("API server peak memory", "MB", ""),
+    }
+    for size, result in results["sizes"].items():
+        current, baseline, suffix = result["current"], result.get("baseline", {}), f", {int(size):,} pending"
+        yield row(
+            f"Inbox CPU time{suffix}", "3.4", "s", current["inbox"], ("Airflow's list", current["airflow"])
+        )
+        for key in filter(current.__contains__, labels):
+            name, unit, target = labels[key]
+            peer = (results["baseline"], baseline[key]) if key in baseline else None
+            yield row(name + suffix, "3.4", unit, current[key], peer, target if peer else "")
+
+
 def language(results: Any) -> Iterator[str]:
     """Yield the rows for the coordinators."""
     labels = {
@@ -169,7 +190,8 @@ def chaos(results: Any) -> Iterator[str]:
 def table() -> str:
     """Return the table, with one section per results file. Each function is named after its file."""
     lines = ["| Measurement | Airflow | Handoff | Baseline | Ratio | Target |", "|---|---|---|---|---|---|"]
-    for section in (answers, hitl, inbox, language, runtime, sdks, native_dags, taskflow, telemetry, chaos):
+    sections = (answers, hitl, inbox, scale, language, runtime, sdks, native_dags, taskflow, telemetry, chaos)
+    for section in sections:
         results = json.loads((RESULTS / f"{section.__name__}.json").read_text(encoding="utf-8"))
         machine = f" ({results['machine']})" if "machine" in results else ""
         target = "chaos" if section is chaos else f"bench-{section.__name__.replace('_', '-')}"
