@@ -28,7 +28,8 @@ def test_registry_lists_modules_that_patch_airflow() -> None:
     patching = {name for name, text in sources.items() if PATCHING.search(text) or ".middleware." in name}
     registered = {module for group in PATCHES.values() for patch in group for module in patch.modules}
     assert registered <= set(sources)
-    assert patching <= registered
+    # The Slack relay handles signals in its own process, which does not run Airflow.
+    assert patching - registered <= {"client.slack_relay"}
 
 
 def test_doctor_reports_only_missing_members(monkeypatch: pytest.MonkeyPatch) -> None:
