@@ -1,4 +1,4 @@
-- why: An answer chooses among the options that were offered, and only one of them.
+- why: An answer must choose exactly one of the options.
   ask: {task: choice, options: [sea, hills]}
   then:
   - {ada: desert, is: refused, says: "'desert' is not a valid option: choose from 'sea', 'hills'."}
@@ -6,51 +6,51 @@
   - {ada: [], is: refused, says: no option was chosen}
   - {ada: sea, is: answered, result: {chosen_options: [sea]}}
 
-- why: Where several options may be chosen, each counts once and their order is kept.
+- why: Multiple choices are deduplicated and keep their order.
   ask: {task: choice, options: [sea, hills], multiple: true}
   then:
   - {ada: [sea, sea], is: refused, says: an option was chosen twice}
   - {ada: [hills, sea], is: answered, result: {chosen_options: [hills, sea]}}
 
 - id: late-validation
-  why: A value that breaks its schema is refused with the field's name, and the request stays open.
+  why: An invalid value leaves the request open; the error names the field.
   ask: {task: choice, options: [sea], params: {nights: {default: 5, type: integer, minimum: 3}}}
   then:
   - {ada: sea, form: {nights: 1}, is: refused, says: "field 'nights': 1 is less than the minimum of 3."}
   - {ada: sea, form: {nights: 4}, is: answered, result: {params_input: {nights: 4}}}
 
-- why: A field that is left out has its default.
+- why: An omitted field gets its default.
   ask: {task: choice, options: [sea], params: {nights: {default: 5, type: integer}, hotel: {type: string}}}
   then:
   - {ada: sea, form: {hotel: Astra}, is: answered, result: {params_input: {nights: 5, hotel: Astra}}}
 
 - id: required-field
-  why: A field without a default has to be filled in.
+  why: A field without a default is required.
   ask: {task: form, params: {hotel: {type: string}}}
   then:
   - {ada: OK, is: refused, says: "field 'hotel' is required."}
   - {ada: OK, form: {hotel: Astra}, is: answered, result: {params_input: {hotel: Astra}}}
 
 - id: unknown-keys
-  why: What is no field of the form is refused with the names of those that are.
+  why: The error for an unknown field lists the valid fields.
   ask: {params: {reason: {default: ""}}}
   then:
   - {ada: Approve, form: {hotel: Astra}, is: refused, says: "unknown field 'hotel': the fields are 'reason'."}
 
-- why: A comment that is required has to say something.
+- why: A required comment must not be blank.
   ask: {comment: required}
   then:
   - {ada: Approve, is: refused, says: "a comment is required"}
   - {ada: Approve, comment: "  ", is: refused, says: a comment is required}
   - {ada: Approve, comment: fine, is: approved, result: {comment: fine, params_input: {}}}
 
-- why: Where only a Reject needs a comment, an Approve needs none.
+- why: A comment can be required for rejections only.
   ask: {comment: required_on_reject}
   then:
   - {ada: Reject, is: refused, says: "a comment is required when rejecting"}
   - {ada: Approve, is: approved}
 
-- why: People, comments and timers hold for every request; where anything can be chosen the first answer decides.
+- why: Assignees, comments and timers also apply to choices; the first answer decides.
   started_by: ada
   ask:
     task: choice

@@ -1,15 +1,15 @@
-- why: Only those who are assigned may answer; nobody assigned means everybody whom Airflow lets answer.
+- why: Only assignees can answer.
   ask: {assigned_users: [ada, grace]}
   then:
   - {zoe: Approve, is: refused, by: api-server, says: "zoe is not assigned to this request. Assignees: ada, grace."}
   - {ada: Approve, is: approved}
 
-- why: A request that is assigned to nobody is everybody's.
+- why: Any authorized user can answer an unassigned request.
   ask: {}
   then:
   - {zoe: Approve, is: approved}
 
-- why: Whoever started the run does not decide about it, where the author says so; neither yes nor no.
+- why: Without self-approval, the requester can neither approve nor reject.
   started_by: ada
   ask: {allow_self_approval: false}
   then:
@@ -17,25 +17,25 @@
   - {ada: Reject, is: refused, because: excluded, says: ada has triggered this run}
   - {grace: Approve, is: approved}
 
-- why: A run that nobody started excludes nobody.
+- why: A run without a triggering user excludes no one.
   ask: {allow_self_approval: false}
   then:
   - {ada: Approve, is: approved}
 
-- why: People of a later step have to wait for their turn; those who were asked first may go on answering.
+- why: Escalation assignees must wait for their level; earlier assignees can still answer.
   ask: {assigned_users: [ada], required_approvals: 2, escalation: [{after: 1h, users: [grace]}]}
   then:
   - {at: 10m, grace: Approve, is: refused, because: person, says: grace cannot answer yet}
   - {at: 1h, grace: Approve, is: counted}
   - {at: 2h, ada: Approve, is: approved}
 
-- why: An exclusive step takes the decision away from those who were asked before.
+- why: An exclusive escalation removes the earlier assignees.
   ask: {assigned_users: [ada], escalation: [{after: 1h, users: [grace], exclusive: true}]}
   then:
   - {at: 1h, ada: Approve, is: refused, because: person, says: "escalated to grace"}
   - {grace: Approve, is: approved}
 
-- why: Those whom an exclusive step has taken out are not waited for; those who may answer later are.
+- why: A request waits for future assignees, but not for removed ones.
   ask:
     assigned_users: [ada, mira]
     required_rejections: 2
@@ -44,12 +44,12 @@
   - {at: 1h, grace: Reject, is: counted}
   - {at: 3h, zoe: Reject, is: rejected}
 
-- why: Nobody is left once the one person of an exclusive step has voted.
+- why: No voters remain once the only assignee of an exclusive level has voted.
   ask: {assigned_users: [ada, mira], required_rejections: 2, escalation: [{after: 1h, users: [grace], exclusive: true}]}
   then:
   - {at: 1h, grace: Reject, is: rejected}
 
-- why: Whoever stands in for somebody gives that person's vote; together they have one.
+- why: A delegate and their delegator share one vote.
   stands_in: [{who: mira, for: ada, until: 1h}]
   ask: {assigned_users: [ada, grace], required_approvals: 2}
   then:
@@ -58,14 +58,14 @@
   - {ada: Approve, is: refused, because: voted, says: mira for ada approved}
   - {grace: Approve, is: approved}
 
-- why: The vote stays the owner's, who may take back what was said for them.
+- why: A delegator can override their delegate's vote.
   stands_in: [{who: mira, for: ada, until: 1h}]
   ask: {assigned_users: [ada, grace], required_approvals: 2, required_rejections: 2}
   then:
   - {mira: Approve, is: counted}
   - {ada: Reject, is: counted, progress: "0 of 2: ada rejected. Needs two more."}
 
-- why: A delegation ends when its time is up.
+- why: A delegation expires.
   stands_in: [{who: mira, for: ada, until: 1h}]
   ask: {assigned_users: [ada, grace]}
   then:

@@ -1,5 +1,5 @@
 - id: told-at-their-turn
-  why: Who may answer now is told now, and the next when their turn comes; nobody is told twice.
+  why: Each assignee is notified once, when they become eligible.
   ask: {assigned_users: [ada], remind_after: 2h, escalation: [{after: 4h, users: [mira]}]}
   started_by: zoe
   tells: [ada]
@@ -9,14 +9,14 @@
   - {at: 5h, mira: Approve, is: approved, tells: [ada, mira, zoe]}
 
 - id: delegates-are-told
-  why: Whoever answers for somebody who is away is told, too.
+  why: Delegates are notified.
   ask: {assigned_users: [ada], required_approvals: 1}
   stands_in: [{for: ada, who: grace, until: 1d}]
   tells: [ada, grace]
   then:
   - {grace: Reject, is: rejected, tells: [ada, grace]}
 
-- why: Who has voted is not reminded; what others have changed is told to all but them.
+- why: Voters are not reminded; a correction is sent to everyone except its author.
   ask:
     assigned_users: [ada, grace, mira]
     required_approvals: 2
@@ -28,7 +28,7 @@
   - {at: 1h, is: reminded, tells: [grace, mira]}
   - {at: 2h, grace: Approve, form: {amount: 300}, is: corrected, tells: [ada, mira]}
 
-- why: Whose answer was refused in the task hears that the request is open again, and nobody else.
+- why: Only the author of an invalid answer is notified that the request reopened.
   ask: {assigned_users: [ada, grace], required_approvals: 1}
   tells: [ada, grace]
   then:

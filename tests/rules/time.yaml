@@ -1,4 +1,4 @@
-- why: Reminders and steps come at their times, each once; a reminder that is due with a step is not sent again.
+- why: Reminders and escalations fire once; an escalation replaces a simultaneous reminder.
   ask:
     assigned_users: [ada]
     remind_after: 5m
@@ -15,7 +15,7 @@
   - {at: 27m, is: nothing}
   - {at: 30m, is: timed out, outcome: timed_out, task: failed}
 
-- why: A timer loses no vote.
+- why: Votes survive a timer.
   ask: {assigned_users: [ada, grace], required_approvals: 2, remind_every: 1h}
   then:
   - {at: 10m, ada: Approve, is: counted}
@@ -23,34 +23,34 @@
   - {at: 2h, grace: Approve, is: approved}
 
 - id: late-timer
-  why: An answer that was given before a timer went off stands, however late that timer is.
+  why: An answer given before a timer fires counts, however late the timer is.
   ask: {assigned_users: [ada], remind_after: 1h, response_timeout: 3h, on_timeout: reject}
   then:
   - {at: 5h, ada: Approve, is: approved}
 
-- why: A refused answer buys no time.
+- why: An invalid answer does not extend the deadline.
   ask: {assigned_users: [ada], response_timeout: 3h, on_timeout: skip}
   then:
   - {at: 2h, ada: Maybe, is: refused, says: "'Maybe' is not a valid option"}
   - {at: 3h, is: timed out, outcome: timed_out, task: skipped}
 
 - id: timeout-means-approve
-  why: When the time is up, what the author wrote happens; here a Reject.
+  why: A timeout can reject the request.
   ask: {response_timeout: 1h, on_timeout: reject}
   then:
   - {at: 1h, is: timed out, outcome: rejected, result: {chosen_options: [Reject], timedout: true}}
 
-- why: Only an author who writes auto_approve lets a timeout approve.
+- why: A timeout approves only with auto_approve.
   ask: {response_timeout: 1h, on_timeout: auto_approve}
   then:
   - {at: 1h, is: timed out, outcome: auto_approved, result: {chosen_options: [Approve], responded_by_user: null}}
 
-- why: Without a word about it, a timeout fails the task.
+- why: By default, a timeout fails the task.
   ask: {response_timeout: 1h}
   then:
   - {at: 1h, is: timed out, outcome: timed_out, task: failed}
 
-- why: Defaults that the author wrote answer in nobody's name.
+- why: Defaults are applied without a respondent.
   ask: {task: choice, options: [sea, hills], defaults: hills, response_timeout: 1h, params: {nights: {default: 5}}}
   then:
   - at: 1h
@@ -58,12 +58,12 @@
     outcome: answered
     result: {chosen_options: [hills], params_input: {nights: 5}, responded_by_user: null, timedout: true}
 
-- why: No default stands in for a field that has to be filled in.
+- why: Defaults cannot satisfy a required field.
   ask: {task: form, response_timeout: 1h, params: {hotel: {type: string}}}
   then:
   - {at: 1h, is: timed out, outcome: timed_out, task: failed}
 
-- why: An empty list of defaults is no answer.
+- why: An empty list of defaults is not an answer.
   ask: {defaults: [], response_timeout: 1h}
   then:
   - {at: 1h, is: timed out, outcome: timed_out, task: failed}

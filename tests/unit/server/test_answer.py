@@ -7,6 +7,7 @@ import copy
 import json
 import time
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 from dev import rows
@@ -141,7 +142,7 @@ async def test_a_young_park_is_held_not_refused(api, dag_id, channel):
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_a_held_answer_holds_no_connection(api, dag_id, channel):
+async def test_a_held_answer_holds_no_connection(api, dag_id, channel, monkeypatch):
     """Many of them would otherwise starve the api-server of its pool."""
     from airflow import settings
     from sqlalchemy import event
@@ -160,21 +161,25 @@ async def test_a_held_answer_holds_no_connection(api, dag_id, channel):
     listeners = [
         (pool, name, count(step)) for pool in pools for name, step in (("checkout", 1), ("checkin", -1))
     ]
+    during = []
+
+    async def end_delay(_):
+        during.append(out)
+        rows.change_task(dag_id, "run", "gate", updated_at=rows.utcnow() - timedelta(hours=1))
+
+    patched = SimpleNamespace(**{**vars(asyncio), "sleep": end_delay})
+    monkeypatch.setattr("airflow_handoff.server.services.answer.asyncio", patched)
+    monkeypatch.setenv("AIRFLOW__HANDOFF__SETTLE_SECONDS", "15")
     rows.add_task(dag_id, "run", "gate", age=0.0)
     for listener in listeners:
         event.listen(*listener)
     try:
-        pending = asyncio.create_task(give(api, channel, dag_id, "gate"))
-        await asyncio.sleep(0.2)
-        held = not pending.done()
-        during = out
-        assert (await pending).status_code == 200
+        assert (await give(api, channel, dag_id, "gate")).status_code == 200
     finally:
         for listener in listeners:
             event.remove(*listener)
-    assert held
     assert taken
-    assert during == 0
+    assert during == [0]
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
