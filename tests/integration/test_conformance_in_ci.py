@@ -1,4 +1,4 @@
-"""The CI job of the documentation, word for word: a fresh repository and environment, installed from Git."""
+"""Run the documented CI job in a fresh repository, with Handoff installed from Git."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from tests.unit.conformance.test_suite import PAGE
 from airflow_handoff.capabilities.evidence import Evidence, Proof, write_evidence_beside
 
 ROOT = Path(__file__).resolve().parents[2]
-#: What an SDK author's evidence says before the kit has run.
+#: The evidence before the conformance suite has run.
 EARLIER = "an earlier run"
 
 
 def fresh(folder: Path) -> None:
-    """Make a repository of an SDK author: a build script, a manifest that claims little, and its evidence."""
+    """Create an SDK repository with a build script, a minimal manifest and evidence."""
     names = {
         "states": [
             "success", "failed", "up_for_retry", "skipped", "deferred", "up_for_reschedule", "awaiting_input",
@@ -61,11 +61,8 @@ def fresh(folder: Path) -> None:
 
 
 @pytest.mark.slow
-def test_the_job_of_the_page(tmp_path: Path) -> None:
-    """Every step, the installation among them; no Airflow comes with it.
-
-    The kit also writes the evidence, which the step after it reads.
-    """
+def test_documented_ci_job(tmp_path: Path) -> None:
+    """Every step passes without Airflow, including writing and checking the evidence."""
     repository, python = (tmp_path / name for name in ("repository", "python"))
     repository.mkdir()
     write_reference(repository)
@@ -75,7 +72,7 @@ def test_the_job_of_the_page(tmp_path: Path) -> None:
         "jobs"
     ].values()  # type: ignore[index]
     kept = {name: value for name, value in os.environ.items() if not name.startswith(("PYTHON", "VIRTUAL"))}
-    # Git finds the address of the page in this checkout: what is installed is its last commit.
+    # Redirect the documented URL to this checkout, so that its last commit is installed.
     environment = {
         **kept,
         "PATH": f"{python / 'bin'}{os.pathsep}{os.environ['PATH']}",

@@ -28,7 +28,7 @@ IDENTITY = ("-c", "user.name=A. Maintainer", "-c", "user.email=maintainer@exampl
 
 
 def environment(home: Path) -> dict[str, str]:
-    """Return an environment of its own: nobody's git settings, and caches that go with the test."""
+    """Return an environment with isolated Git settings and caches."""
     kept = {
         key: value for key, value in os.environ.items() if not key.startswith(("GIT_", "PREK_", "PRE_COMMIT"))
     }
@@ -59,13 +59,13 @@ def commit(folder: Path) -> str:
 
 @pytest.fixture(scope="module")
 def hook_repository(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
-    """This checkout as it stands, committed or not, as a repository of hooks."""
+    """A hook repository with this checkout's files, including uncommitted changes."""
     folder = tmp_path_factory.mktemp("hooks")
     for name in git(ROOT, "ls-files", "-z", "--cached", "--others", "--exclude-standard").split("\0"):
         source = ROOT / name
         if name and source.is_file():
             (folder / name).parent.mkdir(parents=True, exist_ok=True)
-            # Other tests run beside this one: a file of theirs may be gone again.
+            # Concurrent tests may have deleted the file.
             with contextlib.suppress(FileNotFoundError):
                 shutil.copy(source, folder / name)
     return folder, commit(folder)
@@ -87,7 +87,7 @@ def sdk_repository(tmp_path: Path, hook_repository: tuple[Path, str]) -> Path:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("tool", ["prek", pytest.param("pre-commit", marks=pytest.mark.full)])
-def test_the_hooks_in_a_fresh_repository(tool: str, sdk_repository: Path, tmp_path: Path) -> None:
+def test_hooks_in_a_fresh_repository(tool: str, sdk_repository: Path, tmp_path: Path) -> None:
     """The first run rewrites and fails, the second passes, an edited table and a bad claim fail."""
     readme = sdk_repository / "README.md"
 

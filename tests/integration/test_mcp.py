@@ -1,4 +1,4 @@
-"""The MCP server, spoken to by an MCP client over standard input and output."""
+"""Test the MCP server with a client over standard input and output."""
 
 from __future__ import annotations
 
@@ -23,16 +23,16 @@ PATCHES: list[dict[str, Any]] = []
 
 
 class _Airflow(BaseHTTPRequestHandler):
-    """Lists one open request and takes answers, except one."""
+    """A fake API server with one pending request."""
 
     def do_GET(self) -> None:
-        """List, or show."""
+        """List or show requests."""
         one = detail()
         listed = {"hitl_details": [one], "total_entries": 1}
         self._send(200, one if "review" in self.path else listed)
 
     def do_PATCH(self) -> None:
-        """Take an answer."""
+        """Handle an answer."""
         body = json.loads(self.rfile.read(int(self.headers["content-length"])))
         PATCHES.append(body)
         if body["chosen_options"] == ["Maybe"]:
@@ -49,7 +49,7 @@ class _Airflow(BaseHTTPRequestHandler):
         self.wfile.write(data)
 
     def log_message(self, *_: Any) -> None:
-        """Keep quiet."""
+        """Suppress logging."""
 
 
 @pytest.fixture
@@ -79,8 +79,8 @@ def converse(url: str, *options: str, calls: list[tuple[str, dict[str, Any]]]) -
     return asyncio.run(session())
 
 
-def test_an_agent_reads_but_does_not_answer_unless_allowed(url: str) -> None:
-    """Without --allow-answer the tool is not there, and calling it by name does nothing."""
+def test_answering_requires_allow_answer(url: str) -> None:
+    """Without the option, the tool is neither listed nor callable."""
     PATCHES.clear()
     forbidden = ("answer_request", {"request": "expenses/run-1/review", "options": ["Approve"]})
     names, (pending, refused) = converse(url, calls=[("pending_requests", {}), forbidden])
@@ -90,8 +90,8 @@ def test_an_agent_reads_but_does_not_answer_unless_allowed(url: str) -> None:
     assert PATCHES == []
 
 
-def test_an_agent_that_may_answer_is_told_why_an_answer_was_refused(url: str) -> None:
-    """A refused answer comes back as a tool error with the server's sentence; a good one is sent once."""
+def test_invalid_answer_is_a_tool_error(url: str) -> None:
+    """The error has the server's message. A valid answer is sent once."""
     PATCHES.clear()
     question = {"request": "expenses/run-1/review"}
     _, (shown, refused, taken) = converse(

@@ -11,7 +11,7 @@ from airflow_handoff.coordinators.launch import Launch
 
 
 class FixtureCoordinator(SubprocessCoordinator):
-    """Runs the scenario that the task's name names."""
+    """Runs the scenario named by the task ID."""
 
     def launch(self, what: Any, **kwargs: Any) -> Launch:
         """Run the script beside this module."""

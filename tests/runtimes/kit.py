@@ -1,8 +1,4 @@
-"""A runtime in Python, for tests: connects, reads the startup details, and offers ``ask`` and ``log``.
-
-It is the head of a script and imports no package of ours: it shares no code with what it tests, so that a
-fault there cannot hide itself here.
-"""
+"""The preamble of test programs. It connects to the supervisor without using any Handoff code."""
 
 import json
 import os  # noqa: F401  # what scripts behind this head use
@@ -29,7 +25,7 @@ def frame(content):
 
 
 def exactly(n):
-    """Read so many bytes."""
+    """Read an exact number of bytes."""
     data = bytearray()
     while len(data) < n:
         more = comm.recv(min(n - len(data), 1 << 20))

@@ -1,4 +1,4 @@
-"""The runtime of the system tests' Dags: what it does follows from the task's name."""
+"""The program for system test Dags. The task ID selects the scenario."""
 
 import datetime
 import os
@@ -39,7 +39,7 @@ def retry():
 
 
 def reschedule():
-    """Come back once."""
+    """Reschedule once."""
     if context["task_reschedule_count"] == 0:
         ask("RescheduleTask", reschedule_date=at(2), end_date=at(0), state="up_for_reschedule")
     else:
@@ -48,7 +48,7 @@ def reschedule():
 
 
 def defer():
-    """Wait for a trigger and come back in another process."""
+    """Defer to a trigger and resume."""
     if context["next_method"] is None:
         moment = datetime.datetime.now(datetime.timezone.utc).timestamp() + 20
         ask(
@@ -65,7 +65,7 @@ def defer():
 
 
 def question():
-    """Ask a person and come back with the answer."""
+    """Request input and resume with the answer."""
     if context["next_method"] is None:
         _, error = ask("CreateHITLDetailPayload", ti_id=ti["id"], subject="Ship it?", options=["yes", "no"])
         assert error is None, error
@@ -76,7 +76,7 @@ def question():
 
 
 def linger():
-    """Leave children of every kind about and stay."""
+    """Start several kinds of child processes and keep running."""
     children = [
         subprocess.Popen(["sleep", "3600"]).pid,
         subprocess.Popen(["sleep", "3600"], start_new_session=True, stdout=subprocess.DEVNULL).pid,

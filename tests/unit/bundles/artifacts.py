@@ -1,4 +1,4 @@
-"""Artifacts of every kind, made for the tests."""
+"""Builders for test bundles."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ SCHEMA = "2026-06-16"
 
 
 def metadata(*dags: str, **options: Any) -> BundleMetadata:
-    """Return what an artifact with these Dags says about itself."""
+    """Return a manifest with these Dags."""
     return BundleMetadata(
         sdk=Sdk(language="c", version="1.0.0", supervisor_schema_version=SCHEMA),
         source="main.c",
@@ -36,7 +36,7 @@ def executable(path: Path, *dags: str, source: bytes = b"int main;\n") -> Path:
 
 
 def jar(attributes: dict[str, str] | None) -> bytes:
-    """Return a jar, with the main section of a manifest where there are attributes, dated 1980."""
+    """Return a reproducible JAR, with a manifest if attributes are given."""
     buffer = io.BytesIO()
     with zipfile.ZipFile(buffer, "w") as archive:
         archive.writestr(zipfile.ZipInfo("org/acme/Job.class"), b"\xca\xfe\xba\xbe")
@@ -52,7 +52,7 @@ def jar(attributes: dict[str, str] | None) -> bytes:
 
 
 def layout_bundle(manifest: dict[str, Any], sources: dict[str, bytes], code: bytes) -> bytes:
-    """Return a Node bundle of the next revision."""
+    """Return a Node.js bundle in the layout format."""
 
     def region(start: int, content: bytes) -> dict[str, str]:
         digest = hashlib.sha256(content).hexdigest()

@@ -60,8 +60,8 @@ def pack(folder: Path, *more, out="out/sales", code=0):
     )
 
 
-def test_a_packed_script_ends_before_its_manifest(program):
-    """What runs it is told to stop there, or the packer says that it cannot tell it."""
+def test_packed_script_exits_before_manifest(program):
+    """The packer adds an end marker, or reports that it cannot."""
     (program / "program").write_text("#!/bin/sh\necho done\n")
     pack(program)
     done = subprocess.run([program / "out" / "sales"], capture_output=True, text=True, check=False)
@@ -70,7 +70,7 @@ def test_a_packed_script_ends_before_its_manifest(program):
     assert "appended manifest" in pack(program, out="lua")
 
 
-def test_packing_is_deterministic_and_sets_the_bit(program):
+def test_packing_is_reproducible_and_executable(program):
     """The same input gives the same bytes; the result can be executed and read."""
     pack(program, "--source", program / "main.c")
     pack(program, "--source", program / "main.c", out="again")
@@ -84,8 +84,8 @@ def test_packing_is_deterministic_and_sets_the_bit(program):
     assert "supervisor_schema_version: '2026-06-16'" in run("inspect", made)
 
 
-def test_airflows_own_reader_takes_it(program):
-    """The stock coordinator of Airflow 3.3 finds what was packed, by its Dag."""
+def test_airflow_finds_packed_bundle(program):
+    """Airflow's coordinator finds the bundle by Dag ID."""
     stock = pytest.importorskip("airflow.sdk.coordinators.executable.coordinator", exc_type=ImportError)
     pack(program)
     found = stock._Bundle.find([program / "out"], "sales")
@@ -113,8 +113,8 @@ def test_airflows_own_reader_takes_it(program):
         ),
     ],
 )
-def test_a_manifest_that_cannot_be_packed(program, manifest, said):
-    """Each mistake says where it is and what to do; nothing is written."""
+def test_invalid_manifest(program, manifest, said):
+    """The error has a location and a fix, and nothing is written."""
     (program / "m.yaml").write_text(manifest)
     assert said in pack(program, code=2)
     assert not (program / "out").exists()
@@ -152,8 +152,8 @@ REQUIRED = {
         "sdk: {supervisor_schema_version: '2026-06-16', language: Rust}\ndags: {a: {}}\n",
     ],
 )
-def test_case_packed_manifest_schema(program, manifest):
-    """What is packed is valid for Airflow and for us, however little was written."""
+def test_packed_manifest_schema(program, manifest):
+    """Even a minimal manifest is valid for both Airflow and Handoff after packing."""
     (program / "m.yaml").write_text(manifest)
     pack(program)
     text = (program / "out" / "sales").read_bytes()[:-64].partition(b"exit 0\n")[2]
@@ -161,8 +161,8 @@ def test_case_packed_manifest_schema(program, manifest):
         jsonschema.validate(yaml.safe_load(text), schema)
 
 
-def test_case_surrogate_pairs_in_json(program):
-    """JSON's own way to write an emoji; half of one is a sentence."""
+def test_surrogate_pairs_in_json(program):
+    """Surrogate pairs are decoded, and a lone surrogate is an error."""
     written = {**yaml.safe_load(MANIFEST), "source": "\N{GRINNING FACE}.c"}
     (program / "m.yaml").write_text(json.dumps(written))
     assert r"\ud83d\ude00" in (program / "m.yaml").read_text()
@@ -189,14 +189,14 @@ def test_case_surrogate_pairs_in_json(program):
         ),
     ],
 )
-def test_an_unknown_key_is_said(program, manifest, said):
-    """It is not packed, and the nearest known name is shown, in UTF-16 too."""
+def test_unknown_key_is_reported(program, manifest, said):
+    """The key is not packed and a correction is suggested, also for UTF-16 input."""
     (program / "m.yaml").write_text(manifest, encoding="utf-16")
     assert said in pack(program)
 
 
-def test_an_output_that_is_there(program):
-    """It is left alone, unless it is to be replaced."""
+def test_existing_output(program):
+    """The file is overwritten only with --force."""
     pack(program)
     before = (program / "out" / "sales").stat().st_ino
     assert "--force" in pack(program, code=2)
@@ -205,8 +205,8 @@ def test_an_output_that_is_there(program):
     assert "would be overwritten" in pack(program, "--force", out="m.yaml", code=2)
 
 
-def test_what_is_no_program(program):
-    """A text without #!, a file that is not there, a folder for an output."""
+def test_invalid_program_or_output(program):
+    """Covers a missing shebang, a missing file and a directory as the output."""
     (program / "program").write_text("hello")
     assert "not a program" in pack(program, code=2)
     (program / "program").unlink()
@@ -215,8 +215,8 @@ def test_what_is_no_program(program):
     assert "directory" in pack(program, out=".", code=2)
 
 
-def test_a_full_disk_leaves_nothing(program, monkeypatch):
-    """The error says what happened; no half-built file stays."""
+def test_full_disk_leaves_no_partial_file(program, monkeypatch):
+    """The error includes the cause."""
 
     def full(*_):
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
@@ -234,8 +234,8 @@ handoff(["bundle", *sys.argv[1:]])
 """
 
 
-def test_a_file_that_the_system_does_not_let_grow(program):
-    """The operating system's own refusal in the middle of the file, not a stand-in for it."""
+def test_file_size_limit(program):
+    """The operating system fails the write partway through."""
     (program / "program").write_bytes(b"#!/bin/sh\nexit 0\n" + bytes(200_000))
     words = ["pack", program / "program", "--metadata", program / "m.yaml", "-o", program / "out" / "sales"]
     done = subprocess.run(
@@ -248,7 +248,7 @@ def test_a_file_that_the_system_does_not_let_grow(program):
 
 
 def broken(folder: Path, how) -> Path:
-    """A bundle with one fault."""
+    """Return a bundle with one defect."""
     path = executable(folder / "b", "sales")
     data = bytearray(path.read_bytes())
     how(data)
@@ -297,8 +297,8 @@ def tail(at, value):
         (tail(0, 1 << 30), "regions-inside"),
     ],
 )
-def test_each_rule_by_its_name(tmp_path, how, rule):
-    """``verify`` names the rule that is broken, beside those that are kept."""
+def test_verify_names_failed_rule(tmp_path, how, rule):
+    """Rules that pass are listed too."""
     path = broken(tmp_path, how)
     rows = json.loads(run("verify", path, "--json", code=1))
     verdicts = {one["rule"]: one["kept"] for one in rows[0]["rules"]}
@@ -315,7 +315,7 @@ LINE = b"//# airflowMetadata="
 
 
 def zipped(manifest: bytes) -> bytes:
-    """A Python archive with a manifest, of no time: tests have its bytes in their names."""
+    """Return a Python archive with a fixed timestamp, because test IDs include its bytes."""
     buffer = io.BytesIO()
     with zipfile.ZipFile(buffer, "w") as archive:
         archive.writestr(zipfile.ZipInfo(readers.ARCHIVE_MANIFEST), manifest)
@@ -344,8 +344,8 @@ def zipped(manifest: bytes) -> bytes:
         ("b.jar", jar({"Main-Class": "a.B"})[:60], "archive-readable"),
     ],
 )
-def test_the_rules_of_what_has_no_footer(tmp_path, name, content, broken):
-    """Each kind has rules by name; those before the broken one are kept, those behind it unknown."""
+def test_verify_bundles_without_footer(tmp_path, name, content, broken):
+    """Rules before the failed one pass, and later ones are unknown."""
     (tmp_path / name).write_bytes(content)
     rows = json.loads(run("verify", tmp_path / name, "--json", code=0 if broken is None else 1))
     rules = [(one["rule"], one["kept"]) for one in rows[0]["rules"]]
@@ -357,8 +357,8 @@ def test_the_rules_of_what_has_no_footer(tmp_path, name, content, broken):
     assert [kept for _, kept in rules] == [True] * place + [False] + [None] * (len(rules) - place - 1)
 
 
-def test_the_execute_bit_is_a_rule(tmp_path):
-    """A whole bundle that may not be executed breaks one rule."""
+def test_verify_checks_execute_bit(tmp_path):
+    """An otherwise valid bundle fails only this rule."""
     path = executable(tmp_path / "b", "sales")
     assert "BROKEN" not in run("verify", path)
     path.chmod(0o644)
@@ -367,16 +367,16 @@ def test_the_execute_bit_is_a_rule(tmp_path):
     assert out.count("FAILED") == 1
 
 
-def test_what_is_no_bundle_at_all(tmp_path):
-    """A file of another kind is said to be none."""
+def test_file_is_not_a_bundle(tmp_path):
+    """Other file types are reported as such."""
     (tmp_path / "x.txt").write_text("x" * 100)
     assert "not a bundle" in run("verify", tmp_path / "x.txt", code=2)
     assert "not a bundle" in run("inspect", tmp_path / "x.txt", code=2)
     assert "cannot be read: No such file" in run("verify", tmp_path / "none", code=2)
 
 
-def test_list_says_what_would_run(tmp_path):
-    """Which bundle for which Dag; what is rejected, and why; two for one Dag."""
+def test_list_bundles(tmp_path):
+    """The output has each Dag's bundle, rejected files and duplicates."""
     executable(tmp_path / "root" / "a", "sales")
     out = run("list", tmp_path / "root")
     assert f"sales (one, two)  executable  {tmp_path}/root/a" in out
@@ -393,8 +393,8 @@ def test_list_says_what_would_run(tmp_path):
     assert "No bundles" in run("list", tmp_path / "empty")
 
 
-def test_an_index_in_an_image(tmp_path, monkeypatch):
-    """A copy of the folder is known without reading a bundle; a changed one is read."""
+def test_prebuilt_index(tmp_path, monkeypatch):
+    """The index stays valid in a copy of the folder, and only changed bundles are read."""
     root, image = tmp_path / "root", tmp_path / "image"
     executable(root / "a", "sales")
     assert "1 executable" in run("index", root)
@@ -413,8 +413,8 @@ def test_an_index_in_an_image(tmp_path, monkeypatch):
     assert "a" in read
 
 
-def test_an_index_that_others_could_have_written(tmp_path):
-    """It is not believed."""
+def test_index_writable_by_others(tmp_path):
+    """The index is ignored."""
     root = tmp_path / "root"
     executable(root / "a", "sales")
     run("index", root)
@@ -429,8 +429,8 @@ def test_an_index_that_others_could_have_written(tmp_path):
     assert "a" in read
 
 
-def test_the_published_schema(program):
-    """It is a schema, and takes what is packed."""
+def test_published_schema(program):
+    """The schema is valid and accepts packed manifests."""
     schema = json.loads(run("schema"))
     assert schema == manifest_schema()
     jsonschema.Draft202012Validator.check_schema(schema)

@@ -1,4 +1,4 @@
-"""The page about bundles runs, and its manifest is one."""
+"""Test the examples in the bundle documentation."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from airflow_handoff.bundles.metadata import parse_manifest
 PAGE = (Path(__file__).parents[3] / "docs" / "language-sdks/bundles.md").read_text()
 
 
-def test_the_examples_of_the_page_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each block goes on where the one before ended."""
+def test_documented_examples(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The code blocks run in order and share state."""
     monkeypatch.chdir(tmp_path)
     names: dict[str, object] = {}
     for block in re.findall(r"^```python\n(.*?)^```", PAGE, re.M | re.S):
         exec(compile(block, "language-sdks/bundles.md", "exec"), names)
 
 
-def test_the_manifest_of_the_page_is_valid() -> None:
-    """It is read with its options, and without the quotes it is refused."""
+def test_documented_manifest() -> None:
+    """The manifest is valid, but not without its quotes."""
     (manifest,) = re.findall(r"^```yaml\n(.*?)^```", PAGE, re.M | re.S)
     metadata = parse_manifest(manifest.encode())
     assert metadata.execution_timeout("sales", "load") == 90

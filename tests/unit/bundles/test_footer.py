@@ -1,4 +1,4 @@
-"""AFBNDL01: what is packed, what is read back, and what is refused."""
+"""Test packing and reading the AFBNDL01 format."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.exceptions import BundleError
 
 
-def test_the_trailer_has_the_documented_layout(tmp_path: Path) -> None:
+def test_trailer_has_the_documented_layout(tmp_path: Path) -> None:
     """Every field lies at its offset, and the digest is of the binary alone."""
     data = executable(tmp_path / "b", "d").read_bytes()
     trailer = data[-64:]
@@ -29,8 +29,8 @@ def test_the_trailer_has_the_documented_layout(tmp_path: Path) -> None:
     assert b"supervisor_schema_version: '2026-06-16'" in data[-64 - manifest_length :]
 
 
-def test_what_was_packed_is_read_back_and_verified(tmp_path: Path) -> None:
-    """All three regions have a checked digest, and the metadata is what was given."""
+def test_round_trip(tmp_path: Path) -> None:
+    """The metadata is preserved, and all three digests are verified."""
     bundle = read_executable(executable(tmp_path / "b", "d", "e"))
     assert isinstance(bundle, VerifiedBundle)
     assert sorted(bundle.digests) == ["binary", "manifest", "source"]
@@ -98,10 +98,8 @@ UNQUOTED = b"sdk: {supervisor_schema_version: 2026-06-16}\ndags: {d: {tasks: [on
         ),
     ],
 )
-def test_case_bundle_rejected_names_the_file_and_the_reason(
-    tmp_path: Path, change: Callable[[bytes], bytes], reason: str
-) -> None:
-    """Whatever is wrong, the error says with which file, and what."""
+def test_rejected_bundle(tmp_path: Path, change: Callable[[bytes], bytes], reason: str) -> None:
+    """Every error names the file and the reason."""
     path = executable(tmp_path / "b", "d")
     rewrite(path, change)
     with pytest.raises(BundleError, match=reason) as caught:
@@ -117,8 +115,8 @@ def test_bundle_without_execute_bit_is_readable(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("region", [b"int main", b"language: c", b"# manifest-sha256: "])
-def test_case_bundle_edited_is_seen_in_every_region(tmp_path: Path, region: bytes) -> None:
-    """An edit of the source or of the manifest after packing is refused, not only one of the binary."""
+def test_edits_are_detected_in_every_region(tmp_path: Path, region: bytes) -> None:
+    """This covers the binary, the source and the manifest."""
     path = executable(tmp_path / "b", "d")
     data = path.read_bytes()
     at = data.index(region) + len(region)
@@ -128,7 +126,7 @@ def test_case_bundle_edited_is_seen_in_every_region(tmp_path: Path, region: byte
         read_executable(path)
 
 
-def test_a_bundle_without_our_digests_is_taken_as_airflow_takes_it(tmp_path: Path) -> None:
+def test_bundle_without_handoff_digests_is_accepted(tmp_path: Path) -> None:
     """Other packers record the binary's digest only."""
     path = executable(tmp_path / "b", "d")
     manifest = (
@@ -142,8 +140,8 @@ def test_a_bundle_without_our_digests_is_taken_as_airflow_takes_it(tmp_path: Pat
 
 @settings(deadline=None, max_examples=150)
 @given(at=st.integers(0, 10_000), bit=st.integers(0, 7))
-def test_no_single_flipped_bit_is_ever_accepted(at: int, bit: int) -> None:
-    """Any one bit, anywhere in a bundle of ours: refused, or no bundle any more."""
+def test_bit_flips_are_detected(at: int, bit: int) -> None:
+    """The file is either rejected or no longer recognized as a bundle."""
     import hashlib
 
     binary = b"#!/bin/sh\nexit 0\n"
@@ -165,8 +163,8 @@ def test_no_single_flipped_bit_is_ever_accepted(at: int, bit: int) -> None:
     fields=st.tuples(st.integers(0, 2**32 - 1), st.integers(0, 100)),
     version=st.integers(0, 2),
 )
-def test_any_trailer_is_a_footer_or_one_error(head: bytes, fields: tuple[int, int], version: int) -> None:
-    """No trailer makes the reader raise anything else or read far."""
+def test_arbitrary_trailer(head: bytes, fields: tuple[int, int], version: int) -> None:
+    """The reader raises only the documented error, and its reads are bounded."""
     data = head + TRAILER.pack(*fields, version, bytes(32), bytes(12), MAGIC)
     stream = io.BytesIO(data)
     try:
@@ -181,16 +179,16 @@ def test_any_trailer_is_a_footer_or_one_error(head: bytes, fields: tuple[int, in
 
 
 @pytest.mark.parametrize("data", [b"", b"#!/bin/sh\n", MAGIC, b"x" * 200])
-def test_other_files_are_no_bundles(tmp_path: Path, data: bytes) -> None:
-    """Without the magic at its end a file is left alone."""
+def test_other_files_are_ignored(tmp_path: Path, data: bytes) -> None:
+    """A bundle must end with the magic bytes."""
     path = tmp_path / "f"
     path.write_bytes(data)
     path.chmod(0o755)
     assert read_executable(path) is None
 
 
-def test_a_packed_python_bundle_is_known_by_its_language(tmp_path: Path) -> None:
-    """The Python coordinator takes an AFBNDL01 file of its own language, and no other."""
+def test_python_bundle_is_recognized_by_language(tmp_path: Path) -> None:
+    """The Python coordinator ignores bundles in other languages."""
     path = executable(tmp_path / "b", "d")
     assert read_python_bundle(path) is None
     python = metadata("d").model_copy(
@@ -202,8 +200,8 @@ def test_a_packed_python_bundle_is_known_by_its_language(tmp_path: Path) -> None
     assert bundle.kind == "python"
 
 
-def test_a_source_must_be_text(tmp_path: Path) -> None:
-    """What cannot be shown is refused by the packer, and no half-written file stays behind."""
+def test_source_must_be_text(tmp_path: Path) -> None:
+    """The packer rejects a binary source and leaves no partial file."""
     binary = tmp_path / "in"
     binary.write_bytes(b"#!/bin/sh\n")
     with pytest.raises(BundleError, match="not UTF-8"):
@@ -212,8 +210,8 @@ def test_a_source_must_be_text(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="Airflow reads bundles from 3.3 on")
-def test_airflows_own_reader_takes_our_bundles(tmp_path: Path) -> None:
-    """The added digests are in places that the released reader passes over."""
+def test_airflow_reads_handoff_bundles(tmp_path: Path) -> None:
+    """Airflow ignores the additional digests."""
     from airflow.sdk.coordinators.executable import coordinator
 
     path = executable(tmp_path / "b", "d")

@@ -1,4 +1,4 @@
-"""The index: what it finds, what it remembers, and what cannot hurt it."""
+"""Test bundle lookup and the index cache."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from airflow_handoff.exceptions import BundleError
 
 
 class CountingReader:
-    """A reader that says how often it was asked."""
+    """A reader that counts its calls."""
 
     def __init__(self) -> None:
         self.read: list[str] = []
@@ -34,7 +34,7 @@ class CountingReader:
 
 @pytest.fixture
 def root(tmp_path: Path) -> Path:
-    """A folder with two bundles, one of them below, and a file that is none."""
+    """A folder with a bundle, a nested bundle and an unrelated file."""
     executable(tmp_path / "root" / "a", "dag_a")
     executable(tmp_path / "root" / "deep" / "b", "dag_b")
     (tmp_path / "root" / "README").write_text("hello")
@@ -43,7 +43,7 @@ def root(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def index(root: Path, tmp_path: Path) -> Callable[[], tuple[BundleIndex, CountingReader]]:
-    """A maker of indexes over the folder that share their memory, as processes do."""
+    """A factory for indexes that share a cache, like separate processes."""
     settle(root)
 
     def make() -> tuple[BundleIndex, CountingReader]:
@@ -54,13 +54,13 @@ def index(root: Path, tmp_path: Path) -> Callable[[], tuple[BundleIndex, Countin
 
 
 def settle(root: Path) -> None:
-    """Wait until no file is so young that it could change again without another time stamp."""
+    """Wait until any further change would update a file's timestamp."""
     while any(time.time() - found.st_ctime < 0.15 for _, found in walk([root])):
         time.sleep(0.01)
 
 
-def test_the_bundle_of_a_dag_is_found_and_verified(root: Path, index: Callable[[], tuple]) -> None:
-    """The path, the metadata and the checked digests are handed out, remembered or not."""
+def test_bundle_of_a_dag_is_found_and_verified(root: Path, index: Callable[[], tuple]) -> None:
+    """The path, metadata and digests are the same with and without the cache."""
     for _ in range(2):
         bundle = index()[0].find("dag_b")
         assert isinstance(bundle, VerifiedBundle)
@@ -70,7 +70,7 @@ def test_the_bundle_of_a_dag_is_found_and_verified(root: Path, index: Callable[[
     assert {bundle.path.name for bundle in index()[0].scan().bundles()} == {"a", "b"}
 
 
-def test_an_unchanged_file_is_read_once_for_all_processes(root: Path, index: Callable[[], tuple]) -> None:
+def test_unchanged_file_is_read_once_for_all_processes(root: Path, index: Callable[[], tuple]) -> None:
     """The second index reads nothing; after a change, only what has changed."""
     first, reader = index()
     first.find("dag_a")
@@ -87,7 +87,7 @@ def test_an_unchanged_file_is_read_once_for_all_processes(root: Path, index: Cal
         index()[0].find("dag_b")
 
 
-def test_a_file_that_may_still_change_is_not_remembered(root: Path, tmp_path: Path) -> None:
+def test_recently_changed_file_is_not_cached(root: Path, tmp_path: Path) -> None:
     """Within one tick of the clock a file can change and keep its time stamp."""
     reader = CountingReader()
     index = BundleIndex([root], reader, "executable", cache_dir=tmp_path / "cache")
@@ -98,10 +98,8 @@ def test_a_file_that_may_still_change_is_not_remembered(root: Path, tmp_path: Pa
     assert reader.read.count("c") == 2
 
 
-def test_case_bundle_rejected_is_named_when_the_dag_is_not_found(
-    root: Path, index: Callable[[], tuple]
-) -> None:
-    """The error carries every bundle that was passed over, with its reason, also when it is remembered."""
+def test_missing_dag_error_lists_rejected_bundles(root: Path, index: Callable[[], tuple]) -> None:
+    """Each has its reason, also when cached."""
     (root / "a").write_bytes(b"?" + (root / "a").read_bytes()[1:])
     data = (root / "deep" / "b").read_bytes()
     (root / "deep" / "b").write_bytes(b"?" + data[1:])
@@ -121,8 +119,8 @@ def test_executable_copy_takes_precedence(root: Path, index: Callable[[], tuple]
     assert index()[0].find("dag_a").path == root / "a"
 
 
-def test_the_reason_for_an_empty_or_missing_root_is_said(tmp_path: Path) -> None:
-    """A root that is not there is named, and so are the files that are no bundles."""
+def test_empty_or_missing_root(tmp_path: Path) -> None:
+    """The error names the missing root or the ignored files."""
     missing = BundleIndex([tmp_path / "no"], read_executable, "executable", cache_dir=tmp_path / "cache")
     with pytest.raises(BundleNotFound, match="No such file"):
         missing.find("d")
@@ -133,8 +131,8 @@ def test_the_reason_for_an_empty_or_missing_root_is_said(tmp_path: Path) -> None
         other.find("d")
 
 
-def test_case_bundle_duplicate_is_refused_naming_both(root: Path, index: Callable[[], tuple]) -> None:
-    """Which of two runs is never settled by the order of a folder."""
+def test_duplicate_bundles_are_rejected(root: Path, index: Callable[[], tuple]) -> None:
+    """The error names both, regardless of directory order."""
     executable(root / "z" / "copy", "dag_a", "dag_z")
     with pytest.raises(DuplicateBundle) as caught:
         index()[0].find("dag_a")
@@ -143,8 +141,8 @@ def test_case_bundle_duplicate_is_refused_naming_both(root: Path, index: Callabl
     assert index()[0].find("dag_z").path.name == "copy"
 
 
-def test_one_file_under_two_names_is_no_duplicate(root: Path, index: Callable[[], tuple]) -> None:
-    """Links, loops included, are followed once, and the public name counts."""
+def test_symlinks_are_not_duplicates(root: Path, index: Callable[[], tuple]) -> None:
+    """Links and loops are followed once, and the visible name is used."""
     (root / "a").rename(root / ".hidden")
     (root / "a").symlink_to(root / ".hidden")
     (root / "hard").hardlink_to(root / "deep" / "b")
@@ -154,8 +152,8 @@ def test_one_file_under_two_names_is_no_duplicate(root: Path, index: Callable[[]
 
 
 @pytest.mark.parametrize("content", [b"", b"{", b"[]", b"0" * 64 + b"\n{}", b"\xff" * 100])
-def test_a_corrupt_memory_is_no_error(index: Callable[[], tuple], tmp_path: Path, content: bytes) -> None:
-    """Everything is simply read again, and the memory is repaired."""
+def test_corrupt_cache_is_rebuilt(index: Callable[[], tuple], tmp_path: Path, content: bytes) -> None:
+    """All bundles are read again."""
     index()[0].scan()
     (memory,) = (tmp_path / "cache").iterdir()
     memory.write_bytes(content)
@@ -167,8 +165,8 @@ def test_a_corrupt_memory_is_no_error(index: Callable[[], tuple], tmp_path: Path
     assert reader.read == []
 
 
-def test_a_memory_that_others_may_write_is_not_believed(index: Callable[[], tuple], tmp_path: Path) -> None:
-    """Nobody else can tell the worker that a bundle was checked."""
+def test_cache_writable_by_others_is_ignored(index: Callable[[], tuple], tmp_path: Path) -> None:
+    """Other users cannot mark a bundle as verified."""
     index()[0].scan()
     (memory,) = (tmp_path / "cache").iterdir()
     memory.chmod(0o666)
@@ -178,8 +176,8 @@ def test_a_memory_that_others_may_write_is_not_believed(index: Callable[[], tupl
 
 
 @pytest.mark.parametrize("obstacle", ["file", "world-writable"])
-def test_no_place_to_remember_is_no_error(root: Path, tmp_path: Path, obstacle: str) -> None:
-    """Where the memory cannot be kept, each start reads again."""
+def test_unwritable_cache(root: Path, tmp_path: Path, obstacle: str) -> None:
+    """Bundles are read on every start."""
     cache = tmp_path / "nowhere"
     if obstacle == "file":
         cache.write_text("in the way")
@@ -193,8 +191,8 @@ def test_no_place_to_remember_is_no_error(root: Path, tmp_path: Path, obstacle: 
         assert len(reader.read) == 3
 
 
-def test_a_read_only_root_is_no_error(root: Path, index: Callable[[], tuple]) -> None:
-    """Nothing is ever written where the bundles lie."""
+def test_read_only_root(root: Path, index: Callable[[], tuple]) -> None:
+    """Nothing is written to the bundle folder."""
     before = sorted(path for path, _ in walk([root]))
     root.chmod(0o555)
     try:
@@ -213,8 +211,8 @@ def find_all(root: Path, cache: Path, ready: object, dags: list[str], out: objec
 
 
 @pytest.mark.slow
-def test_two_processes_that_index_2000_bundles_at_once_are_both_right(tmp_path: Path) -> None:
-    """Both find every bundle, and what they leave behind is a sound memory."""
+def test_concurrent_indexing(tmp_path: Path) -> None:
+    """Both processes find all 2,000 bundles and leave a valid cache."""
     binary = b"#!/bin/sh\nexit 0\n"
     digest = hashlib.sha256(binary).digest()
     dags = [f"dag_{number}" for number in range(2000)]
@@ -244,7 +242,7 @@ def test_two_processes_that_index_2000_bundles_at_once_are_both_right(tmp_path: 
     assert reader.read == []
 
 
-def test_kinds_do_not_share_a_memory(tmp_path: Path) -> None:
+def test_bundle_types_have_separate_caches(tmp_path: Path) -> None:
     """Two coordinators on one folder each see their own bundles."""
     executable(tmp_path / "root" / "a", "dag_a")
     (tmp_path / "root" / "b.jar").write_bytes(jar({"Main-Class": "A"}))
@@ -257,8 +255,8 @@ def test_kinds_do_not_share_a_memory(tmp_path: Path) -> None:
         assert kinds == {"executable": ["a"], "jar": ["b.jar"]}
 
 
-def test_an_edited_reader_forgets_what_the_older_one_found(root: Path, tmp_path: Path) -> None:
-    """Who corrects a reader of their own is not told what it said before."""
+def test_editing_a_reader_invalidates_the_cache(root: Path, tmp_path: Path) -> None:
+    """Results from the previous code are not reused."""
     settle(root)
     found = []
     for body in ("return None", "return read(path)"):
@@ -269,7 +267,7 @@ def test_an_edited_reader_forgets_what_the_older_one_found(root: Path, tmp_path:
     assert found == [0, 2]
 
 
-def test_a_file_that_changes_while_it_is_read_is_rejected(
+def test_file_that_changes_while_it_is_read_is_rejected(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A deployment that copies over a running root never yields a mixture of two bundles."""
@@ -295,10 +293,8 @@ def test_a_file_that_changes_while_it_is_read_is_rejected(
         (ZeroDivisionError("a fifth language"), "its reader failed: ZeroDivisionError: a fifth language"),
     ],
 )
-def test_what_went_wrong_once_is_not_remembered(
-    root: Path, tmp_path: Path, trouble: Exception, said: str
-) -> None:
-    """A reader that fails spoils one file, for this one look, and not the others."""
+def test_reader_errors_are_not_cached(root: Path, tmp_path: Path, trouble: Exception, said: str) -> None:
+    """An error affects only one file in one lookup."""
     settle(root)
     troubles = [trouble]
 

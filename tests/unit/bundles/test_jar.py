@@ -36,8 +36,8 @@ def test_class_and_schema_come_from_different_jars(tmp_path: Path) -> None:
     assert assemble(found) == JavaProgram(JOB[MAIN_CLASS], "2026-06-16", classpath)
 
 
-def test_case_jar_manifest(tmp_path: Path) -> None:
-    """Names without case, also the manifest's own; a letter of two bytes that was folded in its middle."""
+def test_jar_manifest(tmp_path: Path) -> None:
+    """Names are case-insensitive, and a line may wrap inside a multibyte character."""
     umlauts = "org.acme." + "ä" * 60
     line = f"MAIN-CLASS: {umlauts}".encode()
     assert line[72:73] == "ä".encode()[1:], "the fold is in the middle of a letter"
@@ -50,23 +50,23 @@ def test_case_jar_manifest(tmp_path: Path) -> None:
     assert (bundle.metadata.main_class, bundle.metadata.schema_version) == (umlauts, "2026-06-16")
 
 
-def test_an_explicit_class_needs_no_manifest(tmp_path: Path) -> None:
-    """The keyword decides, also among several."""
+def test_explicit_class_needs_no_manifest(tmp_path: Path) -> None:
+    """The argument also selects among several main classes."""
     found = jars(tmp_path, a={MAIN_CLASS: "A"}, b={MAIN_CLASS: "B"})
     assert assemble(found, main_class="C").main_class == "C"
     assert assemble(found, main_class="C").schema_version is None
 
 
-def test_case_bundle_duplicate_jars_are_refused_by_name(tmp_path: Path) -> None:
-    """Two classes, or two SDKs, are not settled by the order of a folder."""
+def test_conflicting_jars_are_rejected(tmp_path: Path) -> None:
+    """Directory order does not decide between main classes or SDKs."""
     with pytest.raises(BundleError, match=r"A in .*a\.jar and B in .*b\.jar: set main_class"):
         assemble(jars(tmp_path, a={MAIN_CLASS: "A"}, b={MAIN_CLASS: "B"}))
     with pytest.raises(BundleError, match=r"c\.jar and .*d\.jar"):
         assemble(jars(tmp_path, c={MAIN_CLASS: "A", **SDK}, d={SCHEMA_VERSION: "2026-10-30"}))
 
 
-def test_case_bundle_rejected_jars(tmp_path: Path) -> None:
-    """No jar, no class, and a broken jar each say so."""
+def test_invalid_jars(tmp_path: Path) -> None:
+    """A missing JAR, a missing class and a corrupt JAR have distinct errors."""
     with pytest.raises(BundleError, match="no jar"):
         assemble([], roots=[tmp_path])
     with pytest.raises(BundleError, match="Main-Class: set main_class"):

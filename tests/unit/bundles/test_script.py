@@ -35,7 +35,7 @@ def written(path: Path, data: bytes) -> Path:
     return path
 
 
-def test_the_published_node_bundle_is_read(tmp_path: Path) -> None:
+def test_published_node_bundle_is_read(tmp_path: Path) -> None:
     """The first line holds the manifest in base64, and there is no digest to check."""
     bundle = read_node_bundle(written(tmp_path / "bundle.mjs", write_node(MANIFEST, CODE)))
     assert type(bundle) is Bundle
@@ -45,7 +45,7 @@ def test_the_published_node_bundle_is_read(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("sources", [{}, SOURCES])
-def test_the_next_node_bundle_is_read_and_verified(tmp_path: Path, sources: dict[str, bytes]) -> None:
+def test_node_layout_bundle(tmp_path: Path, sources: dict[str, bytes]) -> None:
     """Every region of the layout is checked, and handlers are Dags and tasks."""
     path = written(tmp_path / "x.min.mjs", layout_bundle(HANDLERS, sources, CODE))
     bundle = read_node_bundle(path)
@@ -57,8 +57,8 @@ def test_the_next_node_bundle_is_read_and_verified(tmp_path: Path, sources: dict
 
 
 @pytest.mark.parametrize("word", [b"typescript", b"export const", b"console"])
-def test_case_bundle_edited_node(tmp_path: Path, word: bytes) -> None:
-    """An edit of the manifest, of a source or of the code is refused."""
+def test_edited_node_bundle(tmp_path: Path, word: bytes) -> None:
+    """Edits to the manifest, a source or the code are detected."""
     data = layout_bundle(HANDLERS, SOURCES, CODE)
     path = written(tmp_path / "x.min.mjs", data.replace(word, word.upper()))
     with pytest.raises(BundleError, match="was changed after packing"):
@@ -66,7 +66,7 @@ def test_case_bundle_edited_node(tmp_path: Path, word: bytes) -> None:
 
 
 def good() -> bytes:
-    """Return a sound bundle of the next revision."""
+    """Return a valid bundle in the layout format."""
     return layout_bundle(HANDLERS, SOURCES, CODE)
 
 
@@ -95,21 +95,21 @@ def relaid(**changes: Any) -> bytes:
         (layout_bundle(HANDLERS, {"a.ts": b"x */ evil() /*"}, CODE), "would be executed"),
     ],
 )
-def test_case_bundle_rejected_node(tmp_path: Path, data: bytes, reason: str) -> None:
-    """A bundle that breaks its format is named, with what was expected."""
+def test_malformed_node_bundle(tmp_path: Path, data: bytes, reason: str) -> None:
+    """The error names the file and the expected format."""
     with pytest.raises(BundleError, match=reason):
         read_node_bundle(written(tmp_path / "x.min.mjs", data))
 
 
-def test_other_scripts_are_no_node_bundles(tmp_path: Path) -> None:
-    """The name and the first line decide."""
+def test_other_scripts_are_ignored(tmp_path: Path) -> None:
+    """Detection uses the file name and the first line."""
     assert read_node_bundle(written(tmp_path / "lib.mjs", CODE)) is None
     assert read_node_bundle(written(tmp_path / "empty.mjs", b"")) is None
     assert read_node_bundle(written(tmp_path / "bundle.js", write_node(MANIFEST, CODE))) is None
 
 
 @pytest.mark.parametrize("form", ["base64", "json"])
-def test_a_python_script_carries_its_manifest_in_a_comment(tmp_path: Path, form: str) -> None:
+def test_python_script_carries_its_manifest_in_a_comment(tmp_path: Path, form: str) -> None:
     """In base64 or as JSON, among the first five lines."""
     as_json = json.dumps(metadata("d").to_manifest()).encode()
     content = as_json if form == "json" else base64.b64encode(MANIFEST)
@@ -123,8 +123,8 @@ def test_a_python_script_carries_its_manifest_in_a_comment(tmp_path: Path, form:
     assert read_python_bundle(written(tmp_path / "u.py", late)) is None
 
 
-def test_a_python_archive_carries_its_manifest_as_a_member(tmp_path: Path) -> None:
-    """An archive without the member is no bundle, and what is no archive is rejected."""
+def test_python_archive_carries_its_manifest_as_a_member(tmp_path: Path) -> None:
+    """An archive without a manifest is ignored, and an invalid archive is rejected."""
     buffer = io.BytesIO()
     with zipfile.ZipFile(buffer, "w") as archive:
         archive.writestr("__main__.py", "print(1)")
@@ -139,8 +139,8 @@ def test_a_python_archive_carries_its_manifest_as_a_member(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("compression", [zipfile.ZIP_DEFLATED, zipfile.ZIP_BZIP2, zipfile.ZIP_LZMA])
-def test_case_bundle_rejected_archives_that_rot(tmp_path: Path, compression: int) -> None:
-    """Whatever a decompressor says about a damaged archive or jar, it is one bundle that is rejected."""
+def test_corrupt_archives(tmp_path: Path, compression: int) -> None:
+    """Any decompression error rejects only that bundle."""
     for name, member, read in (
         ("t.pyz", "airflow-metadata.yaml", read_python_bundle),
         ("t.jar", "META-INF/MANIFEST.MF", read_jar_file),
@@ -157,7 +157,7 @@ def test_case_bundle_rejected_archives_that_rot(tmp_path: Path, compression: int
 
 
 @pytest.mark.parametrize("text", [b"a: !!timestamp x", b"a: !!int x", b"a: !!float x", b"a: !!binary \xff"])
-def test_case_bundle_rejected_tags_that_lie(tmp_path: Path, text: bytes) -> None:
+def test_invalid_yaml_tags(tmp_path: Path, text: bytes) -> None:
     """A manifest whose explicit tags are wrong is rejected like any other."""
     with pytest.raises(BundleError):
         read_python_bundle(written(tmp_path / "t.py", PYTHON_MANIFEST + base64.b64encode(text)))

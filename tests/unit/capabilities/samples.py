@@ -1,4 +1,4 @@
-"""A sound manifest and what a test changes in it."""
+"""A valid manifest and helpers to modify it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ MANIFESTS = ("go.yaml", "java.yaml", "ts.yaml", "java-first-generation.json")
 
 
 def sound() -> dict[str, Any]:
-    """Return a manifest in which every rule finds nothing: each MUST supported, whole Dags not."""
+    """Return a valid manifest that supports every MUST, without native Dags."""
     data: dict[str, Any] = {
         "sdk": "zig",
         "min_airflow_version": "3.3",
@@ -38,7 +38,7 @@ def sound() -> dict[str, Any]:
 
 
 def changed(**changes: Any) -> dict[str, Any]:
-    """Return the sound manifest with entries or top-level keys replaced; ``...`` removes one."""
+    """Return the valid manifest with entries or top-level keys replaced; ``...`` removes one."""
     data = deepcopy(sound())
     sections = known_dimensions().by_name
     for key, value in changes.items():
@@ -70,7 +70,7 @@ def line_of(data: Any, text: str) -> int:
 
 
 def evidence(**proofs: Proof) -> Evidence:
-    """Return evidence of the sound manifest's SDK; each claim of it is proven unless a proof is given."""
+    """Return evidence for the valid manifest. All claims pass unless overridden."""
     claimed = {
         name: Proof(passed=(f"cases/{name}",)) for name, one in entries(sound()).items() if one["supported"]
     }
@@ -84,5 +84,5 @@ def entries(data: dict[str, Any]) -> dict[str, Any]:
 
 
 def claims(data: dict[str, Any] | None = None, proven: Evidence | None = None, **kwargs: Any) -> Claims:
-    """Return the claims of a manifest, the sound one by default."""
+    """Return the claims of a manifest, the valid one by default."""
     return join_claims(data or sound(), known_dimensions(), proven, **kwargs)

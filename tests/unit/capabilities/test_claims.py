@@ -1,4 +1,4 @@
-"""Claim, list and evidence side by side."""
+"""Test how claims, dimensions and evidence determine a status."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ def status(
     return claims(data, proven, **kwargs).by_name[name].status
 
 
-def test_a_claim_is_proven_only_by_its_cases() -> None:
-    """Claimed and passed, claimed and failed, claimed and not exercised are three things."""
+def test_claim_is_proven_only_by_its_cases() -> None:
+    """Passing, failing and untested claims have different statuses."""
     proven = evidence(task_logging=Proof(("a",), ("b",)), xcom_read_write=Proof())
     assert status("failed", proven=proven) is Status.PROVEN
     assert status("task-logging", proven=proven) is Status.FAILING
@@ -28,16 +28,16 @@ def test_a_claim_is_proven_only_by_its_cases() -> None:
     assert status("failed") is Status.UNPROVEN
 
 
-def test_evidence_of_another_sdk_schema_or_older_release_proves_nothing() -> None:
-    """A tick belongs to one SDK version and one schema."""
+def test_mismatched_evidence_is_ignored() -> None:
+    """Evidence applies to one SDK version and one schema."""
     for other in ({"sdk": "ada"}, {"supervisor_schema_version": "2026-10-30"}):
         assert status("failed", proven=replace(evidence(), **other)) is Status.UNPROVEN
     assert status("failed", proven=evidence(), version="1.0.1") is Status.UNPROVEN
     assert status("failed", proven=evidence(), version="1.0.0-rc1") is Status.PROVEN
 
 
-def test_what_is_denied_what_is_not_mentioned_and_what_cannot_apply_differ() -> None:
-    """While whole Dags are not supported, what needs them is n/a, never "no"."""
+def test_unsupported_undeclared_and_not_applicable() -> None:
+    """Without native Dags, capabilities that need them are n/a."""
     assert status("skipped") is Status.UNSUPPORTED
     assert status("skipped", changed(skipped=...)) is Status.UNDECLARED
     assert status("task-group") is Status.NOT_APPLICABLE
@@ -47,8 +47,8 @@ def test_what_is_denied_what_is_not_mentioned_and_what_cannot_apply_differ() -> 
     assert status("task-group", changed(**opened, task_group=...)) is Status.UNDECLARED
 
 
-def test_the_release_is_that_of_the_build_file_else_the_newest_entry(tmp_path: Path) -> None:
-    """A build file that cannot be read is told by the check of it, not here."""
+def test_version_comes_from_build_file_or_newest_entry(tmp_path: Path) -> None:
+    """A separate check reports unreadable build files."""
     data = changed(skipped={"supported": True, "sdk_version": "1.10.0"})
     assert current_version(data, None) == "1.10.0"
     build = tmp_path / "Cargo.toml"

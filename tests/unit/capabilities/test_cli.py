@@ -1,4 +1,4 @@
-"""``handoff capabilities``, as a person and a program use it."""
+"""Test ``handoff capabilities``."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ def shape(*arguments: object) -> Result:
 
 
 def run(*arguments: object) -> Result:
-    """Run the command as a person would."""
+    """Run the command."""
     return CliRunner().invoke(capabilities, [str(argument) for argument in arguments])
 
 
 @pytest.fixture
 def repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Stand in a repository with one SDK, its build file and a README."""
+    """Change to a repository with one SDK, its build file and a README."""
     monkeypatch.chdir(tmp_path)
     write(tmp_path / "capabilities.yaml", sound())
     (tmp_path / "Cargo.toml").write_text(
@@ -51,8 +51,8 @@ def write(path: Path, data: dict[str, Any]) -> None:
     path.write_text(yaml.safe_dump(data, sort_keys=False))
 
 
-def test_check_tells_every_fault_of_every_file() -> None:
-    """With file, line and what to write; exit code 1."""
+def test_check_reports_all_findings() -> None:
+    """Each has a file, a line and a fix. The exit code is 1."""
     result = shape(DATA / "go.yaml", DATA / "java.yaml")
     assert result.exit_code == 1
     assert f"{DATA / 'go.yaml'}:3: [schema-unknown-to-airflow] " in result.output
@@ -62,7 +62,7 @@ def test_check_tells_every_fault_of_every_file() -> None:
 
 
 def test_check_as_json() -> None:
-    """The same, for a program."""
+    """The JSON output has the same findings."""
     result = shape(DATA / "java.yaml", "--json")
     assert result.exit_code == 1
     (finding,) = json.loads(result.output)["findings"]
@@ -71,7 +71,7 @@ def test_check_as_json() -> None:
 
 
 def test_check_follows_the_configuration(repository: Path) -> None:
-    """Without files: its SDKs, with their build files and their admitted gaps."""
+    """Without arguments, the configured SDKs, build files and known gaps are used."""
     assert shape().output == "1 manifest checked: 0 errors.\n"
     build = repository / "Cargo.toml"
     build.write_text(build.read_text().replace("2026-06-16", "2026-10-30"))
@@ -92,8 +92,8 @@ def test_check_follows_the_configuration(repository: Path) -> None:
         ('[\n  "taskflow-binding",\n  "connection-read",\n]', '[\n  "connection-read",\n]'),
     ],
 )
-def test_check_fix_removes_what_is_met(repository: Path, written: str, left: str) -> None:
-    """From the list, wherever it stands; all else is as it was."""
+def test_check_fix_removes_closed_gaps(repository: Path, written: str, left: str) -> None:
+    """The rest of the configuration is unchanged."""
     write(repository / "capabilities.yaml", changed(connection_read={"supported": False}))
     config = repository / "handoff.toml"
     other = "# ours\n[[sdks]]\nmanifest = 'other.yaml'\nunmet = ['taskflow-binding']\n"
@@ -122,7 +122,7 @@ def test_check_with_options_instead_of_a_configuration(repository: Path) -> None
 
 
 def test_check_with_evidence(repository: Path) -> None:
-    """A claim needs its proof; given, it is sound; older than the build, it is not."""
+    """Missing or outdated evidence fails, and current evidence passes."""
     assert run("check").output.count("[claim-without-evidence]") == 10
     write_evidence_beside(repository / "capabilities.yaml", evidence())
     assert run("check").exit_code == 0
@@ -135,8 +135,8 @@ def test_check_with_evidence(repository: Path) -> None:
     ("text", "rule"),
     [("a: [", "unreadable-manifest"), (None, "unreadable-manifest"), ("- a", "not-a-manifest")],
 )
-def test_check_survives_what_it_cannot_read(repository: Path, text: str | None, rule: str) -> None:
-    """One bad file is a finding among the others, not the end."""
+def test_check_continues_after_unreadable_file(repository: Path, text: str | None, rule: str) -> None:
+    """The file is reported with the other findings."""
     path = repository / "other.yaml"
     if text is not None:
         path.write_text(text)
@@ -147,14 +147,14 @@ def test_check_survives_what_it_cannot_read(repository: Path, text: str | None, 
 
 
 def test_check_names_unreadable_evidence(repository: Path) -> None:
-    """A generated file that somebody edited is told as such."""
+    """An edited evidence file is reported."""
     (repository / "capabilities.evidence.json").write_text("{")
     result = run("check")
     assert (result.exit_code, "[unreadable-evidence]" in result.output) == (1, True)
 
 
-def test_matrix_rewrites_and_says_so(repository: Path) -> None:
-    """Exit code 0 for a person; a second run has nothing to do; --check writes nothing and fails."""
+def test_matrix_updates_targets(repository: Path) -> None:
+    """A second run changes nothing. With --check, outdated targets fail and are not written."""
     before = (repository / "README.md").read_text()
     result = run("matrix", "--check")
     assert (result.exit_code, (repository / "README.md").read_text()) == (1, before)
@@ -170,7 +170,7 @@ def test_matrix_rewrites_and_says_so(repository: Path) -> None:
 
 
 def test_matrix_of_named_files_into_named_targets(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """As in the issue: FILE... --target README.md --format md; and any number of targets at once."""
+    """Several targets can be updated at once."""
     monkeypatch.chdir(tmp_path)
     (tmp_path / "README").write_text(MARKERS.format("matrix"))
     files = [DATA / "go.yaml", DATA / "java.yaml", DATA / "ts.yaml"]
@@ -201,7 +201,7 @@ def test_matrix_on_the_terminal() -> None:
         ("features", "features file"),
     ],
 )
-def test_matrix_tells_what_a_marker_may_ask_for(repository: Path, marker: str, told: str) -> None:
+def test_matrix_rejects_invalid_marker(repository: Path, marker: str, told: str) -> None:
     """One line, exit code 2, nothing written."""
     (repository / "README.md").write_text(MARKERS.format(marker))
     result = run("matrix")
@@ -209,8 +209,8 @@ def test_matrix_tells_what_a_marker_may_ask_for(repository: Path, marker: str, t
     assert (repository / "README.md").read_text() == MARKERS.format(marker)
 
 
-def test_matrix_refuses_two_sdks_of_one_name_and_a_broken_one(repository: Path) -> None:
-    """A column stands for one SDK, and a broken manifest for none."""
+def test_matrix_rejects_duplicate_or_invalid_sdks(repository: Path) -> None:
+    """Each column needs one valid manifest."""
     shutil.copy("capabilities.yaml", "other.yaml")
     result = run("matrix", "capabilities.yaml", "other.yaml")
     assert (result.exit_code, "`sdk: zig` is also the name in capabilities.yaml" in result.output) == (
@@ -236,7 +236,7 @@ def test_diff() -> None:
 
 
 def test_schema(tmp_path: Path) -> None:
-    """For an editor, on the terminal or into a file."""
+    """The schema is printed or written to a file."""
     assert run("schema").output == SCHEMA_FILE.read_text(encoding="utf-8")
     assert run("schema", "--output", tmp_path / "a" / "s.json").exit_code == 0
     assert (tmp_path / "a" / "s.json").read_text() == SCHEMA_FILE.read_text(encoding="utf-8")
@@ -260,7 +260,7 @@ def hooked(entry: Any, monkeypatch: pytest.MonkeyPatch, *arguments: str) -> int:
     return int(raised.value.code or 0)
 
 
-def test_the_matrix_hook_fails_once(
+def test_matrix_hook_fails_once(
     repository: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """It rewrites, exits 1 and prints the command; then passes; then an edited table fails."""
@@ -274,10 +274,10 @@ def test_the_matrix_hook_fails_once(
     assert readme.read_text() == good
 
 
-def test_the_capabilities_hook_checks_what_the_changed_files_concern(
+def test_capabilities_hook_checks_affected_sdks(
     repository: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """A manifest, its evidence, a build file; a file that concerns no SDK concerns nobody."""
+    """Manifests, evidence and build files trigger a check. Other files do not."""
     write_evidence_beside(repository / "capabilities.yaml", evidence())
     (repository / "features.evidence.json").write_text("{}")
     for changed_file in ("capabilities.yaml", "capabilities.evidence.json", "Cargo.toml", "handoff.toml"):
@@ -293,7 +293,7 @@ def test_the_capabilities_hook_checks_what_the_changed_files_concern(
     assert hooked(hook.capabilities_hook, monkeypatch, "capabilities.evidence.json") == 1
 
 
-def test_a_target_that_cannot_be_written_is_told(repository: Path) -> None:
+def test_unwritable_target(repository: Path) -> None:
     """One line and exit code 2, no traceback."""
     (repository / "a").write_text("a file, not a folder")
     result = run("matrix", "capabilities.yaml", "--target", "a/b.html")

@@ -27,7 +27,7 @@ def written(folder: Path, text: str, name: str = "handoff.toml") -> Path:
     return path
 
 
-def test_all_that_can_be_said(tmp_path: Path) -> None:
+def test_all_options(tmp_path: Path) -> None:
     """Short and long forms; paths are relative to the file."""
     config = read_config(written(tmp_path, FULL))
     zig, ada = config.sdks
@@ -38,8 +38,8 @@ def test_all_that_can_be_said(tmp_path: Path) -> None:
     assert config.features == tmp_path / "docs/features.yaml"
 
 
-def test_it_is_found_upwards_and_in_pyproject_too(tmp_path: Path) -> None:
-    """A pyproject.toml that says nothing of us is passed by; handoff.toml comes first."""
+def test_configuration_discovery(tmp_path: Path) -> None:
+    """handoff.toml takes precedence, and a pyproject.toml without the table is skipped."""
     below = tmp_path / "a" / "b"
     below.mkdir(parents=True)
     written(below, "[project]\nname = 'x'\n", "pyproject.toml")
@@ -52,8 +52,8 @@ def test_it_is_found_upwards_and_in_pyproject_too(tmp_path: Path) -> None:
     assert (find_config(below) or found).path.resolve() == nearer
 
 
-def test_a_pattern_names_many_sdks(tmp_path: Path) -> None:
-    """Sorted, so that a new SDK gets its column without an edit; one that matches nothing is a slip."""
+def test_glob_patterns(tmp_path: Path) -> None:
+    """Matches are sorted, and a pattern without matches is an error."""
     for name in ("rust", "python"):
         (tmp_path / name).mkdir()
         (tmp_path / name / "capabilities.yaml").touch()
@@ -80,15 +80,15 @@ def test_a_pattern_names_many_sdks(tmp_path: Path) -> None:
         ("targets = [{path = 'README.md', format = 'pdf'}]\n", "md, rst, html, json"),
     ],
 )
-def test_a_slip_is_told(tmp_path: Path, text: str, reason: str) -> None:
-    """With the file, what was expected and what came."""
+def test_invalid_configuration(tmp_path: Path, text: str, reason: str) -> None:
+    """The error has the file and the expected and actual values."""
     with pytest.raises(CapabilitiesError, match=reason) as raised:
         read_config(written(tmp_path, text))
     assert raised.value.path.endswith("handoff.toml")
 
 
-def test_the_name_of_a_target_says_its_format() -> None:
-    """Unless one is given."""
+def test_format_is_inferred_from_file_name() -> None:
+    """An explicit format takes precedence."""
     assert target(Path("a.markdown")).format == "md"
     assert target(Path("a.htm")).format == "html"
     assert target(Path("a.txt"), "rst").format == "rst"

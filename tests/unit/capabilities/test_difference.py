@@ -1,4 +1,4 @@
-"""What changed between two states of an SDK."""
+"""Test the differences between two versions of a manifest."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def test_release_notes_of_java() -> None:
 
 
 def test_each_kind_of_change() -> None:
-    """Gained with its proof, lost, required, changed: what matters most comes first."""
+    """Changes are ordered by importance."""
     new = changed(
         min_airflow_version="3.4",
         skipped={"supported": True, "since": "3.4"},
@@ -39,6 +39,6 @@ def test_each_kind_of_change() -> None:
     ]
 
 
-def test_no_change_is_said() -> None:
-    """Not an empty page."""
+def test_no_changes() -> None:
+    """The output says so instead of being empty."""
     assert release_notes(claims(), claims()).startswith("No change")

@@ -1,4 +1,4 @@
-"""The one list of what can be claimed."""
+"""Test the list of capability dimensions."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def listed() -> dict[str, Any]:
     return data
 
 
-def test_the_tiers_are_those_of_airflows_specification() -> None:
+def test_tiers_are_those_of_airflows_specification() -> None:
     """A dimension that changes its tier changes what every SDK must do."""
     found = known_dimensions()
     musts = [
@@ -46,7 +46,7 @@ def test_the_tiers_are_those_of_airflows_specification() -> None:
     assert all(dimension.means for dimension in found.dimensions)
 
 
-def test_a_dimension_that_is_added_breaks_no_manifest() -> None:
+def test_dimension_that_is_added_breaks_no_manifest() -> None:
     """Older manifests show it as undeclared, and no check complains, though it is a MUST."""
     data = listed()
     data["runtime"]["time-travel"] = {"tier": "MUST", "since": "main", "means": "goes back"}
@@ -67,16 +67,16 @@ def test_a_dimension_that_is_added_breaks_no_manifest() -> None:
         ({"tier": "MAY", "gate": True}, "exactly one dimension"),
     ],
 )
-def test_an_unsound_list_is_refused(change: dict[str, Any], told: str) -> None:
-    """The list is data that people edit; a slip is told by name."""
+def test_invalid_list_is_rejected(change: dict[str, Any], told: str) -> None:
+    """The error names the entry."""
     data = deepcopy(listed())
     data["runtime"]["new"] = change
     with pytest.raises(CapabilitiesError, match=told):
         parse_dimensions(data, "dimensions.yaml")
 
 
-def test_a_name_stands_for_one_dimension() -> None:
-    """States and capabilities share one space of names, as evidence does."""
+def test_dimension_names_are_unique() -> None:
+    """States and capabilities share a namespace."""
     data = listed()
     data["runtime"]["skipped"] = {"tier": "MAY"}
     with pytest.raises(CapabilitiesError, match="skipped is listed twice"):
@@ -89,8 +89,8 @@ def test_a_name_stands_for_one_dimension() -> None:
     else True,
     reason="this Airflow has no supervisor schema: the package's operator is the supervisor",
 )
-def test_the_installed_airflow_accepts_exactly_the_schemas_that_are_listed() -> None:
-    """schemas.yaml is measured, not remembered."""
+def test_installed_airflow_accepts_exactly_the_schemas_that_are_listed() -> None:
+    """schemas.yaml matches the installed Airflow."""
     from airflow.sdk.execution_time.schema.versions import get_bundle
     from airflow.version import version
 

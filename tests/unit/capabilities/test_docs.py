@@ -1,4 +1,4 @@
-"""The page on capabilities is a session: its files are written, its commands run, their output compared."""
+"""Run the examples in the capabilities documentation and compare their output."""
 
 from __future__ import annotations
 
@@ -37,8 +37,8 @@ def compare(block: str) -> None:
             assert shown == wanted
 
 
-def test_the_session_is_as_it_is_shown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A block that names a file is that file; console blocks are run in turn."""
+def test_documented_session(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """File blocks are written, and console blocks run in order."""
     monkeypatch.chdir(tmp_path)
     commands = 0
     for language, block in BLOCKS:
@@ -56,8 +56,8 @@ def test_the_session_is_as_it_is_shown(tmp_path: Path, monkeypatch: pytest.Monke
     assert "<h2>zig</h2>" in Path("matrix.html").read_text()
 
 
-def test_the_evidence_that_is_shown_is_of_the_format() -> None:
-    """What the page documents, the code reads and writes."""
+def test_documented_evidence() -> None:
+    """The example can be read and written."""
     (shown,) = (block for language, block in BLOCKS if language == "json" and '"format"' in block)
     evidence = parse_evidence(shown, "page")
     assert parse_evidence(evidence_text(evidence), "x") == evidence
@@ -65,7 +65,7 @@ def test_the_evidence_that_is_shown_is_of_the_format() -> None:
 
 
 def test_every_rule_is_listed() -> None:
-    """The page names each rule that the checks can tell, and no other."""
+    """The documentation lists exactly the implemented rules."""
     sources = (ROOT / "provider" / "airflow_handoff" / "capabilities").rglob("*.py")
     code = "\n".join(
         path.read_text() for path in sources if "checks" in path.parts or path.name == "project.py"
@@ -80,7 +80,7 @@ def test_every_rule_is_listed() -> None:
     assert len(told) >= len((*RULES, *PROOF_RULES))
 
 
-def test_the_hooks_that_are_shown_exist() -> None:
+def test_hooks_that_are_shown_exist() -> None:
     """The ids are those of .pre-commit-hooks.yaml, and its entries are console scripts."""
     (shown,) = (load_yaml(block) for _, block in BLOCKS if block.startswith("repos:"))
     hooks = yaml.safe_load((ROOT / ".pre-commit-hooks.yaml").read_text())
@@ -101,7 +101,7 @@ def test_each_sdk_of_the_repository_is_checked_and_has_its_table() -> None:
         assert readme in targets or not readme.exists(), 'handoff.toml: add "sdks/*/README.md" to targets'
 
 
-def test_the_repositorys_own_tables_are_up_to_date(monkeypatch: pytest.MonkeyPatch) -> None:
-    """README, pages and each SDK's README carry what the manifests say; ``make lint`` asks the same."""
+def test_repositorys_own_tables_are_up_to_date(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The generated tables match the manifests."""
     monkeypatch.chdir(ROOT)
     assert "up to date" in run("handoff capabilities matrix --check")

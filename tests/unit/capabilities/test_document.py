@@ -1,4 +1,4 @@
-"""Claim files as data that remembers its lines."""
+"""Test parsing manifests with line numbers."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from airflow_handoff.capabilities.document import parse_document, read_document
 from airflow_handoff.exceptions import CapabilitiesError
 
 
-def test_each_key_of_yaml_knows_its_line() -> None:
-    """Also below an anchor, and a key that is missing is on the line of what is around it."""
+def test_yaml_line_numbers() -> None:
+    """Anchors are supported, and a missing key has the line of its parent."""
     document = parse_document("a: &x\n  b: 1\n\n  c: 3.10\nd: *x\n", "x.yaml")
     assert document.data["d"] == {"b": 1, "c": 3.1}
     assert (document.line("a", "b"), document.line("a", "c"), document.line("d")) == (2, 4, 5)
@@ -19,7 +19,7 @@ def test_each_key_of_yaml_knows_its_line() -> None:
     assert document.written["a", "c"] == "3.10"
 
 
-def test_each_key_of_json_knows_its_line() -> None:
+def test_json_line_numbers() -> None:
     """Also where it is indented with tabs, which YAML does not allow."""
     document = parse_document('{\n\t"a": {\n\t\t"b": "\\u00e9 \\/"\n\t}\n}\n', "x.json")
     assert document.data == {"a": {"b": "é /"}}
@@ -38,10 +38,8 @@ def test_each_key_of_json_knows_its_line() -> None:
         ("x.json", '{"a": ' + "9" * 5_000 + "}", None, "a value cannot be read"),
     ],
 )
-def test_what_cannot_be_read_is_told_with_its_line(
-    name: str, text: str, line: int | None, reason: str
-) -> None:
-    """Broken, hostile and merely wrong files end in one sentence."""
+def test_parse_errors_have_line_numbers(name: str, text: str, line: int | None, reason: str) -> None:
+    """Malformed and malicious files produce a short error."""
     with pytest.raises(CapabilitiesError, match=reason) as raised:
         parse_document(text, name)
     assert raised.value.line == line
@@ -53,7 +51,7 @@ def test_deep_nesting_raises_capabilities_error() -> None:
         parse_document("[" * 100_000, "x.json")
 
 
-def test_an_alias_bomb_is_read_in_no_time() -> None:
+def test_alias_bomb() -> None:
     """Shared nodes are walked once; nine levels of nine would be four hundred million."""
     levels = ["a0: &a0 {x: 1}"]
     levels += [
@@ -62,8 +60,8 @@ def test_an_alias_bomb_is_read_in_no_time() -> None:
     assert parse_document("\n".join(levels), "x.yaml").line("a9") == 10
 
 
-def test_a_missing_file_and_bytes_that_are_no_text(tmp_path: Path) -> None:
-    """Both are told with the path."""
+def test_missing_or_binary_file(tmp_path: Path) -> None:
+    """Both errors include the path."""
     path = tmp_path / "capabilities.yaml"
     with pytest.raises(CapabilitiesError, match="No such file"):
         read_document(path)

@@ -1,4 +1,4 @@
-"""The generated file that proves claims; its format is a contract with those who write it."""
+"""Test the evidence file, whose format is public."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ from airflow_handoff.capabilities.evidence import (
 from airflow_handoff.exceptions import CapabilitiesError
 
 
-def test_the_format_is_pinned() -> None:
-    """Sorted, without a time: the same run writes the same bytes."""
+def test_format_is_pinned() -> None:
+    """The output is sorted and has no timestamp, so it is reproducible."""
     one = Evidence(
         "zig",
         "1.0.0",
@@ -45,8 +45,8 @@ def test_the_format_is_pinned() -> None:
     assert evidence_text(one) == evidence_text(other)
 
 
-def test_it_lies_beside_its_manifest(tmp_path: Path) -> None:
-    """Written and read by the manifest's path, whatever the manifest's kind."""
+def test_evidence_is_next_to_manifest(tmp_path: Path) -> None:
+    """Its path is derived from the manifest's, in any format."""
     manifest = tmp_path / "capabilities.yml"
     assert read_evidence_beside(manifest) is None
     manifest.write_text("sdk: zig\n")
@@ -67,15 +67,15 @@ def test_it_lies_beside_its_manifest(tmp_path: Path) -> None:
         ('{"format": 1, "sdk": 3}', "`sdk` is missing or wrong"),
     ],
 )
-def test_a_file_of_another_kind_is_refused(text: str, reason: str) -> None:
-    """With what to do: nobody edits it by hand."""
+def test_invalid_file_is_rejected(text: str, reason: str) -> None:
+    """The error includes a fix."""
     with pytest.raises(CapabilitiesError, match=reason):
         parse_evidence(text, "capabilities.evidence.json")
 
 
 @pytest.mark.parametrize("proof", ['{"passed": "a"}', '{"failed": [1]}', "[]", "null"])
-def test_a_proof_of_another_kind_is_refused(proof: str) -> None:
-    """A list of characters would count as many cases."""
+def test_invalid_entry_is_rejected(proof: str) -> None:
+    """A string must not be treated as a list of cases."""
     text = evidence_text(evidence(task_logging=Proof())).replace(
         '{\n      "passed": [],\n      "failed": []\n    }', proof
     )
@@ -85,6 +85,6 @@ def test_a_proof_of_another_kind_is_refused(proof: str) -> None:
 
 
 def test_unknown_keys_are_ignored() -> None:
-    """A newer writer may say more."""
+    """Newer versions may add keys."""
     data = {**json.loads(evidence_text(evidence())), "host": "x"}
     assert parse_evidence(json.dumps(data), "x") == evidence()

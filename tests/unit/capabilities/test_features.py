@@ -1,4 +1,4 @@
-"""Features by Airflow version, with ticks that only tests write."""
+"""Test the table of features by Airflow version."""
 
 from __future__ import annotations
 
@@ -35,8 +35,8 @@ RUNS = {
 }
 
 
-def test_a_tick_is_written_by_tests_only() -> None:
-    """Proven, failing, unproven and absent are told apart, with the version that ran."""
+def test_status_comes_from_test_results() -> None:
+    """Verified, failing, unverified and unavailable features are distinguished."""
     features = join_features(parse_document(LIST, "features.yaml"), RUNS)
     waiting, coordinators = features.features
     assert [waiting.support[v].status for v in features.versions] == [
@@ -55,8 +55,8 @@ def test_a_tick_is_written_by_tests_only() -> None:
     ]
 
 
-def test_the_evidence_is_read_as_it_was_written(tmp_path: Path) -> None:
-    """Beside the list, sorted, without a time."""
+def test_evidence_round_trip(tmp_path: Path) -> None:
+    """The file is next to the feature list, sorted and without a timestamp."""
     (tmp_path / "features.yaml").write_text(LIST)
     (tmp_path / "features.evidence.json").write_text(runs_text(RUNS))
     read = read_features(tmp_path / "features.yaml")
@@ -64,8 +64,8 @@ def test_the_evidence_is_read_as_it_was_written(tmp_path: Path) -> None:
     assert runs_text(parse_runs(runs_text(RUNS), "x")) == runs_text(dict(reversed(RUNS.items())))
 
 
-def test_slips_are_told() -> None:
-    """A feature that is not listed, a list of another shape, evidence of another format."""
+def test_invalid_input() -> None:
+    """Covers an unknown feature, a malformed list and an unknown evidence format."""
     with pytest.raises(CapabilitiesError, match="unknown features: magic"):
         join_features(parse_document(LIST, "f.yaml"), {("magic", "3.3"): FeatureRun("3.3.2", ("a",))})
     with pytest.raises(CapabilitiesError, match=r"'3\.3'"):
@@ -74,7 +74,7 @@ def test_slips_are_told() -> None:
         parse_runs('{"format": 2, "features": {}}', "f.evidence.json")
 
 
-def test_evidence_of_a_thousand_levels_is_told() -> None:
-    """A file that nobody wrote by running tests ends in a sentence, too."""
+def test_deeply_nested_evidence() -> None:
+    """It produces a readable error."""
     with pytest.raises(CapabilitiesError, match="record the system tests again"):
         parse_runs("[" * 100_000, "features.json")

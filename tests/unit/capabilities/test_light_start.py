@@ -1,4 +1,4 @@
-"""What the hooks load: a figure for it is measured in benchmarks/capabilities.py."""
+"""Test the hooks' imports. benchmarks/capabilities.py measures their startup time."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ except SystemExit:
         ("matrix_hook", [str(DATA / "java.yaml"), "--target", "out.md"]),
     ],
 )
-def test_a_hook_loads_neither_pydantic_nor_airflow(tmp_path: Path, entry: str, arguments: list[str]) -> None:
-    """Also while it works: pydantic alone would double its start."""
+def test_hook_loads_neither_pydantic_nor_airflow(tmp_path: Path, entry: str, arguments: list[str]) -> None:
+    """Pydantic alone would double the startup time."""
     program = ENTRY.format(entry, arguments)
     done = subprocess.run(
         [sys.executable, "-c", program], cwd=tmp_path, capture_output=True, text=True, check=True

@@ -58,7 +58,7 @@ RUBY = "# SUPERVISOR_SCHEMA_VERSION = \"1999-01-01\"\nSUPERVISOR_SCHEMA_VERSION 
         ("schema.rb", RUBY, "SUPERVISOR_SCHEMA_VERSION"),
     ],
 )
-def test_the_schema_version_is_found_in_each_kind_of_build_file(
+def test_schema_version_is_found_in_each_kind_of_build_file(
     tmp_path: Path, name: str, text: str, key: str
 ) -> None:
     """Under the name that its language would use; comments do not count."""
@@ -68,7 +68,7 @@ def test_the_schema_version_is_found_in_each_kind_of_build_file(
     assert (located.key, located.value, located.path) == (key, "2026-06-16", str(path))
 
 
-def test_a_folder_of_go_sources_is_searched(tmp_path: Path) -> None:
+def test_folder_of_go_sources_is_searched(tmp_path: Path) -> None:
     """Also below it; tests do not count."""
     (tmp_path / "pkg").mkdir()
     (tmp_path / "main.go").write_text("package main\n")
@@ -92,9 +92,7 @@ def test_a_folder_of_go_sources_is_searched(tmp_path: Path) -> None:
         ("absent.toml", None, "No such file"),
     ],
 )
-def test_a_search_without_one_answer_is_an_error_of_the_search(
-    tmp_path: Path, name: str, text: str | None, reason: str
-) -> None:
+def test_missing_or_ambiguous_version(tmp_path: Path, name: str, text: str | None, reason: str) -> None:
     """It names the file, and what to set instead."""
     path = tmp_path / name
     if text is not None:
@@ -104,8 +102,8 @@ def test_a_search_without_one_answer_is_an_error_of_the_search(
     assert raised.value.path == str(path)
 
 
-def test_a_named_key_is_found_in_any_spelling(tmp_path: Path) -> None:
-    """For a build file that calls it otherwise, or has two of them."""
+def test_named_key_is_found_in_any_spelling(tmp_path: Path) -> None:
+    """An explicit key handles unusual names and multiple matches."""
     path = tmp_path / "gradle.properties"
     path.write_text("wireVersion=2026-06-16\nairflowSupervisorSchemaVersion=1\nmySupervisorSchemaVersion=2\n")
     assert locate_schema_version(path, "wire-version").value == "2026-06-16"
@@ -125,10 +123,8 @@ def test_a_named_key_is_found_in_any_spelling(tmp_path: Path) -> None:
         ("build.zig.json", NPM, "0.1.0-beta1"),
     ],
 )
-def test_the_release_is_found_where_that_kind_of_file_has_one(
-    tmp_path: Path, name: str, text: str, version: str | None
-) -> None:
-    """A Go module's release is a tag, a dynamic one is elsewhere."""
+def test_sdk_version_lookup(tmp_path: Path, name: str, text: str, version: str | None) -> None:
+    """Go modules and dynamic versions have no version in the build file."""
     path = tmp_path / name
     path.write_text(text.format("2026-06-16") if "{}" in text else text)
     located = locate_sdk_version(path)

@@ -1,4 +1,4 @@
-"""The models of a claim file, and the JSON Schema that is published of them."""
+"""Test the manifest models and their JSON Schema."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def rules(name: str) -> dict[str, list[str]]:
     return found
 
 
-def test_go_claims_a_schema_that_its_airflow_refuses() -> None:
+def test_go_claims_an_unsupported_schema() -> None:
     """Airflow 3.3 with schema 2026-10-30: 3.3.2 accepts 2026-06-16 only."""
     findings = check(subject((DATA / "go.yaml").read_text(), path="go.yaml"))
     (finding,) = [finding for finding in findings if finding.rule == "schema-unknown-to-airflow"]
@@ -69,7 +69,7 @@ def test_the_published_schema_is_the_generated_one() -> None:
     assert json.loads(SCHEMA_FILE.read_bytes()) == json_schema()
 
 
-def test_the_published_schema_completes_dimensions() -> None:
+def test_published_schema_completes_dimensions() -> None:
     """An editor offers every dimension with its meaning, and underlines a misspelt one."""
     schema = json_schema()
     offered = {
@@ -84,8 +84,8 @@ def test_the_published_schema_completes_dimensions() -> None:
             jsonschema.validate(changed(capabilities=wrong), schema)
 
 
-def test_a_manifest_of_another_shape_names_its_line(tmp_path: Path) -> None:
-    """A program that reads a manifest gets one sentence, not pydantic's page."""
+def test_invalid_manifest_error_has_line_number(tmp_path: Path) -> None:
+    """The error is one sentence instead of Pydantic's full report."""
     path = tmp_path / "capabilities.yaml"
     path.write_text(yaml.safe_dump(changed(skipped={"supported": "no"}), sort_keys=False))
     line = next(n for n, text in enumerate(path.read_text().splitlines(), 1) if "'no'" in text)

@@ -1,4 +1,4 @@
-"""The ticks of our own features by Airflow version come from marked system tests and from nowhere else."""
+"""Test that the feature table is based only on marked system tests."""
 
 from __future__ import annotations
 
@@ -68,8 +68,8 @@ def marked_tests() -> dict[str, set[str]]:
     return found
 
 
-def test_the_recorder_writes_what_the_tests_showed(tmp_path: Path) -> None:
-    """By feature and version; skipped and unmarked tests say nothing, older records stay."""
+def test_recorder_writes_results(tmp_path: Path) -> None:
+    """Skipped and unmarked tests are ignored, and earlier records are kept."""
     (tmp_path / "test_sample.py").write_text(SAMPLE)
     (tmp_path / "conftest.py").write_text(CONFIGURATION)
     evidence = tmp_path / "features.evidence.json"
@@ -103,8 +103,8 @@ def test_the_recorder_writes_what_the_tests_showed(tmp_path: Path) -> None:
     }
 
 
-def test_the_full_version_is_that_of_the_environment(tmp_path: Path) -> None:
-    """Read where the tests' Airflow is installed, not remembered."""
+def test_version_comes_from_environment(tmp_path: Path) -> None:
+    """It is read from the Airflow installation under test."""
     (tmp_path / ".venv-3.2/lib/python3.12/site-packages/apache_airflow_core-3.2.2.dist-info").mkdir(
         parents=True
     )
@@ -117,8 +117,8 @@ def test_marks_and_the_list_agree() -> None:
     assert {name for cited in marked_tests().values() for name in cited} <= names
 
 
-def test_each_recorded_tick_is_of_a_test_that_still_proves_it() -> None:
-    """A test that was renamed or lost its mark leaves no tick behind (``make features``)."""
+def test_recorded_tests_still_exist() -> None:
+    """Run ``make features`` after renaming a test or removing its mark."""
     marked = marked_tests()
     runs = parse_runs(EVIDENCE.read_text(encoding="utf-8"), str(EVIDENCE)) if EVIDENCE.exists() else {}
     stale = [

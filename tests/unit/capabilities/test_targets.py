@@ -1,4 +1,4 @@
-"""What stands between the markers is generated, everything else is left alone."""
+"""Test that only the text between markers is generated."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_only_the_regions_change() -> None:
     assert rewrite(once, README, section) == once
 
 
-def test_the_other_formats_have_markers_too() -> None:
+def test_other_formats_have_markers_too() -> None:
     """A comment of reStructuredText, and an indented one of HTML."""
     rst = rewrite(".. handoff:begin matrix\n.. handoff:end\n", Target(Path("a.rst"), "rst"), section)
     assert rst == ".. handoff:begin matrix\n\n<matrix>\n.\n\n.. handoff:end\n"
@@ -54,8 +54,8 @@ def test_markers_in_an_example_are_text() -> None:
         rewrite(example, README, section)
 
 
-def test_the_ends_of_lines_stay_as_they_are(tmp_path: Path) -> None:
-    """A file with carriage returns keeps them, and gets no mixture."""
+def test_line_endings_are_preserved(tmp_path: Path) -> None:
+    """CRLF files do not get mixed line endings."""
     path = tmp_path / "README.md"
     path.write_bytes(b"\xef\xbb\xbfa\r\n<!-- handoff:begin matrix -->\r\n<!-- handoff:end -->\r\n")
     held, wanted = generate(Target(path, "md"), section, None)
@@ -74,21 +74,21 @@ def test_the_ends_of_lines_stay_as_they_are(tmp_path: Path) -> None:
         ("<!-- handoff:begin a -->\n<!-- handoff:begin b -->\n<!-- handoff:end -->\n", 2),
     ],
 )
-def test_a_lonely_marker_is_told_with_its_line(text: str, line: int) -> None:
-    """Nothing is written past a marker whose partner was deleted."""
+def test_unmatched_marker(text: str, line: int) -> None:
+    """The error has the line number, and nothing is written."""
     with pytest.raises(CapabilitiesError, match="has no `handoff:") as raised:
         rewrite(text, README, section)
     assert raised.value.line == line
 
 
-def test_a_file_without_markers_is_told_which_to_write() -> None:
-    """In the comment of its own format."""
+def test_missing_markers() -> None:
+    """The error shows the markers in the file's comment syntax."""
     with pytest.raises(CapabilitiesError, match=r"`\.\. handoff:begin matrix` and `\.\. handoff:end`"):
         rewrite("text\n", Target(Path("a.rst"), "rst"), section)
 
 
-def test_a_new_file_and_a_page_of_our_own_are_generated_whole(tmp_path: Path) -> None:
-    """Somebody else's page is never overwritten."""
+def test_full_page_generation(tmp_path: Path) -> None:
+    """Only new files and previously generated pages are written in full."""
     new, page = Target(tmp_path / "new.md", "md"), Target(tmp_path / "page.html", "html")
     assert generate(new, section, None) == (
         "",

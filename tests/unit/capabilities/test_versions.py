@@ -1,4 +1,4 @@
-"""An order over the versions of every language."""
+"""Test version ordering across languages."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def test_versions_are_ordered() -> None:
     ],
     ids=["PEP 440", "Maven", "semver"],
 )
-def test_case_version_order(ascending: str) -> None:
+def test_version_order(ascending: str) -> None:
     """Each ecosystem's own example of its order."""
     for one, other in pairwise(ascending.split()):
         assert is_older(one, other), (one, other)
@@ -52,8 +52,8 @@ def test_spellings_of_one_version_are_equal() -> None:
     assert len(keys) == 1
 
 
-def test_a_text_without_order_is_older_when_it_differs() -> None:
-    """Evidence of an unknown release proves nothing of another one."""
+def test_unparseable_version_is_older_if_different() -> None:
+    """Evidence for an unknown version does not apply to another."""
     assert is_older("nightly", "1.0")
     assert not is_older("nightly", "nightly")
     assert newest(["nightly"]) is None
@@ -61,6 +61,6 @@ def test_a_text_without_order_is_older_when_it_differs() -> None:
     assert newest(["1.9", "1.10", "nightly"]) == "1.10"
 
 
-def test_the_release_of_an_airflow_version() -> None:
+def test_release_of_an_airflow_version() -> None:
     """Patches and pre-releases belong to it."""
     assert [release_of(text) for text in ("3.3", "3.10.2", "3.4rc1")] == [(3, 3), (3, 10), (3, 4)]

@@ -1,4 +1,4 @@
-"""What a program gets that a Python task hosts."""
+"""Test programs that run inside a Python task."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ KEPT = {"s3://one": [1, 2], "s3://two": "two"}
 
 
 class Elsewhere(BaseXCom):
-    """Leaves an address in the database."""
+    """An XCom backend that stores a reference in the database."""
 
     @staticmethod
     def deserialize_value(result: Any) -> Any:
@@ -23,13 +23,13 @@ class Elsewhere(BaseXCom):
 
 
 class Supervisor:
-    """Gives one message."""
+    """A supervisor with a fixed reply."""
 
     def __init__(self, message: Any) -> None:
         self.message = message
 
     def send(self, request: Any) -> Any:
-        """Give it whatever is asked."""
+        """Return the reply."""
         return self.message
 
 
@@ -43,10 +43,10 @@ class Supervisor:
         (comms.VariableResult(key="k", value="s3://one"), "value", "s3://one"),
     ],
 )
-def test_an_xcom_backend_is_asked_for_the_value(
+def test_xcom_backend_is_resolved(
     message: Any, field: str, value: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A program cannot read what the backend keeps elsewhere; the task that hosts it can."""
+    """The Python task reads the value for the program."""
     monkeypatch.setattr(xcom, "XCom", Elsewhere)
     monkeypatch.setattr(task_runner, "SUPERVISOR_COMMS", Supervisor(message), raising=False)
     request = comms.GetXCom(key="k", dag_id="d", run_id="r", task_id="t")

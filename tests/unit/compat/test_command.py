@@ -10,7 +10,7 @@ import pytest
 from airflow_handoff import __version__
 from airflow_handoff.compat.versions import HAS_PROVIDER_CLI
 
-#: Each start of Airflow takes seconds: all of these with the newest one, the last with the others.
+#: Airflow starts slowly, so older versions run only the last case.
 CASES = (
     ((), "pending"),
     (("--version",), __version__),
@@ -23,8 +23,8 @@ CASES = (
 @pytest.mark.parametrize(
     ("arguments", "shown"), [*(pytest.param(*case, marks=pytest.mark.slow) for case in CASES[:-1]), CASES[-1]]
 )
-def test_airflow_handoff_is_handoff(arguments, shown, tmp_path):
-    """What follows ``airflow handoff`` reaches our command unread, options included."""
+def test_airflow_handoff_forwards_arguments(arguments, shown, tmp_path):
+    """Options are forwarded unchanged too."""
     program = "from airflow.__main__ import main; main()"
     arguments = ("--", *arguments) if arguments[:1] == ("--version",) else arguments
     done = subprocess.run(

@@ -1,4 +1,4 @@
-"""Dag bundles as programs are run from them."""
+"""Test running programs from Dag bundles."""
 
 from __future__ import annotations
 
@@ -26,10 +26,10 @@ def commit(repository: Path, word: str) -> str:
 
 
 @pytest.mark.parametrize(("own", "named"), [("dags-folder", "programs"), ("programs", None)])
-def test_case_one_run_one_commit(
+def test_running_program_keeps_its_commit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, own: str, named: str | None
 ) -> None:
-    """A commit that comes while a program runs is the next program's, whoever fetches it meanwhile."""
+    """A newly fetched commit affects only later programs."""
     repository = tmp_path / "repository"
     subprocess.run(["git", "init", "-qb", "main", str(repository)], check=True)
     first = commit(repository, "one")
@@ -39,7 +39,7 @@ def test_case_one_run_one_commit(
         "kwargs": {"repo_url": str(repository), "tracking_ref": "main"},
     }
     monkeypatch.setenv("AIRFLOW__DAG_PROCESSOR__DAG_BUNDLE_CONFIG_LIST", json.dumps([bundle]))
-    if read := getattr(manager, "_load_bundle_config_snapshot", None):  # once a process, from Airflow 3.4 on
+    if read := getattr(manager, "_load_bundle_config_snapshot", None):  # cached per process since Airflow 3.4
         monkeypatch.setattr(manager, "_load_bundle_config_snapshot", read.__wrapped__)
     monkeypatch.setenv("AIRFLOW__DAG_PROCESSOR__DAG_BUNDLE_STORAGE_PATH", str(tmp_path / "bundles"))
     # A bundle that is named, and the task's own where [dag_processor] disable_bundle_versioning is set.

@@ -14,8 +14,8 @@ from airflow_handoff.compat.versions import HAS_COORDINATORS
 
 
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="stubs run from Airflow 3.3 on")
-def test_case_stub_execution_timeout_and_its_siblings() -> None:
-    """All that a stub takes and that only the process of a Python task heeds; nothing where there is none."""
+def test_stub_limits() -> None:
+    """Stub arguments that only a Python task would enforce are returned, if there are any."""
 
     def call(context: Any) -> None: ...
 

@@ -1,4 +1,4 @@
-"""The dashboard and the alerts ask for what Airflow's OpenTelemetry metrics are called in Prometheus."""
+"""Test the dashboard and alert queries against the Prometheus names of OpenTelemetry metrics."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ FOLDER = Path(__file__).parents[3] / "docs" / "observability"
 
 @pytest.fixture
 def series(monkeypatch: pytest.MonkeyPatch) -> Mapping[str, set[str]]:
-    """The labels of each series that there is once all of our metrics were sent, by name."""
+    """The labels of every series that Handoff's metrics produce, by name."""
     place = "airflow._shared.observability.metrics" if HAS_TASK_METRICS else "airflow.metrics"
     logger: Any = importlib.import_module(f"{place}.otel_logger").SafeOtelLogger
     reader = InMemoryMetricReader()
@@ -66,8 +66,8 @@ def expressions() -> list[str]:
     return shown + [rule["expr"] for group in groups for rule in group["rules"]]
 
 
-def test_case_metric_names(series: Mapping[str, set[str]]) -> None:
-    """Each query has an alternative that finds series, whatever Airflow makes of durations."""
+def test_metric_names(series: Mapping[str, set[str]]) -> None:
+    """Each query matches a series, however Airflow exports durations."""
 
     def finds(alternative: str) -> bool:
         names = re.findall(r"airflow_\w+", alternative)

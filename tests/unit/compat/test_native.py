@@ -1,4 +1,4 @@
-"""Our coordinators beside Airflow's own."""
+"""Test Handoff's coordinators together with Airflow's."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_WHOLE_DAGS
 
 
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
-def test_ours_can_be_had_where_airflows_are_loaded() -> None:
-    """Ours is a child of Airflow's where that one parses whole Dags, and a class of its own before."""
+def test_import_after_airflow_coordinators() -> None:
+    """Handoff's class extends Airflow's on versions that parse native Dags."""
     airflows = importlib.import_module("airflow.sdk.coordinators.executable.coordinator")
     ours = importlib.import_module("airflow_handoff.coordinators")
     assert issubclass(ours.ExecutableCoordinator, airflows.ExecutableCoordinator) is HAS_WHOLE_DAGS

@@ -1,4 +1,4 @@
-"""The version switch."""
+"""Test suspending a task on each Airflow version."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Deferred(Exception):
 
 
 def parked(monkeypatch: pytest.MonkeyPatch, *, awaiting: bool) -> tuple[BaseException, list[str]]:
-    """Park once, on one side of the switch."""
+    """Suspend once with the given mechanism."""
     made: list[str] = []
 
     def defer(**arguments: Any) -> None:
@@ -43,8 +43,8 @@ def parked(monkeypatch: pytest.MonkeyPatch, *, awaiting: bool) -> tuple[BaseExce
     return caught.value, made
 
 
-def test_a_task_defers_where_there_is_no_state_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The trigger keeps the time: a timeout of defer itself would fail the task."""
+def test_task_defers_without_awaiting_input_state(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The trigger handles the timeout, because a deferral timeout would fail the task."""
     raised, made = parked(monkeypatch, awaiting=False)
     assert made == ["trigger"]
     assert raised.args[0] == {
@@ -55,8 +55,8 @@ def test_a_task_defers_where_there_is_no_state_for_it(monkeypatch: pytest.Monkey
 
 
 @pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="this Airflow has no state awaiting_input")
-def test_a_task_awaits_input_without_a_trigger(monkeypatch: pytest.MonkeyPatch) -> None:
-    """No trigger is even made."""
+def test_task_awaits_input_without_a_trigger(monkeypatch: pytest.MonkeyPatch) -> None:
+    """No trigger is created."""
     raised, made = parked(monkeypatch, awaiting=True)
     assert made == []
     assert type(raised).__name__ == "TaskAwaitingInput"
@@ -86,8 +86,8 @@ def test_only_an_unusable_answer_is_recognised(
 
 
 @pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="earlier versions do not resume tasks this way")
-def test_airflow_still_words_an_unusable_answer_as_we_expect() -> None:
-    """The words are Airflow's: if they change, a bad answer would fail the task."""
+def test_airflow_error_message_is_unchanged() -> None:
+    """If Airflow rewords it, an invalid answer would fail the task."""
     import inspect
 
     from airflow.models import trigger
@@ -95,8 +95,8 @@ def test_airflow_still_words_an_unusable_answer_as_we_expect() -> None:
     assert park_module._UNUSABLE in inspect.getsource(trigger.handle_event_submit.dispatch(object))
 
 
-def test_the_clock_goes_on_with_what_was_left() -> None:
-    """Time spent inside is not counted, and somebody else's use of the alarm is undone."""
+def test_timer_resumes_with_remaining_time() -> None:
+    """Time in the block is not counted, and the alarm is restored."""
     struck: list[int] = []
     before = signal.signal(signal.SIGALRM, lambda *_: struck.append(1))
     try:
@@ -118,8 +118,8 @@ def test_the_clock_goes_on_with_what_was_left() -> None:
         signal.signal(signal.SIGALRM, before)
 
 
-def test_without_a_clock_none_is_started() -> None:
-    """A task without execution_timeout gets none."""
+def test_no_timer_without_execution_timeout() -> None:
+    """Pausing does not start a timer."""
     with execution_timeout_paused():
         pass
     assert signal.getitimer(signal.ITIMER_REAL) == (0, 0)

@@ -1,4 +1,4 @@
-"""A stub on a queue that leads nowhere says so in its own log."""
+"""Test the diagnostics for stub tasks whose queue has no coordinator."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ class Specs:
 
     @pluggy.HookspecMarker("airflow")
     def on_task_instance_running(self, previous_state: object, task_instance: object) -> None:
-        """A task starts."""
+        """Handle the start of a task."""
 
 
 class _StubOperator:
-    """Named as Airflow's."""
+    """A class with the same name as Airflow's."""
 
     queue = "jva"
 
@@ -37,20 +37,22 @@ class _StubOperator:
         ({}, "empty"),
     ],
 )
-def test_case_misspelt_queue(known: dict[str, str], words: str) -> None:
-    """misspelt-queue: the key, the queue and the nearest valid name."""
+def test_misspelt_queue(known: dict[str, str], words: str) -> None:
+    """The message names the key, the queue and the closest valid name."""
     text = queues.explain("jva", known)
     assert "[sdk] queue_to_coordinator" in text
     assert words in text
 
 
 @pytest.mark.skipif(HAS_COORDINATORS, reason="this Airflow has coordinators")
-def test_an_older_airflow_is_named() -> None:
-    """Before 3.3 no queue leads to a coordinator, and the line says what is needed."""
+def test_older_airflow() -> None:
+    """The message states that coordinators require Airflow 3.3."""
     assert "Airflow 3.3" in queues.explain("java", {})
 
 
-def test_only_stubs_are_spoken_of(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_listener_ignores_other_tasks(
+    caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The listener writes one line for a stub and nothing for any other task."""
     monkeypatch.setattr(queues, "_queues", lambda: {"java": "jdk"})
     listener = QueueListener()
@@ -66,7 +68,7 @@ def test_only_stubs_are_spoken_of(caplog: pytest.LogCaptureFixture, monkeypatch:
     assert "runs as Python" in record.getMessage()
 
 
-def test_the_plugin_brings_the_listener(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_plugin_registers_listener(monkeypatch: pytest.MonkeyPatch) -> None:
     """Airflow's own listener manager calls the plugin's listener."""
     (listener,) = HandoffPlugin.listeners
     manager = pluggy.PluginManager("airflow")
@@ -82,7 +84,7 @@ def test_the_plugin_brings_the_listener(monkeypatch: pytest.MonkeyPatch) -> None
 
 
 class Strict:
-    """A coordinator of somebody's own."""
+    """A custom coordinator."""
 
     def __init__(self, *, jars_root: str) -> None:
         """Take one keyword."""
@@ -92,7 +94,7 @@ class Strict:
 
 
 class NoCoordinator:
-    """A class of another kind."""
+    """A class that is not a coordinator."""
 
 
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
@@ -119,21 +121,21 @@ class NoCoordinator:
         ),
     ],
 )
-def test_case_misspelt_queue_a_coordinator_that_cannot_be_made(spec: dict[str, Any], words: str) -> None:
-    """misspelt-queue: the key, the classpath, the keyword, the nearest valid name."""
+def test_coordinator_cannot_be_created(spec: dict[str, Any], words: str) -> None:
+    """The message names the key, the classpath, the argument and the closest valid name."""
     text = queues.trouble("java", {"java": spec}) or ""
     assert text.startswith(f"[sdk] coordinators names {spec['classpath']!r} for 'java'")
     assert words in text
 
 
-def test_a_key_that_names_no_coordinator() -> None:
-    """The nearest of those that there are is named."""
+def test_unknown_coordinator_key() -> None:
+    """The closest key is suggested."""
     assert queues.trouble("jdk", {"jdk17": {}, "node": {}}) == (
         "[sdk] coordinators has no 'jdk'; did you mean 'jdk17'?"
     )
 
 
-def test_nothing_is_said_of_a_coordinator_that_can_be_made() -> None:
-    """What this cannot explain is left to Airflow's own words."""
+def test_valid_coordinator_is_not_reported() -> None:
+    """Other errors are left to Airflow."""
     fine = {"classpath": f"{__name__}.Strict", "kwargs": {"jars_root": "/jars"}}
     assert queues.trouble("java", {"java": fine}) is None

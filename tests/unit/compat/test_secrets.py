@@ -1,4 +1,4 @@
-"""The key of links and callbacks is a sensitive option: a command or a secrets backend may have it."""
+"""Test reading the secret key from a command or a secrets backend."""
 
 from __future__ import annotations
 
@@ -29,8 +29,8 @@ READ = "from airflow_handoff.compat.secrets import link_keys; print(link_keys())
         pytest.param({}, "", marks=pytest.mark.slow),
     ],
 )
-def test_where_the_key_may_lie(tmp_path: Path, option: dict[str, str], expected: str) -> None:
-    """In a process of its own: Airflow reads its configuration once."""
+def test_secret_key_sources(tmp_path: Path, option: dict[str, str], expected: str) -> None:
+    """This runs in a subprocess, because Airflow reads its configuration once."""
     (tmp_path / "vault.py").write_text(BACKEND)
     kept = {name: value for name, value in os.environ.items() if not name.startswith("AIRFLOW__")}
     environment = {

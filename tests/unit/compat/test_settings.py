@@ -1,4 +1,4 @@
-"""A slip in the configuration is said once, and shuts no service; every process reads it alike."""
+"""Test that invalid settings are logged once and fall back to their defaults."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def variable(name: str) -> str:
 
 
 def test_every_number_has_bounds_and_a_default_within_them(monkeypatch: pytest.MonkeyPatch) -> None:
-    """And every switch a default that is one."""
+    """Every boolean option has a valid default too."""
     for name, option in OPTIONS.items():
         monkeypatch.delenv(variable(name), raising=False)
         if option["type"] == "float":
@@ -32,10 +32,10 @@ def test_every_number_has_bounds_and_a_default_within_them(monkeypatch: pytest.M
 
 @pytest.mark.parametrize("name", sorted(settings.BOUNDS.keys() & OPTIONS))
 @pytest.mark.parametrize("value", ["abc", "8s", "nan", "inf", "1e30", "-1", ""])
-def test_a_number_that_is_none_is_the_default(
+def test_invalid_number_uses_default(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, name: str, value: str
 ) -> None:
-    """One line in the log names the key, the value, what is expected and what is taken."""
+    """One log line has the key, the value, the valid range and the default."""
     settings._complain.cache_clear()
     monkeypatch.setenv(variable(name), value)
     with caplog.at_level(logging.ERROR):
@@ -46,8 +46,8 @@ def test_a_number_that_is_none_is_the_default(
     assert line.endswith(f"{OPTIONS[name]['default']} is used instead")
 
 
-def test_the_bounds_themselves_are_taken(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Both of them."""
+def test_bounds_are_inclusive(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The minimum and the maximum are accepted."""
     for name, bounds in ((name, settings.BOUNDS[name]) for name in settings.BOUNDS.keys() & OPTIONS):
         for bound in bounds:
             monkeypatch.setenv(variable(name), str(bound))
@@ -58,18 +58,18 @@ def test_the_bounds_themselves_are_taken(monkeypatch: pytest.MonkeyPatch) -> Non
     ("early", "value", "seconds"),
     [(False, "8", 8), (False, "2", 2), (True, "8", 0), (True, "soon", 0), (True, "2", 2)],
 )
-def test_only_a_chosen_settle_time_holds_where_airflow_needs_none(
+def test_default_resume_delay_is_skipped_if_unnecessary(
     monkeypatch: pytest.MonkeyPatch, early: bool, value: str, seconds: int
 ) -> None:
-    """The default stands in every airflow.cfg that Airflow has made: nobody chose it."""
+    """Generated airflow.cfg files contain the default, so it does not count as explicit."""
     monkeypatch.setattr(park, "HAS_EARLY_RESUME", early)
     monkeypatch.setenv(variable("settle_seconds"), value)
     assert park.settle_time().total_seconds() == seconds
     assert park.settle_time(rescheduled=True).total_seconds() == (2 if value == "2" else 8)
 
 
-def test_the_settle_time_grows_with_the_heartbeat_of_workers(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A worker may notice the end of a process so much later; a chosen time is taken as it is."""
+def test_resume_delay_grows_with_heartbeat_interval(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A worker may notice an exit that much later. An explicit value is unchanged."""
     monkeypatch.setattr(park, "HAS_EARLY_RESUME", False)
     monkeypatch.setenv("AIRFLOW__WORKERS__MIN_HEARTBEAT_INTERVAL", "30")
     assert park.settle_time().total_seconds() == 33
@@ -77,10 +77,10 @@ def test_the_settle_time_grows_with_the_heartbeat_of_workers(monkeypatch: pytest
     assert park.settle_time().total_seconds() == 4
 
 
-def test_a_switch_that_is_none_is_the_default(
+def test_invalid_boolean_uses_default(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """The guard stays on; else Airflow's words for it are taken."""
+    """Airflow's boolean spellings are accepted, and other values leave the check enabled."""
     settings._complain.cache_clear()
     monkeypatch.setenv(variable("guard_airflow_api"), "ja")
     with caplog.at_level(logging.ERROR):

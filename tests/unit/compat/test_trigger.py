@@ -20,14 +20,14 @@ NOW = datetime(2026, 1, 1, tzinfo=timezone.utc)
 
 
 class AwaitableChannel:
-    """Answers every message with one response or error; has no blocking way at all."""
+    """An async-only channel with a fixed response or error."""
 
     def __init__(self, outcome: Any) -> None:
         self.outcome = outcome
         self.asked: list[Any] = []
 
     async def asend(self, message: Any) -> Any:
-        """Take a message and give the outcome."""
+        """Return the response or raise the error."""
         self.asked.append(message)
         if isinstance(self.outcome, Exception):
             raise self.outcome
@@ -35,14 +35,14 @@ class AwaitableChannel:
 
 
 class BlockingChannel:
-    """Only knows the blocking way, as dag.test of 3.1 and 3.2 does; tells which thread it was called in."""
+    """A blocking channel, as in dag.test on 3.1 and 3.2, that records the calling thread."""
 
     def __init__(self, outcome: Any) -> None:
         self.outcome = outcome
         self.in_event_loop: bool | None = None
 
     def send(self, message: Any) -> Any:
-        """Take a message and give the outcome."""
+        """Return the response or raise the error."""
         try:
             asyncio.get_running_loop()
         except RuntimeError:
@@ -64,20 +64,20 @@ def answered() -> HITLDetailResponse:
 
 
 def api_error(status: int) -> AirflowRuntimeError:
-    """Make the error that a refused call comes back as."""
+    """Return the error for a failed API call."""
     return AirflowRuntimeError(
         ErrorResponse(error=ErrorType.API_SERVER_ERROR, detail={"status_code": status, "message": "no"})
     )
 
 
 def through(channel: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
-    """Put a channel in the place of the supervisor's."""
+    """Replace the supervisor's channel."""
     monkeypatch.setattr(task_runner, "SUPERVISOR_COMMS", channel, raising=False)
     return channel
 
 
-def test_an_answer_is_read_as_plain_values(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What comes back holds no Airflow object that an event could not carry."""
+def test_answer_is_read_as_plain_values(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The result can be serialized in a trigger event."""
     channel = through(AwaitableChannel(answered()), monkeypatch)
     stored = asyncio.run(read_answer(TI_ID))
     assert stored is not None
@@ -87,13 +87,13 @@ def test_an_answer_is_read_as_plain_values(monkeypatch: pytest.MonkeyPatch) -> N
 
 
 def test_no_answer_yet_is_none(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A pending request is no error."""
+    """A pending request is not an error."""
     pending = HITLDetailResponse(response_received=False, responded_at=None, chosen_options=None)
     through(AwaitableChannel(pending), monkeypatch)
     assert asyncio.run(read_answer(TI_ID)) is None
 
 
-def test_a_default_is_recorded_with_its_form(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_default_is_recorded_with_its_form(monkeypatch: pytest.MonkeyPatch) -> None:
     """The message to the execution API names options and values."""
     channel = through(AwaitableChannel(answered()), monkeypatch)
     asyncio.run(record_default(TI_ID, ("no",), {"n": 7}))
@@ -101,21 +101,23 @@ def test_a_default_is_recorded_with_its_form(monkeypatch: pytest.MonkeyPatch) ->
 
 
 @pytest.mark.parametrize(("status", "error"), [(404, RequestGone), (409, AlreadyAnswered)])
-def test_refusals_have_names(monkeypatch: pytest.MonkeyPatch, status: int, error: type[Exception]) -> None:
-    """What the trigger has to tell apart are types, not status codes."""
+def test_api_errors_have_exception_types(
+    monkeypatch: pytest.MonkeyPatch, status: int, error: type[Exception]
+) -> None:
+    """The trigger does not need to inspect status codes."""
     through(AwaitableChannel(api_error(status)), monkeypatch)
     with pytest.raises(error):
         asyncio.run(record_default(TI_ID, ["no"], {}))
 
 
 def test_other_errors_pass_unchanged(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A server that is down is for the loop to retry."""
+    """The polling loop retries server errors."""
     through(AwaitableChannel(api_error(503)), monkeypatch)
     with pytest.raises(AirflowRuntimeError):
         asyncio.run(read_answer(TI_ID))
 
 
-def test_a_channel_without_an_awaitable_way_never_blocks_the_event_loop(
+def test_blocking_channel_does_not_block_event_loop(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """The blocking call runs in a thread."""
@@ -124,8 +126,8 @@ def test_a_channel_without_an_awaitable_way_never_blocks_the_event_loop(
     assert channel.in_event_loop is False
 
 
-def test_the_triggerer_s_real_channel_is_awaitable() -> None:
-    """On every version the channel has the awaitable way, so polls need no thread."""
+def test_triggerer_channel_is_awaitable() -> None:
+    """Polling needs no thread on any version."""
     from airflow.jobs.triggerer_job_runner import TriggerCommsDecoder
 
     assert asyncio.iscoroutinefunction(TriggerCommsDecoder.asend)

@@ -1,4 +1,4 @@
-"""What is said where Airflow is missing or too old."""
+"""Test the errors for a missing or outdated Airflow."""
 
 from __future__ import annotations
 
@@ -33,8 +33,8 @@ except ImportError as error:
         ("2.11.0", "2.11 is installed: upgrade apache-airflow."),
     ],
 )
-def test_an_unfit_environment_is_told_in_one_sentence(module: str, found: str | None, says: str) -> None:
-    """Importing what needs Airflow says what to install."""
+def test_unsupported_environment(module: str, found: str | None, says: str) -> None:
+    """The import error says what to install."""
     done = subprocess.run(
         [sys.executable, "-c", PRETEND.format(found=found, module=module)],
         capture_output=True,

@@ -1,4 +1,4 @@
-"""Airflow's real ``supervise_task`` around our coordinators, with the API server played by a script."""
+"""Run coordinators under Airflow's ``supervise_task``, with a fake API server."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ from typing import Any
 import pytest
 from airflow.sdk.api import client as airflow_client
 
-#: What Airflow's client is built on: httpx2 from Airflow 3.4 on.
+#: The HTTP library of Airflow's client, which is httpx2 since Airflow 3.4.
 httpx: Any = getattr(airflow_client, "httpx2", None) or airflow_client.httpx
 
-#: The head of every runtime of these tests.
+#: The preamble of every test program.
 RUNTIME = (Path(__file__).parents[2] / "runtimes" / "kit.py").read_text()
 
 
 @dataclass
 class FakeApi:
-    """The execution API of one task instance: what was asked and what it says."""
+    """A fake execution API for one task instance, which records its calls."""
 
     should_retry: bool = False
     max_tries: int = 0
@@ -37,7 +37,7 @@ class FakeApi:
     next_method: str | None = None
     next_kwargs: dict[str, Any] | None = None
     arg_bindings: list[dict[str, Any]] | None = None
-    #: What our plugin tells of the task's ``execution_timeout``; None where it is not installed.
+    #: The plugin's response for ``execution_timeout``, or None if it is not installed.
     limit: list[float | None] | None = field(default_factory=lambda: [None])
     refuse: dict[str, tuple[int, Any]] = field(default_factory=dict)
     on_call: Callable[[str, str], None] = lambda method, path: None
@@ -121,7 +121,7 @@ class FakeApi:
 
 @dataclass
 class Result:
-    """What became of a task."""
+    """The result of a task."""
 
     api: FakeApi
     exit_code: int
@@ -129,7 +129,7 @@ class Result:
 
     @property
     def state(self) -> str | None:
-        """The last state that Airflow was told."""
+        """The last state reported to Airflow."""
         return self.api.states[-1] if self.api.states else None
 
     @property
@@ -138,7 +138,7 @@ class Result:
         return [json.loads(line) for line in self.log_path.read_bytes().splitlines()]
 
     def lines(self, *levels: str) -> list[str]:
-        """The texts of the task log, of the given levels where there are any."""
+        """Return the log messages, optionally filtered by level."""
         return [str(one["event"]) for one in self.log if not levels or one["level"] in levels]
 
     @property
@@ -160,7 +160,7 @@ class Stage:
     dag_file = "dag.py"
 
     def impatient(self, seconds: float = 0.5) -> None:
-        """Let heartbeats be due soon."""
+        """Shorten the heartbeat interval."""
         from airflow.sdk.execution_time import supervisor
 
         self._monkeypatch.setattr(supervisor, "MIN_HEARTBEAT_INTERVAL", seconds)
@@ -180,10 +180,10 @@ class Stage:
         options = keywords.pop("launch", {})
 
         class ScriptCoordinator(SubprocessCoordinator):
-            """Launches what the test says."""
+            """Launches a fixed command."""
 
             def launch(self, what: Any, **kwargs: Any) -> Launch:
-                """Say it."""
+                """Return the command."""
                 return Launch(command=command, schema_version=schema, **options)
 
         return self.run(ScriptCoordinator(**keywords))
@@ -215,7 +215,7 @@ class Stage:
 
 @pytest.fixture
 def stage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Stage:
-    """A stage of this test's own."""
+    """A task runner for one test."""
     monkeypatch.setenv("AIRFLOW__CORE__UNIT_TEST_MODE", "False")
     os.environ.setdefault("AIRFLOW_HOME", str(tmp_path))
     return Stage(tmp_path, monkeypatch)

@@ -1,4 +1,4 @@
-"""The cases of language.yaml, each against Airflow's own supervisor code."""
+"""Test coordinator edge cases against Airflow's supervisor."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ LINGER = 'subprocess.Popen(["sleep", "600"]); subprocess.Popen(["sleep", "600"],
 
 
 def below(pid: int) -> list[psutil.Process]:
-    """The living processes below a pid."""
+    """Return the running descendants of a process."""
     try:
         return [p for p in psutil.Process(pid).children(recursive=True) if p.status() != psutil.STATUS_ZOMBIE]
     except psutil.NoSuchProcess:
@@ -37,7 +37,7 @@ def below(pid: int) -> list[psutil.Process]:
 
 @pytest.fixture(autouse=True)
 def nobody_is_left() -> Any:
-    """After every case this process has the children that it had before."""
+    """Check that the test leaves no child processes."""
     before = {process.pid for process in below(os.getpid())}
     yield
     left = [process for process in below(os.getpid()) if process.pid not in before]
@@ -59,8 +59,8 @@ def nobody_is_left() -> Any:
         ('ask("SetXCom", key="k", dag_id="d", run_id="r", task_id="t", value=b"raw")', 422),
     ],
 )
-def test_case_unknown_request(stage: Any, request_: str, status: int) -> None:
-    """unknown-request: an ErrorResponse with the same id; the connection stays usable."""
+def test_unknown_request(stage: Any, request_: str, status: int) -> None:
+    """The reply is an ErrorResponse with the same ID, and the connection stays usable."""
     stage.api.variables["v"] = "7"
     result = stage.script(f"""
         body, error = {request_}
@@ -79,8 +79,8 @@ def test_case_unknown_request(stage: Any, request_: str, status: int) -> None:
     ["None", "[]", "{'no': 'type'}", "{'type': 7}", "'text'"],
     ids=["nil", "list", "untyped", "int", "str"],
 )
-def test_case_unknown_request_without_a_type(stage: Any, body: str) -> None:
-    """unknown-request: a body that has no usable type gets its reply, too."""
+def test_unknown_request_without_a_type(stage: Any, body: str) -> None:
+    """A body that has no usable type gets its reply, too."""
     result = stage.script(f"""
         comm.sendall(frame([41, {body}])); answer = read()
         print(answer[0], answer[2]["type"], answer[2]["detail"]["status_code"])
@@ -90,8 +90,8 @@ def test_case_unknown_request_without_a_type(stage: Any, body: str) -> None:
     assert result.state == "success"
 
 
-def test_a_failure_of_the_api_is_the_answer(stage: Any) -> None:
-    """An API server that fails is reported to the runtime, which can go on."""
+def test_api_error_is_forwarded(stage: Any) -> None:
+    """The program receives the error and can continue."""
     stage.api.refuse["/variables/broken"] = (403, "not yours")
     result = stage.script("""
         print(ask("GetVariable", key="broken"))
@@ -116,8 +116,8 @@ def test_a_failure_of_the_api_is_the_answer(stage: Any) -> None:
     ids=["c1", "map", "text-id", "zero", "4-GiB"],
 )
 @pytest.mark.parametrize("retry", [False, True])
-def test_case_broken_frame(stage: Any, bad: str, retry: bool) -> None:
-    """broken-frame: little memory, the tree gone, a terminal state and one line with offset and reason."""
+def test_broken_frame(stage: Any, bad: str, retry: bool) -> None:
+    """The task ends with the offset and reason logged, using little memory and leaving no processes."""
     stage.api.should_retry = retry
     before = psutil.Process().memory_info().rss
     result = stage.script(LINGER + f'ask("GetVariable", key="v")\ncomm.sendall({bad})\ntime.sleep(600)')
@@ -128,15 +128,15 @@ def test_case_broken_frame(stage: Any, bad: str, retry: bool) -> None:
     assert len(result.api.states) == 1
 
 
-def test_case_broken_frame_after_the_report(stage: Any) -> None:
-    """broken-frame: what was reported counts, and the task log says why the program was stopped."""
+def test_broken_frame_after_the_report(stage: Any) -> None:
+    """The reported state is kept, and the log says why the program was stopped."""
     result = stage.script("succeed()\ncomm.sendall(struct.pack('>I', 0))\ntime.sleep(600)")
     assert result.state == "success"
     (line,) = [line for line in result.lines("warning") if "violated" in line]
     assert "at byte " in line
 
 
-def test_the_cap_of_a_frame_is_the_coordinators(stage: Any) -> None:
+def test_max_frame(stage: Any) -> None:
     """A message above ``max_frame`` ends the task; a reply above it is an error that the program gets."""
     result = stage.script('ask("SetXCom", key="k", value="x" * 5000)', max_frame=4000)
     assert result.state == "failed"
@@ -149,7 +149,7 @@ def test_the_cap_of_a_frame_is_the_coordinators(stage: Any) -> None:
     assert "4000" in json.dumps(error)
 
 
-def test_a_frame_cut_short(stage: Any) -> None:
+def test_truncated_frame(stage: Any) -> None:
     """A channel that ends inside a frame is a broken frame."""
     result = stage.script("comm.sendall(struct.pack('>I', 100) + b'x'); comm.shutdown(1); time.sleep(600)")
     assert result.state == "failed"
@@ -159,8 +159,8 @@ def test_a_frame_cut_short(stage: Any) -> None:
 # -- logs
 
 
-def test_case_bad_log_line(stage: Any) -> None:
-    """bad-log-line: every line is in the task log; what is not understood is kept as text."""
+def test_bad_log_line(stage: Any) -> None:
+    """Every line is in the task log; what is not understood is kept as text."""
     result = stage.script(r"""
         for line in ['{"event":"no level"}', '[1]', '{"event":"list level","level":["info"]}',
                      '{"event":"number time","level":"info","timestamp":12}',
@@ -201,14 +201,14 @@ def test_case_bad_log_line(stage: Any) -> None:
         ("severe", "error"),
     ],
 )
-def test_case_log_levels(stage: Any, level: str, shown: str) -> None:
-    """log-levels: any level is mapped to the nearest that Airflow has, and never dropped."""
+def test_log_levels(stage: Any, level: str, shown: str) -> None:
+    """Any level is mapped to the nearest that Airflow has, and never dropped."""
     result = stage.script(f"""log(json.dumps({{"event": "at {level}", "level": "{level}"}})); succeed()""")
     assert f"at {level}" in result.lines(shown)
 
 
-def test_case_log_levels_of_slf4j(stage: Any) -> None:
-    """log-levels: an SLF4J line on standard error has the level that it names."""
+def test_log_levels_of_slf4j(stage: Any) -> None:
+    """An SLF4J line on standard error has the level that it names."""
     result = stage.script("""
         print("[main] INFO org.example.Main - started", file=sys.stderr)
         print("plain complaint", file=sys.stderr)
@@ -218,8 +218,8 @@ def test_case_log_levels_of_slf4j(stage: Any) -> None:
     assert "plain complaint" in result.lines("error")
 
 
-def test_case_long_line(stage: Any) -> None:
-    """long-line: 50 MB are cut at the cap with a mark, fast; a last line without a newline is kept."""
+def test_long_line(stage: Any) -> None:
+    """A 50 MB line is quickly truncated and marked. A final line without a newline is kept."""
     started = time.monotonic()
     result = stage.script(
         """
@@ -239,8 +239,8 @@ def test_case_long_line(stage: Any) -> None:
     assert len(result.text) < 1_000_000
 
 
-def test_case_early_log(stage: Any) -> None:
-    """early-log: what a runtime prints before it connects, or dies, is in the task log, in order."""
+def test_early_log(stage: Any) -> None:
+    """What a runtime prints before it connects, or dies, is in the task log, in order."""
     result = stage.script(
         'import sys\nfor n in range(5): print("early", n)\nprint("why", file=sys.stderr)\nsys.exit(9)',
         plain=True,
@@ -251,14 +251,14 @@ def test_case_early_log(stage: Any) -> None:
     assert result.state == "failed"
 
 
-def test_case_early_log_of_a_connected_runtime(stage: Any) -> None:
-    """early-log: records that a runtime buffered come first, in order."""
+def test_early_log_of_a_connected_runtime(stage: Any) -> None:
+    """Records that a runtime buffered come first, in order."""
     result = stage.script('for n in range(100): say(f"record {n}")\nsucceed()')
     found = [line for line in result.lines() if line.startswith("record")]
     assert found == [f"record {n}" for n in range(100)]
 
 
-def test_the_exception_key_is_kept(stage: Any) -> None:
+def test_exception_key_is_kept(stage: Any) -> None:
     """What an SDK sends under ``exception`` is shown as Airflow shows errors."""
     result = stage.script(
         'say("boom", exception=[{"exc_type": "E"}]); say("text", exception="trace"); succeed()'
@@ -267,12 +267,12 @@ def test_the_exception_key_is_kept(stage: Any) -> None:
     assert "trace" in result.text
 
 
-# -- the tree
+# -- child processes
 
 
 @pytest.mark.parametrize("how", ["timeout", "sigterm", "clear", "startup", "broken"])
-def test_case_grandchild(stage: Any, how: str) -> None:
-    """grandchild: the whole tree is gone within the grace period, on every path."""
+def test_grandchild(stage: Any, how: str) -> None:
+    """The whole tree is gone within the grace period, on every path."""
     keywords: dict[str, Any] = {"kill_grace": 1.0}
     body = LINGER + 'say("ready"); time.sleep(600)'
     plain = False
@@ -291,40 +291,40 @@ def test_case_grandchild(stage: Any, how: str) -> None:
         body = LINGER + 'comm.sendall(b"\\0\\0\\0\\0"); time.sleep(600)'
     started = time.monotonic()
     result = stage.script(body, plain=plain, **keywords)
-    assert time.monotonic() - started < 40  # the fault cost a minute
+    assert time.monotonic() - started < 40  # a regression would take a minute
     if how == "clear":
         assert "Server indicated the task shouldn't be running anymore" in result.text
-        # A later Airflow wants to know that the tree has ended, and starts the task again then.
+        # Newer Airflow versions restart the task once its processes are reported as stopped.
         assert result.state == ("server_terminated" if HAS_TERMINATION_RECEIPT else None)
         assert all(told["pid"] for told in stage.api.bodies("/state"))
     else:
         assert result.state == "failed"
 
 
-def test_case_grandchild_that_shares_the_output(stage: Any) -> None:
-    """grandchild: one that holds standard output costs no minute."""
+def test_grandchild_that_shares_the_output(stage: Any) -> None:
+    """A grandchild that holds standard output does not delay the task."""
     started = time.monotonic()
     result = stage.script('subprocess.Popen(["sleep", "600"]); succeed()')
-    assert time.monotonic() - started < 30  # the fault cost a minute
+    assert time.monotonic() - started < 30  # a regression would take a minute
     assert result.state == "success"
 
 
-def test_case_exit_tail(stage: Any) -> None:
-    """exit-tail: a process's end is seen at once, not at the next tick, 30 times."""
+def test_exit_is_detected_immediately(stage: Any) -> None:
+    """Detection does not wait for the next poll in 30 runs."""
     tails = []
     for _ in range(30):
         result = stage.script('succeed(); print("left at", time.monotonic(), flush=True); os._exit(0)')
         ended = time.monotonic()
         left = next(float(line.split()[-1]) for line in result.lines() if line.startswith("left at"))
         tails.append(ended - left)
-    # The fault cost five seconds in a third of them. On a busy machine one may be late, but not half of them.
+    # A regression delays a third of the runs by five seconds. Allow outliers on a busy machine.
     assert max(tails) < 4
     assert statistics.median(tails) < 0.5
 
 
 @pytest.mark.parametrize("retry", [False, True])
-def test_case_silent_success(stage: Any, retry: bool) -> None:
-    """silent-success: exit 0 without a terminal message is a failure that says so."""
+def test_silent_success(stage: Any, retry: bool) -> None:
+    """Exit 0 without a terminal message is a failure that says so."""
     stage.api.should_retry = retry
     result = stage.script("sys.exit(0)")
     assert result.state == ("up_for_retry" if retry else "failed")
@@ -334,8 +334,8 @@ def test_case_silent_success(stage: Any, retry: bool) -> None:
 @pytest.mark.parametrize(
     ("code", "words"), [("sys.exit(3)", "exit code 3"), ("os.kill(os.getpid(), 9)", "SIGKILL")]
 )
-def test_an_exit_without_a_report_says_how(stage: Any, code: str, words: str) -> None:
-    """Any other end without a report is a failure, and the log says how it ended."""
+def test_exit_without_terminal_message(stage: Any, code: str, words: str) -> None:
+    """The task fails, and the log says how the program exited."""
     result = stage.script(code)
     assert result.state == "failed"
     assert words in result.text
@@ -345,8 +345,8 @@ def test_an_exit_without_a_report_says_how(stage: Any, code: str, words: str) ->
 
 
 @pytest.mark.parametrize(("left", "state"), [(True, "up_for_retry"), (False, "failed")])
-def test_case_retries(stage: Any, left: bool, state: str) -> None:
-    """retries: RetryTask with its reason, and failed where no retry is left."""
+def test_retries(stage: Any, left: bool, state: str) -> None:
+    """RetryTask keeps its reason, and fails the task if no retries are left."""
     stage.api.should_retry = left
     result = stage.script(
         'print(ask("RetryTask", end_date=NOW, state="up_for_retry", retry_reason="boom: no luck"))'
@@ -359,15 +359,15 @@ def test_case_retries(stage: Any, left: bool, state: str) -> None:
     assert "(None, None)" in result.lines()
 
 
-def test_case_null_lists(stage: Any) -> None:
-    """null-lists: SucceedTask without lists reaches the API server with empty ones."""
+def test_null_lists(stage: Any) -> None:
+    """SucceedTask without lists reaches the API server with empty ones."""
     result = stage.script('print(ask("SucceedTask", end_date=NOW, state="success"))')
     assert result.state == "success"
     assert result.api.bodies("/state")[0]["outlet_events"] == []
 
 
 @pytest.mark.parametrize("state", ["failed", "skipped", "removed"])
-def test_a_reported_state_counts_whatever_the_exit_code(stage: Any, state: str) -> None:
+def test_reported_state_counts_whatever_the_exit_code(stage: Any, state: str) -> None:
     """A skip is not lost when the process ends with an error afterwards."""
     result = stage.script(f'ask("TaskState", state="{state}", end_date=NOW); sys.exit(5)')
     assert result.api.states == [state]
@@ -392,8 +392,8 @@ def test_a_reported_state_counts_whatever_the_exit_code(stage: Any, state: str) 
         ),
     ],
 )
-def test_parking(stage: Any, message: str, state: str) -> None:
-    """A task that parks is parked, and is not waited for when it lingers."""
+def test_suspension(stage: Any, message: str, state: str) -> None:
+    """The task is suspended even if its program keeps running."""
     started = time.monotonic()
     result = stage.script(f"print(ask({message})); time.sleep(600)")
     assert result.api.states == [state]
@@ -401,7 +401,7 @@ def test_parking(stage: Any, message: str, state: str) -> None:
     assert "(None, None)" in result.text or "after it had reported" in result.text
 
 
-def test_a_question_is_asked_before_the_park(stage: Any) -> None:
+def test_request_is_created_before_suspension(stage: Any) -> None:
     """CreateHITLDetailPayload is answered with the question as Airflow stored it."""
     result = stage.script("""
         question = {"ti_id": ti["id"], "subject": "Ship it?", "options": ["yes", "no"]}
@@ -419,15 +419,15 @@ def test_resume_details_arrive(stage: Any) -> None:
     assert "go {'n': 1, 'event': {'chosen_options': ['yes']}}" in result.lines()
 
 
-def test_a_second_report_is_refused(stage: Any) -> None:
+def test_second_report_is_refused(stage: Any) -> None:
     """Once a task has reported, another report changes nothing."""
     result = stage.script('succeed(); print(ask("TaskState", state="failed", end_date=NOW)[1]["detail"])')
     assert result.api.states == ["success"]
     assert "409" in result.text
 
 
-def test_a_result_that_airflow_does_not_take(stage: Any) -> None:
-    """A refused result is told to the runtime, tried once more, and then fails the task with the reason."""
+def test_rejected_result(stage: Any) -> None:
+    """The program gets the error. After one retry, the task fails with the reason."""
     stage.api.refuse["/state"] = (422, {"reason": "nope"})
     result = stage.script('print("told", succeed()[1]["detail"]["status_code"])')
     assert "told 422" in result.lines()
@@ -435,15 +435,15 @@ def test_a_result_that_airflow_does_not_take(stage: Any) -> None:
 
 
 @pytest.mark.skipif(not HAS_TERMINATION_RECEIPT, reason="such a start is refused like any other")
-def test_a_task_that_was_cleared_while_it_was_queued(stage: Any) -> None:
-    """Its program is ended, and Airflow hears that it can start the task again."""
+def test_task_that_was_cleared_while_it_was_queued(stage: Any) -> None:
+    """The program is stopped, and Airflow is notified that it can restart the task."""
     stage.api.refuse["/run"] = (409, {"reason": "invalid_state", "previous_state": "restarting"})
     result = stage.script("say('ran'); succeed()")
     assert result.api.states == ["server_terminated"]
     assert "ran" not in result.lines()
 
 
-def test_a_start_that_airflow_refuses(stage: Any) -> None:
+def test_rejected_start(stage: Any) -> None:
     """A task that must not start does not start, and leaves nothing running."""
     stage.api.refuse["/run"] = (409, {"reason": "invalid_state", "previous_state": "running"})
     with pytest.raises(Exception, match="already running"):
@@ -454,8 +454,8 @@ def test_a_start_that_airflow_refuses(stage: Any) -> None:
 
 
 @pytest.mark.parametrize("retry", [False, True])
-def test_case_deadline(stage: Any, retry: bool) -> None:
-    """deadline: stopped at the limit with its tree, retried or failed, and the log says why."""
+def test_deadline(stage: Any, retry: bool) -> None:
+    """The process tree is stopped at the timeout, and the task is retried or failed with a logged reason."""
     stage.api.should_retry = retry
     started = time.monotonic()
     result = stage.script(LINGER + "time.sleep(600)", execution_timeout=0.7, kill_grace=0.5)
@@ -464,18 +464,18 @@ def test_case_deadline(stage: Any, retry: bool) -> None:
     assert any("execution_timeout of 0.7 s" in line for line in result.lines("error"))
 
 
-def test_case_deadline_of_the_bundle(stage: Any) -> None:
-    """deadline: the bundle's own limit goes before the coordinator's."""
+def test_deadline_of_the_bundle(stage: Any) -> None:
+    """The bundle's timeout overrides the coordinator's."""
     result = stage.script("time.sleep(600)", execution_timeout=300, launch={"execution_timeout": 0.5})
     assert "execution_timeout of 0.5 s" in result.text
 
 
 @pytest.mark.parametrize("retry", [False, True])
-def test_case_stub_execution_timeout(stage: Any, retry: bool) -> None:
-    """stub-execution-timeout: the limit in the Dag ends the program with its tree, and the log says why."""
+def test_stub_execution_timeout(stage: Any, retry: bool) -> None:
+    """The Dag's timeout stops the process tree, and the reason is logged."""
     stage.api.limit = [1.5]
     stage.api.should_retry = retry
-    # The bundle's longer limit does not hold.
+    # The bundle's longer timeout does not apply.
     result = stage.script(LINGER + "time.sleep(600)", kill_grace=0.5, launch={"execution_timeout": 300})
     assert result.state == ("up_for_retry" if retry else "failed")
     assert any("execution_timeout of 1.5 s" in line for line in result.lines("error"))
@@ -489,8 +489,8 @@ def test_case_stub_execution_timeout(stage: Any, retry: bool) -> None:
     ],
     ids=["none", "unknown"],
 )
-def test_case_stub_execution_timeout_of_nobody(stage: Any, limit: Any, told: list[str]) -> None:
-    """stub-execution-timeout: the program goes on, and the task log says what nobody knows, or heeds."""
+def test_unenforced_stub_limits(stage: Any, limit: Any, told: list[str]) -> None:
+    """The program continues, and the log lists unknown or ignored limits."""
     stage.api.limit = limit
     asked = threading.Event()
     stage.api.on_call = lambda method, path: path.endswith("_timeout") and asked.set()
@@ -501,8 +501,8 @@ def test_case_stub_execution_timeout_of_nobody(stage: Any, limit: Any, told: lis
     assert [part in line for part, line in zip(told, result.lines("warning"), strict=True)] == [True]
 
 
-def test_case_deadline_is_not_beaten_by_a_late_success(stage: Any) -> None:
-    """deadline: a success that comes after the limit does not count."""
+def test_success_after_deadline_is_ignored(stage: Any) -> None:
+    """A success that comes after the limit does not count."""
     result = stage.script(
         "signal.signal(signal.SIGTERM, lambda *_: (succeed(), sys.exit(0)))\ntime.sleep(600)",
         execution_timeout=0.5,
@@ -511,8 +511,8 @@ def test_case_deadline_is_not_beaten_by_a_late_success(stage: Any) -> None:
     assert result.api.states == ["failed"]
 
 
-def test_case_slow_start(stage: Any) -> None:
-    """slow-start: a configurable limit; the failure says it and shows what was printed."""
+def test_slow_start(stage: Any) -> None:
+    """The error includes the configured timeout and the program's output."""
     result = stage.script(
         'import time; print("loading classes", flush=True); time.sleep(600)',
         plain=True,
@@ -524,14 +524,14 @@ def test_case_slow_start(stage: Any) -> None:
     assert result.state == "failed"
 
 
-def test_case_slow_start_within_the_limit(stage: Any) -> None:
-    """slow-start: a runtime that needs its time gets it."""
+def test_slow_start_within_the_limit(stage: Any) -> None:
+    """A slow program succeeds if it connects in time."""
     result = stage.script("import time; time.sleep(1.5)\n" + stage.runtime + "succeed()", plain=True)
     assert result.state == "success"
 
 
-def test_case_stray_peer(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """stray-peer: fifteen strangers at each listener are refused and do not delay the start."""
+def test_stray_peer(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Fifteen unrelated connections per listener are rejected without delaying the start."""
     strangers: list[socket.socket] = []
     launch = Host.launch
 
@@ -541,11 +541,11 @@ def test_case_stray_peer(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
             strangers.extend(socket.create_connection((name, int(port))) for _ in range(15))
         launch(host, *arguments, **more)
 
-    stage.script("succeed()")  # imports what a first task imports
+    stage.script("succeed()")  # warm up imports
     monkeypatch.setattr(Host, "launch", crowded)
     started = time.monotonic()
     result = stage.script("succeed()")
-    assert time.monotonic() - started < 12  # the fault cost a second for each stranger
+    assert time.monotonic() - started < 12  # a regression would take a second per connection
     assert result.state == "success"
     for stranger in strangers:
         stranger.settimeout(5)
@@ -556,8 +556,8 @@ def test_case_stray_peer(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
 # -- environment, schema, secrets
 
 
-def test_case_environment(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """environment: only the allow-list; the names that were withheld are said once."""
+def test_environment(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Only allowlisted variables are passed, and withheld names are logged once."""
     monkeypatch.setenv("AIRFLOW__API_AUTH__JWT_SECRET", "t0psecret")
     monkeypatch.setenv("AIRFLOW__CORE__FERNET_KEY", "f3rnet")
     monkeypatch.setenv("AIRFLOW__LOGGING__NAMESPACE_LEVELS", "a.b=DEBUG")
@@ -617,23 +617,23 @@ def test_case_environment(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
         ("strict", None, "failed", "no schema"),
     ],
 )
-def test_case_schema_skew(stage: Any, policy: str, schema: str | None, state: str, words: str) -> None:
-    """schema-skew: a policy per coordinator; the log says which was applied."""
+def test_schema_skew(stage: Any, policy: str, schema: str | None, state: str, words: str) -> None:
+    """Each coordinator has a schema policy, which is logged when applied."""
     result = stage.script("succeed()", schema=schema, schema_policy=policy)
     assert result.state == state
     assert words in result.text
 
 
 @pytest.mark.parametrize("policy", ["newest-known", "strict"])
-def test_a_program_of_two_schemas_is_served_the_newer_that_airflow_knows(stage: Any, policy: str) -> None:
-    """One build serves both; none of the two has to be translated."""
+def test_newest_common_schema_is_used(stage: Any, policy: str) -> None:
+    """One build supports both schemas without translation."""
     later = {"newest_schema_version": "2026-10-30"}
     result = stage.script("succeed()", schema="2026-06-16", schema_policy=policy, launch=later)
     assert result.state == "success"
     assert f"uses schema {min(NEWEST, '2026-10-30')} (schema_policy {policy})" in result.text
 
 
-def test_what_a_task_fetches_is_masked(stage: Any) -> None:
+def test_fetched_secrets_are_masked(stage: Any) -> None:
     """A password, a sensitive extra and a sensitive variable do not appear in the task log."""
     stage.api.connections["db"] = {
         "conn_type": "http", "host": "h", "login": "ada", "password": "pw-12345",
@@ -657,8 +657,8 @@ def test_what_a_task_fetches_is_masked(stage: Any) -> None:
     assert "large" in result.text
 
 
-def test_a_retry_keeps_its_delay(stage: Any) -> None:
-    """Airflow is told once, with the delay and the reason that the program gave."""
+def test_retry_keeps_its_delay(stage: Any) -> None:
+    """The program's delay and reason are sent to Airflow once."""
     stage.api.should_retry = True
     stage.script(
         'ask("RetryTask", end_date=NOW, state="up_for_retry", retry_delay_seconds=3, retry_reason="busy")'
@@ -668,8 +668,8 @@ def test_a_retry_keeps_its_delay(stage: Any) -> None:
 
 
 @pytest.mark.skipif(not HAS_TOLD_LIMIT, reason="programs name no limit before Airflow 3.4")
-def test_a_limit_that_a_program_names(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It has Airflow's time to end itself, and is stopped with its tree after that."""
+def test_timeout_set_by_program(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The process tree is stopped after Airflow's grace period."""
     from airflow.sdk.execution_time import supervisor
 
     monkeypatch.setattr(supervisor, "KILLED_TASK_CLEANUP_TIME", 0.5)
@@ -680,16 +680,16 @@ def test_a_limit_that_a_program_names(stage: Any, monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.skipif(NEWEST < "2026-10-30", reason="that schema is older")
-def test_a_program_of_a_later_schema_ends_with_its_fields(stage: Any) -> None:
-    """What our own messages do not know of a success, Airflow does."""
+def test_newer_schema_fields_are_forwarded(stage: Any) -> None:
+    """Airflow receives success fields that Handoff does not know."""
     result = stage.script("succeed(loop_decision=None)", schema="2026-10-30")
     assert (result.state, result.lines("error")) == ("success", [])
 
 
 @pytest.mark.skipif(NEWEST < "2026-10-30", reason="stubs have no arguments there")
 @pytest.mark.parametrize(("schema", "given"), [("2026-06-16", False), ("2026-10-30", True)])
-def test_arguments_that_a_program_cannot_be_given(stage: Any, schema: str, given: bool) -> None:
-    """The task log names the arguments of a stub where its program speaks an older schema."""
+def test_arguments_with_older_schema(stage: Any, schema: str, given: bool) -> None:
+    """The task log lists the arguments that cannot be passed."""
     stage.api.arg_bindings = [
         {"name": "rows", "kind": "xcom", "task_id": "load"},
         {"name": "limit", "kind": "literal", "value": 5},
@@ -700,8 +700,8 @@ def test_arguments_that_a_program_cannot_be_given(stage: Any, schema: str, given
     assert [("rows, limit" in line) for line in told] == ([] if given else [True])
 
 
-def test_a_reason_for_a_retry_is_masked(stage: Any) -> None:
-    """What a program gives as its reason is stored by Airflow, without what the program fetched."""
+def test_reason_for_a_retry_is_masked(stage: Any) -> None:
+    """Fetched secrets are removed before Airflow stores the reason."""
     stage.api.should_retry = True
     stage.api.variables["my_secret"] = "var-55555"
     stage.script("""
@@ -714,14 +714,14 @@ def test_a_reason_for_a_retry_is_masked(stage: Any) -> None:
 # -- a worker at its limits
 
 
-def test_a_worker_without_a_process_left(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Where no guard can be started the task fails, its log says why, and nothing stays open."""
+def test_process_limit(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """If the watchdog cannot start, the task fails with a logged reason and leaks no descriptors."""
     from airflow_handoff.process import host
 
     def refuse(*args: Any, **kwargs: Any) -> None:
         raise BlockingIOError(errno.EAGAIN, "Resource temporarily unavailable")
 
-    stage.script("succeed()")  # what the first task of a process opens for good is open now
+    stage.script("succeed()")  # warm up descriptors that stay open
     before = len(os.listdir("/proc/self/fd"))
     monkeypatch.setattr(host.subprocess, "Popen", refuse)
     result = stage.script("succeed()")
@@ -732,7 +732,7 @@ def test_a_worker_without_a_process_left(stage: Any, monkeypatch: pytest.MonkeyP
 
 
 def test_log_write_errors_do_not_fail_the_task(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A full disk loses the line and not the task."""
+    """A full disk only loses the log line."""
     from airflow_handoff._airflow.supervisor import logs
 
     class Full:
@@ -754,8 +754,8 @@ def test_log_write_errors_do_not_fail_the_task(monkeypatch: pytest.MonkeyPatch) 
 # -- configuration
 
 
-def test_case_misspelt_queue_keyword(stage: Any) -> None:
-    """misspelt-queue: a keyword that the class does not take is named in the task log, with the nearest."""
+def test_unknown_coordinator_argument(stage: Any) -> None:
+    """The task log names the argument and suggests a correction."""
     result = stage.script(
         "succeed()", execution_timout=5, zzz=1, schema_policy="newest_known", kill_grace="long"
     )
@@ -767,12 +767,12 @@ def test_case_misspelt_queue_keyword(stage: Any) -> None:
     assert "seconds, got 'long'" in line
 
 
-def test_a_coordinator_with_a_fault_fails_the_task(stage: Any) -> None:
+def test_coordinator_exception_fails_the_task(stage: Any) -> None:
     """An exception in a coordinator's own code is in the task log and fails the task."""
     from airflow_handoff.coordinators.base import SubprocessCoordinator
 
     class Broken(SubprocessCoordinator):
-        """Has a fault."""
+        """A coordinator with a bug."""
 
         def launch(self, what: Any, **kwargs: Any) -> Any:
             """Divide by zero."""

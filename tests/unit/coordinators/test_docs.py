@@ -1,4 +1,4 @@
-"""The pages about coordinators: every block on them works as it is written."""
+"""Test the examples in the coordinator documentation."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ INI = re.findall(r"^```ini\n(.*?)^```", TEXT, re.MULTILINE | re.DOTALL)
 
 
 def block(word: str) -> str:
-    """The one Python block that holds a word."""
+    """Return the only Python block that contains a word."""
     (found,) = [source for source in PYTHON if word in source]
     return found
 
 
-def test_the_dag_is_a_dag(tmp_path: Path) -> None:
+def test_documented_dag(tmp_path: Path) -> None:
     """The first block makes a Dag with a stub on a queue that the configuration maps."""
     path = tmp_path / "orders_dag.py"
     path.write_text(block("@dag").replace("\norders()\n", "\nmade = orders()\n"))
@@ -43,8 +43,8 @@ def test_the_dag_is_a_dag(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("text", INI)
-def test_case_documented_config(text: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """documented-config: every configuration example loads as written, and every keyword is taken."""
+def test_documented_config(text: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Every configuration example loads, and all of its arguments are accepted."""
     from airflow.sdk.execution_time.coordinator import CoordinatorManager
 
     parsed = configparser.ConfigParser()
@@ -58,8 +58,8 @@ def test_case_documented_config(text: str, monkeypatch: pytest.MonkeyPatch) -> N
         assert manager.for_queue(queue).problems == ()
 
 
-def test_the_table_has_every_keyword_with_its_default() -> None:
-    """The table of keywords is the constructor's, with its defaults."""
+def test_table_has_every_keyword_with_its_default() -> None:
+    """The table matches the constructor's signature."""
     import inspect
 
     from airflow_handoff.coordinators import SubprocessCoordinator
@@ -74,8 +74,8 @@ def test_the_table_has_every_keyword_with_its_default() -> None:
         assert (shown[value] if value in shown else type(default)(value)) == default, name
 
 
-def test_a_fifth_language_is_a_short_class(stage: Any) -> None:
-    """The class of the page has at most 30 lines and two public methods, and runs a task."""
+def test_documented_custom_language(stage: Any) -> None:
+    """The class has at most 30 lines and two public methods, and runs a task."""
     source = block("class RubyCoordinator")
     (cls,) = [node for node in ast.parse(source).body if isinstance(node, ast.ClassDef)]
     assert (cls.end_lineno or 0) - cls.lineno < 30
@@ -99,7 +99,7 @@ def test_a_fifth_language_is_a_short_class(stage: Any) -> None:
 
 
 class Job:
-    """A job that is done at the second look."""
+    """A job that finishes on the second poll."""
 
     name = "job-7"
 
@@ -108,7 +108,7 @@ class Job:
         self.cancelled = False
 
     def done(self) -> bool:
-        """Look."""
+        """Poll the job."""
         self.looks += 1
         return (self.looks > 1 and not self.cancelled) or self.looks > 50
 
@@ -128,7 +128,7 @@ def service(stage: Any, connect: Any) -> Any:
     return stage.run(names["ServiceCoordinator"](connect=connect))
 
 
-def test_a_coordinator_without_a_process(stage: Any) -> None:
+def test_coordinator_without_a_process(stage: Any) -> None:
     """The page's other class runs a task: XCom, log, success."""
     result = service(stage, lambda dag_id, task_id: Job())
     assert result.state == "success", result.text
@@ -137,7 +137,7 @@ def test_a_coordinator_without_a_process(stage: Any) -> None:
 
 
 @pytest.mark.parametrize(("retry", "state"), [(True, "up_for_retry"), (False, "failed")])
-def test_a_coordinator_without_a_process_that_raises(stage: Any, retry: bool, state: str) -> None:
+def test_coordinator_without_a_process_that_raises(stage: Any, retry: bool, state: str) -> None:
     """An exception fails or retries the task, and is in its log."""
     stage.api.should_retry = retry
 
@@ -149,8 +149,8 @@ def test_a_coordinator_without_a_process_that_raises(stage: Any, retry: bool, st
     assert "the service is closed" in result.text
 
 
-def test_a_coordinator_without_a_process_that_is_cleared(stage: Any) -> None:
-    """A task that Airflow wants gone is told so at its heartbeat, and reports nothing."""
+def test_coordinator_without_a_process_that_is_cleared(stage: Any) -> None:
+    """The heartbeat signals the cancellation, and no state is reported."""
     stage.api.refuse["/heartbeat"] = (410, {"reason": "not_found"})
     stage.impatient(0.0)
     job = Job()

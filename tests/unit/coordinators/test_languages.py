@@ -1,4 +1,4 @@
-"""The four languages through Airflow's own supervisor code, with scripts in the place of interpreters."""
+"""Test the language coordinators under Airflow's supervisor, with fake interpreters."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ dags: {d: {tasks: [t], task_options: {t: {execution_timeout: 0.6}}}}
 
 @pytest.fixture(autouse=True)
 def private_cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Remember bundles in this test's own folder."""
+    """Use a temporary bundle cache."""
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
 
 
 @pytest.fixture
 def interpreter(stage: Any) -> Path:
-    """A program that says its arguments and succeeds: stands for node, java or python."""
+    """A fake node, java or python that reports its arguments and succeeds."""
     script = stage.folder / "interpreter.py"
     script.write_text(stage.runtime + "say('ran', argv=sys.argv[1:]); succeed()")
     program: Path = stage.folder / "interpreter"
@@ -59,7 +59,7 @@ def metadata(dag_id: str = "d", **more: Any) -> BundleMetadata:
     return BundleMetadata(sdk=sdk, dags={dag_id: DagEntry(tasks=("t",), **more)})
 
 
-# -- in the place of Airflow's own classes
+# -- compatibility with Airflow's coordinators
 
 
 @needs_33
@@ -71,8 +71,8 @@ def metadata(dag_id: str = "d", **more: Any) -> BundleMetadata:
         ("node", "NodeCoordinator", "bundles_root"),
     ],
 )
-def test_the_configuration_of_airflows_own_class_is_taken(language: str, name: str, before: str) -> None:
-    """What it takes on this Airflow, and the folder that it took before 3.4."""
+def test_airflow_configuration_is_accepted(language: str, name: str, before: str) -> None:
+    """This includes the root folder argument from before 3.4."""
     import airflow_handoff.coordinators as ours
 
     stock = pytest.importorskip(f"airflow.sdk.coordinators.{language}", reason="there is no such class here")
@@ -85,7 +85,7 @@ def test_the_configuration_of_airflows_own_class_is_taken(language: str, name: s
 
 
 @needs_33
-def test_an_executable_bundle_runs(stage: Any, interpreter: Path) -> None:
+def test_executable_bundle_runs(stage: Any, interpreter: Path) -> None:
     """The bundle that holds the Dag is run by itself."""
     from airflow_handoff.coordinators import ExecutableCoordinator
 
@@ -99,7 +99,7 @@ def test_an_executable_bundle_runs(stage: Any, interpreter: Path) -> None:
 
 
 def spoil(path: Path, how: str) -> None:
-    """Make a good bundle bad in one way."""
+    """Add one defect to a valid bundle."""
     data = bytearray(path.read_bytes())
     trailer = len(data) - 64
     if how == "flipped":
@@ -127,8 +127,8 @@ def spoil(path: Path, how: str) -> None:
         ("edited", "SHA-256"),
     ],
 )
-def test_case_bundle_rejected(stage: Any, interpreter: Path, how: str, words: str) -> None:
-    """bundle-rejected, bundle-edited: the task log names the file and the reason."""
+def test_bundle_rejected(stage: Any, interpreter: Path, how: str, words: str) -> None:
+    """The task log names the file and the reason."""
     from airflow_handoff.coordinators import ExecutableCoordinator
 
     root = stage.folder / "root"
@@ -141,8 +141,8 @@ def test_case_bundle_rejected(stage: Any, interpreter: Path, how: str, words: st
 
 
 @needs_33
-def test_case_bundle_rejected_for_its_schema(stage: Any, interpreter: Path) -> None:
-    """bundle-rejected: an unknown schema version is named, under the policy strict."""
+def test_bundle_rejected_for_its_schema(stage: Any, interpreter: Path) -> None:
+    """An unknown schema version is named, under the policy strict."""
     from airflow_handoff.coordinators import ExecutableCoordinator
 
     root = stage.folder / "root"
@@ -153,8 +153,8 @@ def test_case_bundle_rejected_for_its_schema(stage: Any, interpreter: Path) -> N
 
 
 @needs_33
-def test_a_bad_bundle_beside_a_good_one_is_named(stage: Any, interpreter: Path) -> None:
-    """Nothing is skipped silently: what was passed over is in the log of a task that runs."""
+def test_skipped_bundles_are_logged(stage: Any, interpreter: Path) -> None:
+    """They are logged even if the task runs."""
     from airflow_handoff.coordinators import ExecutableCoordinator
 
     root = stage.folder / "root"
@@ -167,8 +167,8 @@ def test_a_bad_bundle_beside_a_good_one_is_named(stage: Any, interpreter: Path) 
 
 
 @needs_33
-def test_case_bundle_duplicate(stage: Any, interpreter: Path) -> None:
-    """bundle-duplicate: refused, naming both."""
+def test_bundle_duplicate(stage: Any, interpreter: Path) -> None:
+    """The error names both bundles."""
     from airflow_handoff.coordinators import ExecutableCoordinator
 
     root = stage.folder / "root"
@@ -182,8 +182,8 @@ def test_case_bundle_duplicate(stage: Any, interpreter: Path) -> None:
 
 
 @needs_33
-def test_case_deadline_from_the_manifest(stage: Any, interpreter: Path) -> None:
-    """deadline: a limit in the bundle's manifest holds for its task."""
+def test_deadline_from_the_manifest(stage: Any, interpreter: Path) -> None:
+    """The manifest's timeout applies to its task."""
     from airflow_handoff.coordinators import ExecutableCoordinator
 
     (stage.folder / "interpreter.py").write_text(stage.runtime + "time.sleep(600)")
@@ -316,23 +316,23 @@ def test_python_finds_bundles(stage: Any, interpreter: Path) -> None:
     assert arguments(result) == ["-m", "airflow_handoff_sdk.run", str(root / "tasks.py")]
 
 
-# -- all of them, without Airflow
+# -- all languages, without Airflow
 
 
 @pytest.mark.parametrize("language", [Executables, Jars, NodeBundles, PythonPrograms])
-def test_a_root_is_needed(language: Any) -> None:
+def test_root_is_needed(language: Any) -> None:
     """Without a root the message names the keyword."""
     with pytest.raises(HandoffError, match=f"{language.__name__} has no {language.root_name}"):
         language().find("d", "t")
 
 
-def test_a_module_or_bundles() -> None:
-    """A module and bundles together are refused."""
+def test_module_and_bundles_are_exclusive() -> None:
+    """Setting both is an error."""
     with pytest.raises(HandoffError, match="mutually exclusive"):
         PythonPrograms(module="a", bundles_root="/b").find("d", "t")
 
 
-def test_an_undeclared_task_is_noted(tmp_path: Path) -> None:
+def test_undeclared_task_is_noted(tmp_path: Path) -> None:
     """A Dag whose bundle does not declare the task is launched, with a note."""
     program = tmp_path / "program"
     program.write_text("#!/bin/sh\nexit 0\n")
@@ -342,8 +342,8 @@ def test_an_undeclared_task_is_noted(tmp_path: Path) -> None:
 
 
 @needs_33
-def test_a_command_may_hold_paths(stage: Any, interpreter: Path) -> None:
-    """A language of somebody's own that names a path and not its text runs all the same."""
+def test_command_accepts_path_objects(stage: Any, interpreter: Path) -> None:
+    """A custom language does not need to convert paths to strings."""
     from airflow_handoff.coordinators.base import SubprocessCoordinator
     from airflow_handoff.coordinators.launch import Launch
 
@@ -361,8 +361,8 @@ def test_a_command_may_hold_paths(stage: Any, interpreter: Path) -> None:
 @pytest.mark.parametrize(
     "value", [None, 5, True, {"a": 1}, [1], [None], "a b", [], ["~nobody-of-that-name/x"]]
 )
-def test_no_keyword_makes_a_constructor_fail(stage: Any, value: Any) -> None:
-    """Airflow would tell the task nothing; what is wrong is in the log of every task instead."""
+def test_invalid_arguments_do_not_fail_constructor(stage: Any, value: Any) -> None:
+    """Errors go to the task log, where Airflow would not write them."""
     from airflow_handoff import coordinators
 
     words = {
@@ -393,14 +393,14 @@ def test_no_keyword_makes_a_constructor_fail(stage: Any, value: Any) -> None:
 
 @needs_33
 def test_one_argument_need_not_be_in_a_list(stage: Any, interpreter: Path) -> None:
-    """A text in the place of a list of arguments is one argument, not as many as it has letters."""
+    """A string is one argument, not a sequence of characters."""
     from airflow_handoff.coordinators import PythonCoordinator
 
     coordinator = PythonCoordinator(module="m", python_executable=str(interpreter), python_args="-v")
     assert arguments(stage.run(coordinator)) == ["-v", "-m", "airflow_handoff_sdk.run", "m"]
 
 
-def test_case_artifacts_in_a_dag_bundle(tmp_path: Path) -> None:
+def test_artifacts_in_a_dag_bundle(tmp_path: Path) -> None:
     """With neither a root nor a name the task's own Dag bundle is searched, at the run's version."""
     from types import SimpleNamespace
 

@@ -1,4 +1,4 @@
-"""Whole Dags in another language: Airflow's own Dag processor asks a program for them."""
+"""Test parsing native Dags with Airflow's Dag processor."""
 
 from __future__ import annotations
 
@@ -77,8 +77,8 @@ def parsed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     reset_coordinator_manager()
 
 
-def test_a_program_has_its_dags_in_airflow(parsed: Any) -> None:
-    """With their source; tasks without a queue get the one that leads to the coordinator."""
+def test_native_dags_are_parsed(parsed: Any) -> None:
+    """The source is included, and tasks default to the coordinator's queue."""
     result = parsed(SALES.format(call="sales()"))
     assert result.import_errors is None
     [found] = result.serialized_dags
@@ -87,8 +87,8 @@ def test_a_program_has_its_dags_in_airflow(parsed: Any) -> None:
     assert "def load()" in result.dag_source_codes["sales"].source_code
 
 
-def test_a_mistake_is_an_import_error_with_its_line(parsed: Any) -> None:
-    """Also one that shows only where the program runs without the environment of the worker."""
+def test_import_error_has_line_number(parsed: Any) -> None:
+    """This includes errors that occur only without the worker's environment."""
     call = (
         "import os\nassert 'SECRET_OF_THE_WORKER' in os.environ or '--comm' not in str(os.sys.argv), 'hidden'"
     )
@@ -97,15 +97,15 @@ def test_a_mistake_is_an_import_error_with_its_line(parsed: Any) -> None:
     assert told.endswith("AssertionError: hidden\n")
 
 
-def test_a_program_with_tasks_of_other_dags_defines_none(parsed: Any, capsys: Any) -> None:
-    """It is not even started, for it may know no Dag processor, and Airflow waits for nothing."""
+def test_task_only_bundle_defines_no_dags(parsed: Any, capsys: Any) -> None:
+    """The program is not started, because it may not support parse requests."""
     result = parsed(TASKS)
     assert (result.serialized_dags, result.import_errors) == ([], None)
     assert "did not exit" not in capsys.readouterr().out
 
 
-def test_every_option_is_one_of_airflows_schema() -> None:
-    """What the SDKs offer is what Airflow stores, with a value of that kind."""
+def test_options_match_airflow_schema() -> None:
+    """Each SDK option has the name and type that Airflow stores."""
     from airflow.serialization.json_schema import load_dag_schema_dict
 
     schema = load_dag_schema_dict()["definitions"]

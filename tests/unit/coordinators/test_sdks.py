@@ -1,4 +1,4 @@
-"""Both SDKs through our coordinators and Airflow's own supervisor code, with the API server played."""
+"""Test the SDKs under Airflow's supervisor, with a fake API server."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def program_of(path: Path) -> Any:
         """Runs it."""
 
         def launch(self, what: Any, **kwargs: Any) -> Launch:
-            """Say it."""
+            """Return the command."""
             return Launch(command=[str(path)], schema_version="2026-06-16")
 
     return OneProgram()
@@ -84,13 +84,13 @@ def bind(monkeypatch: pytest.MonkeyPatch) -> Any:
 
 
 def ending(stage: Any) -> dict[str, Any]:
-    """What the API server was told last about the state of the task."""
+    """Return the last state update sent to the API server."""
     found: list[dict[str, Any]] = stage.api.bodies("/state")
     return found[-1]
 
 
 def test_arguments_reach_the_parameters(stage: Any, task: Any, language: str, bind: Any) -> None:
-    """Arguments are bound by folded name and have the types of the parameters."""
+    """Arguments are bound by normalized name and converted to the parameter types."""
     values = {"FROM_DATE": "2026-11-30T10:00:00Z", "names": ["a"]}
     bind({**values, "limits": {"low": 1}} if language == "python" else values)
     result = task("typed")
@@ -102,7 +102,7 @@ def test_arguments_reach_the_parameters(stage: Any, task: Any, language: str, bi
     assert stage.api.xcoms["return_value"] == expected[language]
 
 
-def test_arguments_that_do_not_fit_fail_the_task(stage: Any, task: Any, bind: Any) -> None:
+def test_unexpected_argument_fails_the_task(stage: Any, task: Any, bind: Any) -> None:
     """An argument that the function does not take is in the task log by name."""
     bind({"stranger": 5})
     result = task("typed")
@@ -110,7 +110,7 @@ def test_arguments_that_do_not_fit_fail_the_task(stage: Any, task: Any, bind: An
     assert "stranger" in result.text
 
 
-def test_threads_that_ask_at_once_get_their_own_replies(stage: Any, task: Any) -> None:
+def test_concurrent_requests(stage: Any, task: Any) -> None:
     """Eight threads share the channel to the real supervisor."""
     stage.api.variables.update({f"v{n}": f"value of v{n}" for n in range(8)})
     result = task("many_threads")
@@ -118,8 +118,8 @@ def test_threads_that_ask_at_once_get_their_own_replies(stage: Any, task: Any) -
     assert stage.api.xcoms["return_value"] is True
 
 
-def test_refusals_in_mid_task_are_raised_in_the_function(stage: Any, task: Any, language: str) -> None:
-    """Both ways in which Airflow says no reach the function, and the task goes on."""
+def test_api_errors_are_raised_in_the_task(stage: Any, task: Any, language: str) -> None:
+    """Both error formats reach the function, which can continue."""
     stage.api.refuse["/dag-runs/x/y"] = (404, {"reason": "not_found"})
     result = task("raises_in_the_task" if language == "python" else "many_threads")
     assert result.state == "success", result.text
@@ -129,7 +129,7 @@ def test_refusals_in_mid_task_are_raised_in_the_function(stage: Any, task: Any, 
 
 @pytest.mark.parametrize(("should_retry", "state"), [(True, "up_for_retry"), (False, "failed")])
 def test_unhandled_error_is_reported(stage: Any, task: Any, should_retry: bool, state: str) -> None:
-    """An error is told with its reason before the channel closes; the process leaves with 0."""
+    """The reason is sent before the channel closes, and the exit code is 0."""
     stage.api.should_retry = should_retry
     result = task("breaks")
     assert (result.state, result.exit_code) == (state, 0)
@@ -137,7 +137,7 @@ def test_unhandled_error_is_reported(stage: Any, task: Any, should_retry: bool, 
         assert "retry_reason" in ending(stage)
 
 
-def test_retry_says_when_and_why(stage: Any, task: Any) -> None:
+def test_retry_delay_and_reason(stage: Any, task: Any) -> None:
     """Delay and reason of a retry reach the API server."""
     stage.api.should_retry = True
     assert task("retries").state == "up_for_retry"
@@ -146,8 +146,8 @@ def test_retry_says_when_and_why(stage: Any, task: Any) -> None:
 
 
 @pytest.mark.parametrize(("word", "state"), [("later", "up_for_retry"), ("never", "failed")])
-def test_policy_decides(stage: Any, task: Any, bind: Any, word: str, state: str) -> None:
-    """The retry policy's decision is what Airflow is told."""
+def test_retry_policy(stage: Any, task: Any, bind: Any, word: str, state: str) -> None:
+    """The policy's decision is sent to Airflow."""
     stage.api.should_retry = True
     bind({"word": word})
     result = task("with_policy")
@@ -157,7 +157,7 @@ def test_policy_decides(stage: Any, task: Any, bind: Any, word: str, state: str)
         assert (told["retry_delay_seconds"], told["retry_reason"]) == (5.0, "policy says later")
 
 
-def test_thresholds_of_airflow_reach_the_program(task: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_log_levels_reach_the_program(task: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """The level and the namespace levels of Airflow's configuration decide what is sent."""
     monkeypatch.setenv("AIRFLOW__LOGGING__LOGGING_LEVEL", "INFO")
     monkeypatch.setenv("AIRFLOW__LOGGING__NAMESPACE_LEVELS", "noisy=ERROR quiet=DEBUG")
@@ -166,8 +166,8 @@ def test_thresholds_of_airflow_reach_the_program(task: Any, monkeypatch: pytest.
     assert not {"dropped", "below"} & set(lines)
 
 
-def test_nobody_of_the_program_is_left_when_it_parks(stage: Any, task: Any) -> None:
-    """A reschedule beside a running thread ends the process at once."""
+def test_suspension_ends_the_process(stage: Any, task: Any) -> None:
+    """A reschedule exits immediately, even with a running thread."""
     result = task("reschedules")
     assert (result.state, result.exit_code) == ("up_for_reschedule", 0)
     assert "still ran" not in result.text

@@ -1,4 +1,4 @@
-"""What is built on of Airflow, and what is not."""
+"""Test the coordinators' dependencies on Airflow."""
 
 from __future__ import annotations
 
@@ -48,8 +48,8 @@ def test_no_code_of_airflows_own_coordinators_runs(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "name", ["ExecutableCoordinator", "JavaCoordinator", "NodeCoordinator", "PythonCoordinator"]
 )
-def test_an_older_airflow_is_told_what_is_needed(name: str) -> None:
-    """On 3.1 and 3.2 running a task with a coordinator says that 3.3 is needed, or what else."""
+def test_older_airflow_error(name: str) -> None:
+    """On 3.1 and 3.2, the error names the required version and the alternative."""
     import importlib
 
     coordinator = getattr(importlib.import_module("airflow_handoff.coordinators"), name)()
@@ -58,7 +58,7 @@ def test_an_older_airflow_is_told_what_is_needed(name: str) -> None:
 
 
 @needs_33
-def test_tasks_run_side_by_side(stage: Any) -> None:
+def test_concurrent_tasks(stage: Any) -> None:
     """One coordinator runs tasks in several threads at once, each with its own result."""
     from airflow_handoff.coordinators.base import SubprocessCoordinator
     from airflow_handoff.coordinators.launch import Launch
@@ -90,7 +90,7 @@ def test_tasks_run_side_by_side(stage: Any) -> None:
 
 
 @needs_33
-def test_later_keywords_of_airflow_are_taken(stage: Any) -> None:
+def test_future_airflow_arguments_are_accepted(stage: Any) -> None:
     """Keywords that a later Airflow passes to ``execute_task`` reach ``launch`` and break nothing."""
     from airflow_handoff.coordinators.base import SubprocessCoordinator
     from airflow_handoff.coordinators.launch import Launch
@@ -100,15 +100,15 @@ def test_later_keywords_of_airflow_are_taken(stage: Any) -> None:
     seen: dict[str, Any] = {}
 
     class Next(SubprocessCoordinator):
-        """Is called by the next Airflow."""
+        """Simulates a call from a future Airflow."""
 
         def launch(self, what: Any, **kwargs: Any) -> Launch:
-            """Remember the keywords."""
+            """Record the arguments."""
             seen.update(kwargs)
             return Launch(command=[sys.executable, str(path)])
 
         def execute_task(self, **kwargs: Any) -> Any:
-            """Pass one more."""
+            """Pass an additional argument."""
             return super().execute_task(**kwargs, task_handler_bundle_name="handlers")
 
     assert stage.run(Next()).state == "success"
@@ -116,10 +116,8 @@ def test_later_keywords_of_airflow_are_taken(stage: Any) -> None:
 
 
 @needs_33
-def test_a_program_that_only_closed_its_channel_has_not_reported(
-    stage: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """It is stopped after Airflow's overtime, fails, and nobody says that it had reported."""
+def test_closing_the_channel_is_not_a_result(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The program is stopped after Airflow's grace period, and the task fails."""
     from airflow.sdk.execution_time import supervisor
 
     monkeypatch.setattr(supervisor, "TASK_OVERTIME_THRESHOLD", 0.3)
@@ -130,8 +128,8 @@ def test_a_program_that_only_closed_its_channel_has_not_reported(
 
 
 @pytest.mark.skipif(newest_schema_version() < "2026-10-30", reason="that Airflow knows one schema")
-def test_only_what_differs_is_translated() -> None:
-    """Of what a program of an older schema sends and gets, most is the same in both."""
+def test_only_changed_messages_are_translated() -> None:
+    """Most messages are the same in both schemas."""
     from airflow.sdk.execution_time import comms
 
     from airflow_handoff._airflow.supervisor.task import _differs
@@ -160,8 +158,8 @@ def test_xcom_values_must_be_json(stage: Any) -> None:
 
 
 @needs_33
-def test_a_field_is_known_for_a_secret_once(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Airflow's masker decides by the name of each field, once in a task and not in each of its lines."""
+def test_sensitive_field_check_is_cached(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each field name is checked once per task, not once per line."""
     from collections import Counter
 
     from airflow.sdk.log import _secrets_masker

@@ -20,7 +20,7 @@ pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist
 
 @pytest.fixture
 def spans(monkeypatch: pytest.MonkeyPatch) -> InMemorySpanExporter:
-    """Where this process sends its spans, for this test only."""
+    """Capture this test's spans."""
     exporter = InMemorySpanExporter()
     provider = TracerProvider()
     provider.add_span_processor(SimpleSpanProcessor(exporter))
@@ -30,7 +30,7 @@ def spans(monkeypatch: pytest.MonkeyPatch) -> InMemorySpanExporter:
 
 @pytest.fixture
 def counted(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, dict[str, str]]]:
-    """What is counted, in place of Airflow's metrics, which are set up once in a process."""
+    """Capture metrics. Airflow configures its own only once per process."""
     kept: list[tuple[str, dict[str, str]]] = []
 
     def timing(name: str, took: timedelta, tags: dict[str, str]) -> None:
@@ -48,8 +48,8 @@ def program(spans: InMemorySpanExporter) -> Any:
     return span
 
 
-def test_a_run_is_one_span_that_the_program_knows(stage: Any, spans: Any, counted: Any) -> None:
-    """With its launch and end, what crossed the wire, and its address in the program's environment."""
+def test_program_span(stage: Any, spans: Any, counted: Any) -> None:
+    """The span has launch, exit and message data, and its context is in the program's environment."""
     stage.api.variables["source"] = "a value"
     body = """
     print("in", os.environ.get("TRACEPARENT"), flush=True)
@@ -74,15 +74,15 @@ def test_a_run_is_one_span_that_the_program_knows(stage: Any, spans: Any, counte
     assert span.status.status_code is StatusCode.UNSET
 
 
-def test_case_trace_context_says_that_a_program_has_failed(stage: Any, spans: Any, counted: Any) -> None:
+def test_failure_sets_span_status(stage: Any, spans: Any, counted: Any) -> None:
     """A backend finds failures by the status of their spans."""
     assert stage.script('raise SystemExit("no")').state == "failed"
     status = program(spans).status
     assert (status.status_code, status.description) == (StatusCode.ERROR, "failed")
 
 
-def test_a_program_that_never_connects_is_counted_too(stage: Any, spans: Any, counted: Any) -> None:
-    """Failed, without an exit code of its own where it was stopped."""
+def test_program_that_never_connects_is_counted_too(stage: Any, spans: Any, counted: Any) -> None:
+    """It counts as failed, without an exit code if it was stopped."""
     result = stage.script("import time; time.sleep(60)", plain=True, task_startup_timeout=0.5)
     assert result.state == "failed"
     span = program(spans)
@@ -91,7 +91,7 @@ def test_a_program_that_never_connects_is_counted_too(stage: Any, spans: Any, co
     assert counted == [("handoff.foreign_tasks", {"coordinator": "ScriptCoordinator", "state": "failed"})]
 
 
-def test_without_a_collector_the_environment_is_what_it_was(stage: Any) -> None:
-    """Nothing of OpenTelemetry's reaches the program."""
+def test_environment_is_unchanged_without_collector(stage: Any) -> None:
+    """The program gets no OpenTelemetry variables."""
     result = stage.script('print("in", os.environ.get("TRACEPARENT"), flush=True); succeed()')
     assert "in None" in result.lines()

@@ -20,14 +20,14 @@ from airflow_handoff.process.boot import WatchdogBoot
 
 
 class Deaf:
-    """Takes nothing in."""
+    """A receiver that ignores everything."""
 
     def __getattr__(self, name: str) -> Callable[..., None]:
         return lambda *arguments: None
 
 
 class Instance:
-    """As much of a task instance as matters."""
+    """A minimal task instance."""
 
     def __init__(self, name: str | None) -> None:
         self.id = name
@@ -40,7 +40,7 @@ def _tidy() -> Iterator[None]:
 
 
 def until(condition: Callable[[], Any]) -> None:
-    """Wait for something that comes within moments."""
+    """Wait briefly for a condition."""
     limit = time.monotonic() + 60
     while not condition():
         assert time.monotonic() < limit
@@ -48,12 +48,12 @@ def until(condition: Callable[[], Any]) -> None:
 
 
 def descriptors() -> int:
-    """Count what this process has open."""
+    """Count the open file descriptors."""
     return len(os.listdir("/proc/self/fd"))
 
 
-def test_a_discarded_guard_leaves_nothing() -> None:
-    """Neither a process nor a zombie nor a descriptor."""
+def test_discarded_watchdog_leaks_nothing() -> None:
+    """No process, zombie or descriptor remains."""
     before = descriptors()
     boot = WatchdogBoot()
     assert psutil.pid_exists(boot.process.pid)
@@ -98,8 +98,8 @@ def test_the_next_task_ends_the_guard_of_one_that_never_ran() -> None:
     assert ahead._ready is None
 
 
-def test_a_guard_ends_with_the_task_process_that_is_killed(tmp_path: Path) -> None:
-    """SIGKILL between the rendering and the run leaves nobody."""
+def test_watchdog_exits_when_task_is_killed(tmp_path: Path) -> None:
+    """SIGKILL between rendering and execution leaves no process."""
     said = tmp_path / "pid"
     script = (
         "import pathlib, sys, time\n"
@@ -115,12 +115,12 @@ def test_a_guard_ends_with_the_task_process_that_is_killed(tmp_path: Path) -> No
     watchdog = psutil.Process(int(said.read_text()))
     task.send_signal(signal.SIGKILL)
     task.wait()
-    # Whoever inherits it may let it stay a zombie.
+    # Its new parent may not reap it.
     until(lambda: not watchdog.is_running() or watchdog.status() == psutil.STATUS_ZOMBIE)
 
 
 @pytest.mark.parametrize("name", ["PythonCoordinator", "NodeCoordinator", "ExecutableCoordinator"])
-def test_a_runtime_is_made_without_what_only_bundles_and_the_wire_need(name: str) -> None:
+def test_bundle_and_protocol_imports_are_lazy(name: str) -> None:
     """A task waits for every import before its program starts."""
     script = (
         "import sys\n"

@@ -1,4 +1,4 @@
-"""What a runtime sees of its host's environment."""
+"""Test the environment of a program."""
 
 from airflow_handoff.process import allowed_environment
 
@@ -17,7 +17,7 @@ HOST = {
 
 
 def test_only_the_allow_list_passes() -> None:
-    """Secrets of the host stay behind and are named."""
+    """Other variables are withheld and listed."""
     chosen = allowed_environment(HOST)
     assert set(chosen.values) == {"PATH", "HOME", "LC_ALL", "https_proxy", "TRACEPARENT"}
     assert chosen.withheld == (
@@ -29,8 +29,8 @@ def test_only_the_allow_list_passes() -> None:
     )
 
 
-def test_case_trace_context_reaches_the_program() -> None:
-    """Where and how to send traces, but no header: it may hold a key."""
+def test_trace_context_reaches_the_program() -> None:
+    """Trace settings are passed, except for headers, which may contain keys."""
     secret = "OTEL_EXPORTER_OTLP_TRACES_HEADERS"
     host = {"OTEL_EXPORTER_OTLP_ENDPOINT": "http://127.0.0.1:4318", "OTEL_SERVICE_NAME": "a", secret: "key=1"}
     assert set(allowed_environment(host).values) == set(host) - {secret}

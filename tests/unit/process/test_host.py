@@ -1,4 +1,4 @@
-"""A hosted runtime starts, talks and ends with its whole tree, whatever it does."""
+"""Test starting a program, communicating with it and stopping its process tree."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def meet():
 
 
 class Listener:
-    """A receiver that writes everything down."""
+    """A receiver that records everything."""
 
     def __init__(self) -> None:
         self.heard: dict[str, bytes] = {name: b"" for name in ("comm", "logs", "stdout", "stderr")}
@@ -49,7 +49,7 @@ class Listener:
         self.on_comm: Callable[[bytes], None] = lambda data: None
 
     def connected(self) -> None:
-        """Remember it."""
+        """Record the connection."""
         self.is_connected = True
 
     def _hear(self, name: str, data: bytes) -> None:
@@ -58,25 +58,25 @@ class Listener:
             self.ended.add(name)
 
     def comm(self, data: bytes) -> None:
-        """Write it down."""
+        """Record the data."""
         self._hear("comm", data)
         self.on_comm(data)
 
     def logs(self, data: bytes) -> None:
-        """Write it down."""
+        """Record the data."""
         self._hear("logs", data)
 
     def stdout(self, data: bytes) -> None:
-        """Write it down."""
+        """Record the data."""
         self._hear("stdout", data)
 
     def stderr(self, data: bytes) -> None:
-        """Write it down."""
+        """Record the data."""
         self._hear("stderr", data)
 
 
 class Stage:
-    """A host, its listener and a way to run the two for a while."""
+    """A host and its receiver, with helpers to run them."""
 
     def __init__(self, listener: Listener | None = None) -> None:
         self.listener = listener or Listener()
@@ -88,14 +88,14 @@ class Stage:
         self.host.launch([sys.executable, "-c", CONNECT + textwrap.dedent(body)], ENV)
 
     def until(self, condition: Callable[[], object], limit: float = 30) -> None:
-        """Turn until the condition holds."""
+        """Run the host until the condition is true."""
         end = time.monotonic() + limit
         while not condition():
             assert time.monotonic() < end, f"not within {limit} s: {self.listener.heard}"
             self.host.step(0.05)
 
     def to_the_end(self) -> None:
-        """Turn until the runtime and its tree are gone."""
+        """Run the host until the process tree has exited."""
         self.until(lambda: self.host.phase is Phase.ENDED)
 
 
@@ -108,15 +108,15 @@ def stage() -> Iterator[Stage]:
 
 
 def gone(pid: int) -> bool:
-    """Whether a process runs no more."""
+    """Return whether a process has exited."""
     try:
         return psutil.Process(pid).status() == psutil.STATUS_ZOMBIE
     except psutil.NoSuchProcess:
         return True
 
 
-def test_everything_arrives(stage: Stage) -> None:
-    """Bytes of all four channels arrive, to the last one, and the exit code with them."""
+def test_all_output_is_received(stage: Stage) -> None:
+    """This covers all four channels and the exit code."""
     stage.python("""
         comm, logs = meet()
         comm.sendall(b"question"); answer = comm.recv(100)
@@ -137,7 +137,7 @@ def test_everything_arrives(stage: Stage) -> None:
 
 
 def test_defaults_of_signals_and_standard_input(stage: Stage) -> None:
-    """A runtime starts with default signals and a standard input that has ended, whatever its host has."""
+    """A program starts with default signal handlers and empty standard input."""
     before = signal.signal(signal.SIGINT, signal.SIG_IGN)
     try:
         ours = Stage()
@@ -153,15 +153,15 @@ def test_defaults_of_signals_and_standard_input(stage: Stage) -> None:
     assert ours.listener.heard["stdout"] == b"[False, False]\n'' True set()\n"
 
 
-def test_what_cannot_be_run(stage: Stage) -> None:
-    """A command that does not exist is a failure with the system's own reason."""
+def test_missing_command(stage: Stage) -> None:
+    """The failure includes the operating system's error."""
     stage.host.launch(["/no/such/program"], ENV)
     stage.to_the_end()
     assert "'/no/such/program' cannot be run: No such file" in str(stage.host.failure)
 
 
-def test_case_early_log(stage: Stage) -> None:
-    """early-log: the output of a runtime that dies before it connects is kept and repeated."""
+def test_early_log(stage: Stage) -> None:
+    """The output of a runtime that dies before it connects is kept and repeated."""
     stage.host.launch(["sh", "-c", "echo one; echo two >&2; exit 3"], ENV)
     stage.to_the_end()
     assert stage.listener.heard["stdout"] == b"one\n"
@@ -171,8 +171,8 @@ def test_case_early_log(stage: Stage) -> None:
     assert {"one", "two"} == set(stage.host.failure.said.split())
 
 
-def test_case_slow_start() -> None:
-    """slow-start: output is seen meanwhile; the failure names the limit and what was printed."""
+def test_slow_start() -> None:
+    """Output is seen meanwhile; the failure names the limit and what was printed."""
     stage = Stage()
     stage.host.launch(["sh", "-c", "echo warming up; sleep 600 & sleep 600"], ENV, startup_timeout=1.5)
     stage.until(lambda: stage.listener.heard["stdout"] == b"warming up\n")
@@ -205,8 +205,8 @@ LINGERERS = """
 
 
 @pytest.mark.parametrize("how", ["stop", "exit", "killed", "close"])
-def test_case_grandchild(stage: Stage, how: str) -> None:
-    """grandchild: children, escapees, daemons and the deaf are gone soon, on every path."""
+def test_grandchild(stage: Stage, how: str) -> None:
+    """All descendants are stopped, including daemons and those that ignore signals."""
     stage.python(LINGERERS + ("    time.sleep(600)" if how != "exit" else ""))
     stage.until(lambda: b"." in stage.listener.heard["comm"])
     pids = [int(pid) for pid in stage.listener.heard["comm"].strip(b".").split()]
@@ -222,11 +222,11 @@ def test_case_grandchild(stage: Stage, how: str) -> None:
     else:
         stage.to_the_end()
     assert all(gone(pid) for pid in pids)
-    # The fault cost a minute; the grace here is half a second.
+    # A regression would take a minute; the grace period is half a second.
     assert time.monotonic() - started < 30
 
 
-def test_a_killed_host_takes_its_tree_along(tmp_path: Path) -> None:
+def test_killing_the_host_stops_the_process_tree(tmp_path: Path) -> None:
     """SIGKILL of the host clears the whole tree within seconds."""
     script = tmp_path / "host.py"
     script.write_text(
@@ -281,7 +281,7 @@ def test_case_guard_killed(stage: Stage, tmp_path: Path) -> None:
     assert stage.host.exit_code == -signal.SIGKILL
 
 
-def test_a_guard_that_cannot_be_told_its_code_is_buried(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_watchdog_is_reaped_after_failed_setup(monkeypatch: pytest.MonkeyPatch) -> None:
     """The task fails, and no zombie is left behind."""
     guards: list[Any] = []
     real = subprocess.Popen
@@ -301,8 +301,8 @@ def test_a_guard_that_cannot_be_told_its_code_is_buried(monkeypatch: pytest.Monk
     assert watchdog.returncode is not None
 
 
-def test_case_exit_tail() -> None:
-    """exit-tail: the host sees its runtime's end at once, not at the next tick."""
+def test_exit_is_detected_immediately() -> None:
+    """The host does not wait for the next poll."""
     tails = []
     for _ in range(20):
         stage = Stage()
@@ -311,13 +311,13 @@ def test_case_exit_tail() -> None:
         ended = time.monotonic()
         stage.host.close()
         tails.append(ended - float(stage.listener.heard["logs"]))
-    # The fault cost five seconds. On a busy machine one may be late, but not half of them.
+    # A regression would take five seconds. Allow outliers on a busy machine.
     assert max(tails) < 4
     assert statistics.median(tails) < 0.5
 
 
-def test_what_takes_long_to_be_handed_on_is_read_to_its_end(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A busy worker may need longer for a piece of the log than a silent channel is waited for."""
+def test_slow_receiver_gets_all_output(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Processing a chunk may take longer than the idle timeout."""
     clock = [0.0]
     monkeypatch.setattr(host_module, "time", SimpleNamespace(monotonic=lambda: clock[0]))
 
@@ -334,26 +334,24 @@ def test_what_takes_long_to_be_handed_on_is_read_to_its_end(monkeypatch: pytest.
     assert len(stage.listener.heard["logs"]) == 500_000
 
 
-def test_a_wait_without_a_limit_ends_with_the_runtime(stage: Stage) -> None:
-    """Who has nothing else to wait for may wait without a limit, while the runtime runs too."""
+def test_wait_without_timeout(stage: Stage) -> None:
+    """The wait ends when the program exits."""
     stage.python("comm, logs = meet(); time.sleep(0.2)")
     while stage.host.phase is not Phase.ENDED:
         stage.host.step(float("inf"))
     assert stage.host.exit_code == 0
 
 
-def test_a_grandchild_that_holds_the_output_costs_nothing(stage: Stage) -> None:
+def test_grandchild_holding_output_causes_no_delay(stage: Stage) -> None:
     """A child that keeps standard output open does not keep the task alive."""
     stage.python('comm, logs = meet(); subprocess.Popen(["sleep", "600"]); print(time.monotonic())')
     stage.to_the_end()
-    # The fault cost a minute.
+    # A regression would take a minute.
     assert time.monotonic() - float(stage.listener.heard["stdout"]) < 30
 
 
-def test_a_stranger_that_holds_the_output_and_writes_for_ever(
-    stage: Stage, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Reading on after the tree is gone has an end, whoever still writes."""
+def test_draining_output_is_bounded(stage: Stage, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Reading ends even if an unrelated process keeps writing."""
     monkeypatch.setattr(host_module, "DRAIN_LIMIT", 1.0)
     stage.python("comm, logs = meet(); comm.recv(100)")
     stage.until(lambda: stage.host.phase is Phase.RUNNING)
@@ -374,8 +372,8 @@ def test_a_stranger_that_holds_the_output_and_writes_for_ever(
             writer.join()
 
 
-def test_a_listener_with_no_descriptor_left_does_not_spin(stage: Stage) -> None:
-    """Where accepting fails for want of a descriptor the listener stays readable, and is looked at seldom."""
+def test_listener_with_no_descriptor_left_does_not_spin(stage: Stage) -> None:
+    """The listener stays readable when accept fails, so the host must back off."""
 
     class Full:
         """A listener of a process at its limit."""
@@ -389,8 +387,8 @@ def test_a_listener_with_no_descriptor_left_does_not_spin(stage: Stage) -> None:
     assert time.monotonic() - begun >= listeners_module.POLL_INTERVAL
 
 
-def test_case_stray_peer(stage: Stage) -> None:
-    """stray-peer: fifteen strangers at each listener are refused and delay nobody."""
+def test_stray_peer(stage: Stage) -> None:
+    """Fifteen unrelated connections per listener are rejected without delay."""
     strangers = []
     for listener in ("comm", "logs"):
         host, port = stage.host.listeners.address(listener).split(":")
@@ -398,7 +396,7 @@ def test_case_stray_peer(stage: Stage) -> None:
     started = time.monotonic()
     stage.python('comm, logs = meet(); comm.sendall(b"us"); time.sleep(600)')
     stage.until(lambda: stage.listener.heard["comm"])
-    # The fault cost a second for each stranger.
+    # A regression would take a second per connection.
     assert time.monotonic() - started < 12
     assert stage.listener.heard["comm"] == b"us"
     for stranger in strangers:
@@ -407,8 +405,8 @@ def test_case_stray_peer(stage: Stage) -> None:
         stranger.close()
 
 
-def test_a_stranger_that_talks_is_not_heard(stage: Stage) -> None:
-    """What a stranger sends is read by nobody."""
+def test_unrelated_peer_is_ignored(stage: Stage) -> None:
+    """Its data never reaches the receiver."""
     host, port = stage.host.listeners.address("comm").split(":")
     with socket.create_connection((host, int(port))) as stranger:
         stranger.sendall(b"evil")
@@ -417,7 +415,7 @@ def test_a_stranger_that_talks_is_not_heard(stage: Stage) -> None:
     assert stage.listener.heard["comm"] == b"good"
 
 
-def test_a_child_of_the_runtime_may_connect(stage: Stage) -> None:
+def test_child_of_the_runtime_may_connect(stage: Stage) -> None:
     """A launcher's child, and even its daemon, is part of the tree."""
     inner = 'comm, logs = meet(); comm.sendall(b"child")'
     stage.python(
@@ -428,8 +426,8 @@ def test_a_child_of_the_runtime_may_connect(stage: Stage) -> None:
     assert stage.listener.heard["comm"] == b"child"
 
 
-def test_a_peer_that_never_listens_costs_no_memory(stage: Stage) -> None:
-    """While an answer waits to be taken, nothing more is read, and other channels go on."""
+def test_backpressure(stage: Stage) -> None:
+    """Reading pauses while a reply is unsent, and other channels continue."""
     stage.python("""
         comm, logs = meet()
         comm.setblocking(False)
@@ -474,7 +472,7 @@ def test_waking_from_another_thread(stage: Stage) -> None:
 
 
 def test_nothing_is_left_open() -> None:
-    """Descriptors and children are what they were before."""
+    """No descriptors or child processes leak."""
     me = psutil.Process()
     before = me.num_fds()
     for _ in range(3):

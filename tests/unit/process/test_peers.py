@@ -1,4 +1,4 @@
-"""Whose a connection is."""
+"""Test finding the process that owns a connection."""
 
 import os
 import socket
@@ -21,13 +21,13 @@ from airflow_handoff.process.peers import address, owned_by_process, owned_by_tr
         (("::", 80, 0, 0), "::"),
     ],
 )
-def test_addresses_have_one_form(seen: tuple[object, ...], host: str) -> None:
-    """A dual-stack runtime's address is recognised as the IPv4 address that it is."""
+def test_addresses_are_normalized(seen: tuple[object, ...], host: str) -> None:
+    """IPv4-mapped addresses are converted to IPv4."""
     assert address(seen) == Address(host, 80)
 
 
-def test_what_is_not_an_address() -> None:
-    """A Unix socket's peer and a broken address are nobody's."""
+def test_invalid_addresses() -> None:
+    """Unix socket peers and malformed addresses have no owner."""
     assert address("") is None
     assert address(("::zz", 1)) is None
 
@@ -42,7 +42,7 @@ def by_look_up(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def _no_look_up() -> str | None:
-    """Ask the kernel for one real connection; say what it has against that, such as no ``tcp_diag``."""
+    """Return why the kernel cannot look up a connection, such as a missing ``tcp_diag``."""
     with (
         socket.create_server(("127.0.0.1", 0)) as listener,
         socket.create_connection(listener.getsockname()) as client,
@@ -67,7 +67,7 @@ def by_psutil(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.parametrize("way", [by_look_up, by_table, by_psutil])
 @pytest.mark.parametrize("family", [socket.AF_INET, socket.AF_INET6])
-def test_a_process_owns_its_connection(
+def test_process_owns_its_connection(
     family: socket.AddressFamily,
     way: Callable[[pytest.MonkeyPatch], None],
     monkeypatch: pytest.MonkeyPatch,
@@ -89,15 +89,15 @@ def test_a_process_owns_its_connection(
             assert owned_by_tree(os.getppid(), {wanted}) == {wanted}
 
 
-def test_a_process_that_is_gone_owns_nothing() -> None:
-    """A pid that nobody has is no error."""
+def test_exited_process_owns_nothing() -> None:
+    """An unused PID is not an error."""
     assert (
         owned_by_process(2**22 - 1, {Connection(Address("127.0.0.1", 1), Address("127.0.0.1", 2))}) == set()
     )
 
 
-def test_a_listener_is_not_taken_for_the_connection_that_is_gone(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Where the client is gone, the kernel finds whoever listens on its port, which is not the client."""
+def test_listener_is_not_mistaken_for_closed_connection(monkeypatch: pytest.MonkeyPatch) -> None:
+    """After the client closes, the kernel returns any listener on its port."""
     by_look_up(monkeypatch)
     with socket.socket() as listener:
         listener.bind(("127.0.0.1", 0))
@@ -106,8 +106,8 @@ def test_a_listener_is_not_taken_for_the_connection_that_is_gone(monkeypatch: py
         assert inodes.links({gone}) == {}
 
 
-def test_a_kernel_that_refuses_the_look_up_is_asked_for_its_table(monkeypatch: pytest.MonkeyPatch) -> None:
-    """An error of the look-up other than "no such connection" costs nothing but time."""
+def test_failed_lookup_falls_back_to_table(monkeypatch: pytest.MonkeyPatch) -> None:
+    """This applies to every error except "no such connection"."""
 
     def refuse(kernel: socket.socket, connection: Connection) -> int:
         raise PermissionError("no look-up in this sandbox")

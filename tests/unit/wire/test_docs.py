@@ -1,4 +1,4 @@
-"""The page about the wire runs, and its table of states is the code's."""
+"""Test the examples and the state table in the protocol documentation."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from airflow_handoff.wire.states import SUPERVISOR_TABLE, TASK_TABLE
 PAGE = (Path(__file__).parents[3] / "docs" / "reference/wire-protocol.md").read_text()
 
 
-def test_the_examples_of_the_page_run() -> None:
-    """Each block goes on where the one before ended."""
+def test_documented_examples() -> None:
+    """The code blocks run in order and share state."""
     names = {"startup_details": read(VECTORS / "StartupDetails.json")[0].decoded[1]}
     for block in re.findall(r"^```python\n(.*?)^```", PAGE, re.M | re.S):
         exec(compile(block, "reference/wire-protocol.md", "exec"), names)
 
 
-def test_the_table_of_the_page_is_the_table_of_the_code() -> None:
+def test_documented_transitions_match_code() -> None:
     """No transition is missing on either side."""
     rows = re.findall(
         r"^\| ([a-z, ]+) \| ([a-z ]+) \| (running|reporting|reported|broken|ended) \|$", PAGE, re.M

@@ -1,4 +1,4 @@
-"""Frames: bytes in, payloads out."""
+"""Test frame encoding and decoding."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ UTC = datetime.timezone.utc
 
 
 def noted(value: Any) -> Any:
-    """Write a value as the vectors' JSON does: keys as texts, and NaN equal to itself."""
+    """Convert a value to the test vectors' notation, with string keys and comparable NaN."""
     if isinstance(value, dict):
         return {str(key): noted(item) for key, item in value.items()}
     if isinstance(value, list):
@@ -39,7 +39,7 @@ def noted(value: Any) -> Any:
 
 @pytest.mark.parametrize("vector", WELL_FORMED, ids=lambda vector: vector.name)
 def test_captured_frames_decode_and_encode_to_the_same_value(vector: Vector) -> None:
-    """What Airflow and its runtimes really sent is read as captured and survives being written again."""
+    """Frames captured from Airflow and its SDKs survive a round trip."""
     (frame,) = FrameDecoder().feed(vector.frame)
     content = decode_payload(frame)
     assert noted(content) == noted(vector.decoded)
@@ -49,7 +49,7 @@ def test_captured_frames_decode_and_encode_to_the_same_value(vector: Vector) -> 
 
 
 @pytest.mark.parametrize("vector", MALFORMED, ids=lambda vector: vector.name)
-def test_case_broken_frame_names_offset_and_reason(vector: Vector) -> None:
+def test_broken_frame_names_offset_and_reason(vector: Vector) -> None:
     """A captured malformed frame is a violation at its own offset, after the good frame in front of it."""
     good = encode_frame([1, {"type": "GetVariable", "key": "k"}])
     decoder = FrameDecoder()
@@ -62,8 +62,8 @@ def test_case_broken_frame_names_offset_and_reason(vector: Vector) -> None:
 
 
 @pytest.mark.parametrize("length", [0, 1025, LARGEST_FRAME])
-def test_a_length_of_zero_or_above_the_cap_stays_a_violation(length: int) -> None:
-    """Once the stream is out of step, every later byte meets the same violation."""
+def test_invalid_length_is_a_permanent_violation(length: int) -> None:
+    """All later input produces the same violation."""
     decoder = FrameDecoder(max_frame=1024)
     with pytest.raises(FrameViolation) as first:
         list(decoder.feed(length.to_bytes(4, "big") + b"x"))
@@ -73,8 +73,8 @@ def test_a_length_of_zero_or_above_the_cap_stays_a_violation(length: int) -> Non
     assert not first.value.in_sync
 
 
-def test_memory_grows_with_bytes_received_and_not_with_the_claim() -> None:
-    """A claim of half a gigabyte with three bytes behind it costs next to nothing."""
+def test_declared_length_is_not_preallocated() -> None:
+    """Declaring half a gigabyte and sending three bytes uses little memory."""
     decoder = FrameDecoder()
     tracemalloc.start()
     try:
@@ -88,7 +88,7 @@ def test_memory_grows_with_bytes_received_and_not_with_the_claim() -> None:
     assert decoder.pending == 4 + 3
 
 
-def test_a_large_frame_is_held_once() -> None:
+def test_large_frame_is_held_once() -> None:
     """Collecting a frame of 20 MB keeps one copy of it and not two."""
     data = bytes(encode_frame([0, {"v": "x" * 20_000_000}]))
     decoder = FrameDecoder()
@@ -111,7 +111,7 @@ def test_a_large_frame_is_held_once() -> None:
     bodies=st.lists(st.binary(min_size=1, max_size=300), min_size=1, max_size=6),
     cuts=st.lists(st.integers(0, 1500), max_size=12),
 )
-def test_frames_come_out_the_same_wherever_the_stream_is_cut(bodies: list[bytes], cuts: list[int]) -> None:
+def test_chunking_does_not_affect_frames(bodies: list[bytes], cuts: list[int]) -> None:
     """Frames and their offsets do not depend on how the bytes arrived."""
     stream = b"".join(len(body).to_bytes(4, "big") + body for body in bodies)
     edges = [0, *sorted(cut for cut in cuts if cut < len(stream)), len(stream)]
@@ -141,7 +141,7 @@ def test_any_json_body_survives_the_frame(number: int, body: dict[str, Any]) -> 
 @settings(deadline=None, max_examples=300)
 @given(payload=st.binary(min_size=1, max_size=200))
 def test_any_payload_is_an_array_or_a_violation(payload: bytes) -> None:
-    """No payload raises anything but the one error that says what is wrong with it."""
+    """Decoding raises only the documented error."""
     found = attempt(payload)
     if isinstance(found, FrameViolation):
         assert found.offset == 7
@@ -171,14 +171,14 @@ def attempt(payload: bytes) -> list[Any] | FrameViolation:
         (b"\x92\x01\xc7\x0c\xff" + b"\xff" * 12, "not MessagePack"),
     ],
 )
-def test_a_violation_says_what_was_expected_and_what_came(payload: bytes, reason: str) -> None:
-    """The reason can be read by whoever wrote the runtime."""
+def test_violation_has_expected_and_actual_values(payload: bytes, reason: str) -> None:
+    """The message is useful to SDK authors."""
     with pytest.raises(FrameViolation, match=reason):
         decode_payload(Frame(0, payload))
 
 
-def test_a_stream_that_ends_inside_a_frame_is_a_violation() -> None:
-    """The end says how much was announced and how much came."""
+def test_stream_that_ends_inside_a_frame_is_a_violation() -> None:
+    """The error has the declared and received lengths."""
     decoder = FrameDecoder()
     list(decoder.feed(b"\x00\x00\x00\x09abc"))
     with pytest.raises(FrameViolation, match=r"9 bytes.* 3 bytes"):
@@ -189,8 +189,8 @@ def test_a_stream_that_ends_inside_a_frame_is_a_violation() -> None:
         half.end()
 
 
-def test_a_length_with_its_bytes_turned_round_is_told_as_such() -> None:
-    """The mistake that is made first in C: above the cap, and below it once the stream has ended."""
+def test_wrong_byte_order_is_diagnosed() -> None:
+    """It is detected immediately above the size limit, and otherwise at the end of the stream."""
     with pytest.raises(FrameViolation, match=r"\b79\b.*big-endian"):
         list(FrameDecoder().feed((79).to_bytes(4, "little")))
     with pytest.raises(FrameViolation, match=r"'doub'.*only frames"):
@@ -206,7 +206,7 @@ def test_a_length_with_its_bytes_turned_round_is_told_as_such() -> None:
 
 
 def test_encoding_an_oversize_frame_is_the_senders_error() -> None:
-    """The cap holds for what is written, too, and the exact limit still fits."""
+    """The size limit is inclusive and also applies to writing."""
     fits = encode_frame([0, "x" * 90], max_frame=94)
     assert len(fits) == 4 + 94
     with pytest.raises(UnencodableFrame, match=r"93 bytes.* 94"):
@@ -214,19 +214,19 @@ def test_encoding_an_oversize_frame_is_the_senders_error() -> None:
 
 
 class Text(str):
-    """A text of a subclass."""
+    """A string subclass."""
 
 
 class Number(int):
-    """A number of a subclass."""
+    """A number subclass."""
 
 
 class Moment(datetime.datetime):
-    """A time of a subclass."""
+    """A datetime subclass."""
 
 
 class Span(datetime.timedelta):
-    """A duration of a subclass."""
+    """A timedelta subclass."""
 
 
 class Colour(enum.Enum):
@@ -249,14 +249,14 @@ class Colour(enum.Enum):
         (range(3), [0, 1, 2]),
     ],
 )
-def test_what_airflows_models_hold_can_be_sent(sent: Any, arrives: Any) -> None:
+def test_airflow_model_values_are_encodable(sent: Any, arrives: Any) -> None:
     """Subclasses of builtins and other Python values arrive in MessagePack's own types."""
     (frame,) = FrameDecoder().feed(encode_frame([0, {"v": sent}]))
     assert decode_payload(frame)[1]["v"] == arrives
 
 
 @pytest.mark.parametrize("value", [object(), 2**70, "\ud800", lambda: None])
-def test_what_cannot_be_sent_is_one_error(value: Any) -> None:
-    """Nothing else than the documented error comes out of the encoder."""
+def test_unencodable_value(value: Any) -> None:
+    """Encoding raises only the documented error."""
     with pytest.raises(UnencodableFrame, match="MessagePack"):
         encode_frame([0, {"v": value}])

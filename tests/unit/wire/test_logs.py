@@ -1,4 +1,4 @@
-"""The log channel, both ways."""
+"""Test reading and writing the log channel."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def read(data: bytes, max_line: int = 1 << 20) -> list[LogRecord]:
     return [*decoder.feed(data), *decoder.end()]
 
 
-def test_a_record_arrives_whole() -> None:
+def test_record_arrives_whole() -> None:
     """Event, level, logger, time and fields are what the program sent."""
     line = b'{"event":"hi","level":"warning","logger":"a.b","timestamp":"2026-11-30T12:00:00.25Z","n":[1]}\n'
     assert read(line) == [LogRecord("hi", "warning", "a.b", NOON, {"n": [1]})]
@@ -71,8 +71,8 @@ def test_a_record_arrives_whole() -> None:
         (b'{"event":"x","level":[1],"level_":2}', LogRecord("x", fields={"level_": 2, "level__": "[1]"})),
     ],
 )
-def test_case_bad_log_line_keeps_every_line(line: bytes, record: LogRecord) -> None:
-    """What is not understood is kept as text, beside all that is."""
+def test_bad_log_line_keeps_every_line(line: bytes, record: LogRecord) -> None:
+    """Unparseable lines are kept as text."""
     assert read(line + b"\n") == [record] or not line
     assert read(line + b"\r\n" + b'{"event":"next"}') == [record, LogRecord("next")]
 
@@ -84,7 +84,7 @@ HOSTILE = [
 ]
 
 
-def test_case_bad_log_line_cannot_hurt_airflows_own_logger() -> None:
+def test_bad_log_line_does_not_break_airflow_logger() -> None:
     """Every record passes through the log chain that the real supervisor writes task logs with."""
     structlog = pytest.importorskip("structlog", reason="Airflow is what brings the log chain")
     from airflow.sdk.log import logging_processors
@@ -115,8 +115,8 @@ def test_case_bad_log_line_cannot_hurt_airflows_own_logger() -> None:
         ([], None), ("quiet", None), ("9" * 400, None),
     ],
 )  # fmt: skip
-def test_case_log_levels_go_to_the_nearest(sent: Any, shown: str | None) -> None:
-    """Names of other loggers and numbers have a nearest level; nothing else has."""
+def test_log_levels_map_to_nearest(sent: Any, shown: str | None) -> None:
+    """Only numbers and known level names are mapped."""
     assert nearest_level(sent) == shown
     (record,) = read(json.dumps({"event": "x", "level": sent}).encode())
     assert record.level == (shown or "info")
@@ -137,7 +137,7 @@ def test_case_log_levels_go_to_the_nearest(sent: Any, shown: str | None) -> None
         ("", "error"),
     ],
 )
-def test_case_log_levels_of_printed_lines(line: str, level: str) -> None:
+def test_log_levels_of_printed_lines(line: str, level: str) -> None:
     """What a logger printed on stderr keeps its level; anything else there is an error."""
     decoder = OutputDecoder("stderr", "error")
     assert decoder.feed(line.encode() + b"\n") == [LogRecord(line, level, "task.stderr")]  # type: ignore[arg-type]
@@ -152,8 +152,8 @@ def test_printed_lines_keep_order_and_the_last_one_without_newline() -> None:
     assert decoder.end() == []
 
 
-def test_case_long_line_is_cut_in_linear_time() -> None:
-    """A line of 50 MB in small pieces becomes one record with a mark, and the line behind it is whole."""
+def test_long_line_is_cut_in_linear_time() -> None:
+    """A 50 MB line in small chunks becomes one truncated record, and the next line is intact."""
     size = 50 * 1024 * 1024
     head = b'{"level":"error","event":"'
     piece = b"x" * 65536
@@ -173,8 +173,8 @@ def test_case_long_line_is_cut_in_linear_time() -> None:
     assert took < 60
 
 
-def test_case_long_line_without_newline_is_not_held() -> None:
-    """Memory is bounded by the cap however much comes."""
+def test_long_line_without_newline_is_not_held() -> None:
+    """Memory is bounded by the line limit."""
     decoder = LineDecoder(max_line=10)
     for _ in range(1000):
         assert decoder.feed(b"y" * 1000) == []
@@ -187,8 +187,8 @@ def test_case_long_line_without_newline_is_not_held() -> None:
     cut=st.integers(1, 17),
     cap=st.integers(1, 30),
 )
-def test_lines_do_not_depend_on_how_they_arrived(lines: list[bytes], cut: int, cap: int) -> None:
-    """Each line is one record, its head kept and the rest counted, wherever the stream is cut."""
+def test_chunking_does_not_affect_lines(lines: list[bytes], cut: int, cap: int) -> None:
+    """Each line becomes one record, with the truncated part counted."""
     stream = b"\n".join(lines)
     decoder = LineDecoder(cap)
     found = [
@@ -231,7 +231,7 @@ values = st.recursive(
         st.text(min_size=1).filter(lambda key: not {key, key.rstrip("_")} & RESERVED), values
     ),
 )
-def test_what_is_written_is_read_back(event: str, level: Any, fields: dict[str, Any]) -> None:
+def test_record_round_trip(event: str, level: Any, fields: dict[str, Any]) -> None:
     """A record survives the channel."""
     line = encode_record(event, level, logger="a", timestamp=NOON, fields=fields)
     assert line.count(b"\n") == 1
@@ -239,13 +239,13 @@ def test_what_is_written_is_read_back(event: str, level: Any, fields: dict[str, 
 
 
 class Odd:
-    """A value that JSON has no form for."""
+    """A value that is not JSON-serializable."""
 
     def __repr__(self) -> str:
         return "<odd>"
 
 
-def test_what_json_cannot_hold_is_written_as_text() -> None:
+def test_unserializable_values_become_strings() -> None:
     """A runtime never loses a record because of a value in it."""
     fields = {"odd": Odd(), "nan": float("nan"), "span": timedelta(seconds=1), "event": "e", 1: 2}
     (record,) = read(encode_record("x", fields=fields))  # type: ignore[arg-type]
@@ -257,8 +257,8 @@ def test_what_json_cannot_hold_is_written_as_text() -> None:
     assert len(read(encode_record("x", fields={"loop": loop}))) == 1
 
 
-def test_a_runtime_filters_by_logger() -> None:
-    """The longest name that fits decides, and the global level where none does."""
+def test_runtime_filters_by_logger() -> None:
+    """The longest matching name applies, or else the global level."""
     threshold = Threshold.from_environ(
         {
             "AIRFLOW__LOGGING__LOGGING_LEVEL": "WARNING",

@@ -40,7 +40,7 @@ def bodies(vector: Vector) -> list[Any]:
 
 @pytest.mark.parametrize("vector", WELL_FORMED, ids=lambda vector: vector.name)
 def test_captured_messages_keep_their_values(vector: Vector) -> None:
-    """A typed message holds every value of the captured map, and typing what it becomes changes nothing."""
+    """Parsing preserves all values and is idempotent."""
     parse = parse_request if vector.from_task else parse_response
     for body in bodies(vector):
         try:
@@ -57,7 +57,7 @@ def test_captured_messages_keep_their_values(vector: Vector) -> None:
 
 
 def airflow_refuses(body: Any) -> bool:
-    """Say whether a captured request is one of those that Airflow itself does not take."""
+    """Return whether Airflow rejects a captured request."""
     if not isinstance(body, dict) or body.get("type") not in REQUESTS:
         return True
     known_faults = {
@@ -87,7 +87,7 @@ def airflow_refuses(body: Any) -> bool:
         ({"type": "GetPrevSuccessfulDagRun", "ti_id": "no-uuid"}, 422, "UUID"),
     ],
 )
-def test_case_unknown_request_says_what_is_wrong(body: Any, status: int, reason: str) -> None:
+def test_unknown_request_says_what_is_wrong(body: Any, status: int, reason: str) -> None:
     """An unknown type is a 400 and a broken field a 422, each with its reason."""
     with pytest.raises(InvalidMessage, match=reason) as caught:
         parse_request(body)
@@ -109,8 +109,8 @@ def test_fields_of_a_newer_schema_are_ignored() -> None:
         (float("-inf"), "got -inf"),
     ],
 )
-def test_an_xcom_must_be_json(value: Any, reason: str) -> None:
-    """What Airflow would not answer is refused with the place of the fault."""
+def test_xcom_must_be_json(value: Any, reason: str) -> None:
+    """The error has the location of the invalid value."""
     body = {
         "type": "SetXCom", "key": "k", "dag_id": "d", "run_id": "r", "task_id": "t", "value": value,
     }  # fmt: skip
@@ -118,8 +118,8 @@ def test_an_xcom_must_be_json(value: Any, reason: str) -> None:
         parse_request(body)
 
 
-def test_a_request_may_be_nested_as_deep_as_airflow_takes_it() -> None:
-    """Deeper ones are refused in plain words, and the program goes on."""
+def test_nesting_limit_matches_airflow() -> None:
+    """Deeper requests get a readable error, and the program continues."""
     value: Any = 1
     for _ in range(MAX_NESTING):
         value = [value]
@@ -129,7 +129,7 @@ def test_a_request_may_be_nested_as_deep_as_airflow_takes_it() -> None:
         parse_request({**body, "value": [value]})
 
 
-def test_an_xcom_value_is_not_copied() -> None:
+def test_xcom_value_is_not_copied() -> None:
     """A large value is held once."""
     value = [{"a": 1}]
     request = parse_request(
@@ -163,7 +163,7 @@ def test_durations_are_read_as_iso_8601() -> None:
     ),
 )
 def test_any_body_is_a_message_or_invalid(name: str, noise: dict[str, Any]) -> None:
-    """No body raises anything but the one error that says what is wrong with it."""
+    """Parsing raises only the documented error."""
     found = attempt({"type": name, **noise})
     if isinstance(found, InvalidMessage):
         assert found.type_name == name
@@ -172,7 +172,7 @@ def test_any_body_is_a_message_or_invalid(name: str, noise: dict[str, Any]) -> N
 
 
 def attempt(body: Any) -> Message | InvalidMessage:
-    """Return the message that a body is, or what is wrong with it."""
+    """Return the parsed message or the error."""
     try:
         return parse_request(body)
     except InvalidMessage as invalid:
@@ -186,12 +186,12 @@ needs_schema = pytest.mark.skipif(
 )
 
 
-#: All that JSON can say.
+#: Any JSON value.
 _KINDS = ("array", "boolean", "null", "number", "object", "string")
 
 
 def render(schema: dict[str, Any], defs: dict[str, Any]) -> str:
-    """Write a JSON schema as one short text, so that two writers of the same type agree."""
+    """Normalize a JSON schema to a short string for comparison."""
     if not isinstance(schema, dict):
         return "any"
     if "$ref" in schema:
@@ -225,7 +225,7 @@ def ours() -> dict[str, Any]:
 
 @functools.cache
 def installed() -> dict[str, Any]:
-    """Return the JSON schemas of the messages that this Airflow serves to those who speak our schema."""
+    """Return the installed Airflow's message schemas for Handoff's schema version."""
     from airflow.sdk.execution_time.comms import ToSupervisor, ToTask
     from airflow.sdk.execution_time.schema import bundle
     from cadwyn import generate_versioned_models
@@ -238,8 +238,8 @@ def installed() -> dict[str, Any]:
 
 
 @needs_schema
-def test_airflow_has_our_messages_and_no_other() -> None:
-    """One that is new in Airflow is a class in ``requests.py`` or ``responses.py`` to be."""
+def test_message_types_match_airflow() -> None:
+    """Add new Airflow messages to ``requests.py`` or ``responses.py``."""
     from airflow.sdk.execution_time.comms import ToSupervisor, ToTask
 
     for union, known in ((ToSupervisor, REQUESTS), (ToTask, RESPONSES)):
@@ -249,11 +249,8 @@ def test_airflow_has_our_messages_and_no_other() -> None:
 
 @needs_schema
 @pytest.mark.parametrize("name", sorted(ours()))
-def test_our_class_has_airflows_fields(name: str) -> None:
-    """Each field has the same name, the same type, the same default and the same need to be there.
-
-    Those that a later schema brought say so.
-    """
+def test_message_fields_match_airflow(name: str) -> None:
+    """Names, types, defaults and required flags match. Fields from later schemas are marked."""
     theirs, mine = installed(), ours()
     if name not in theirs:
         assert SCHEMA_VERSION > NEWEST, "only a later Airflow may have it"
@@ -261,7 +258,7 @@ def test_our_class_has_airflows_fields(name: str) -> None:
     expected, found = theirs[name], mine[name]
     shared = {key for key, value in found["properties"].items() if value.get("x-since", "") <= NEWEST}
     assert shared == set(expected["properties"])
-    # The type key is how a message is known; Airflow's schema gives it a default.
+    # The type key identifies the message; Airflow's schema gives it a default.
     needed = [set(schema.get("required", ())) - {"type"} for schema in (found, expected)]
     assert needed[0] == needed[1] - ({"type"} if name in {*REQUESTS, *RESPONSES} else set())
     assert found.get("additionalProperties") == expected.get("additionalProperties")
@@ -271,7 +268,7 @@ def test_our_class_has_airflows_fields(name: str) -> None:
             {*render(one, defs).replace("list[any]", "list").split("|")} - {"any"}
             for one, defs in ((found["properties"][field], mine), (schema, theirs))
         )
-        # We take a null for what is absent, and where any Airflow sends one; none for what has a default.
+        # Null is accepted for absent values and wherever Airflow sends it, but not for fields with defaults.
         assert left - {"null"} == right - {"null"}, field
         assert "null" in left or "null" not in right or schema.get("default") is not None, field
         if (
@@ -283,7 +280,7 @@ def test_our_class_has_airflows_fields(name: str) -> None:
 
 
 def test_every_message_is_a_frozen_value() -> None:
-    """A message that was handed out cannot change behind the session's back."""
+    """Callers cannot modify a message that the session holds."""
     for cls in [*REQUESTS.values(), *RESPONSES.values()]:
         assert issubclass(cls, Message)
         assert cls.__struct_config__.frozen

@@ -1,4 +1,4 @@
-"""The messages in words: the page, the schema, and the frames on them."""
+"""Test the message reference, its schema and its example frames."""
 
 from __future__ import annotations
 
@@ -27,14 +27,14 @@ def run(*arguments, **more):
 
 
 def test_every_message_has_a_section():
-    """And each link on the page leads to one."""
+    """Every link on the page points to a section."""
     sections = set(re.findall(r"^### (\w+)$", PAGE, re.M))
     assert set(REQUESTS) | set(RESPONSES) <= sections
     assert set(re.findall(r"\]\(#(\w+)\)", PAGE)) <= {section.lower() for section in sections}
 
 
-def test_every_example_is_a_frame_that_its_own_message_takes():
-    """The hex on the page decodes to the message under whose heading it stands."""
+def test_example_frames_are_valid():
+    """Each decodes to the message of its section."""
     found = re.findall(r"^### (\w+)\n.*?<br>([0-9a-f]+)</pre>", PAGE, re.M | re.S)
     assert len(found) == len(set(REQUESTS) | set(RESPONSES))
     for name, text in found:
@@ -44,7 +44,7 @@ def test_every_example_is_a_frame_that_its_own_message_takes():
 
 
 def sound(body):
-    """Say whether the code takes a request; some that were captured are wrong on purpose."""
+    """Return whether a request is valid. Some captured ones are deliberately invalid."""
     try:
         parse_request(body)
     except InvalidMessage:
@@ -52,8 +52,8 @@ def sound(body):
     return True
 
 
-def test_the_schema_takes_what_tasks_really_sent():
-    """Captured requests are valid; the real supervisor took them."""
+def test_schema_accepts_captured_requests():
+    """Airflow's supervisor accepted them too."""
     schema = json_schema()
     for name in ("SetXCom", "GetVariable", "DeferTask", "TaskState", "PutVariable"):
         validator = jsonschema.Draft202012Validator({"$ref": f"#/$defs/{name}", "$defs": schema["$defs"]})
@@ -64,8 +64,8 @@ def test_the_schema_takes_what_tasks_really_sent():
     assert json.loads(run("wire", "schema").output)["x-replies"]["GetXCom"] == "XComResult"
 
 
-def test_decode_takes_vectors_hex_and_bytes(tmp_path):
-    """The same frame in each form is the same text."""
+def test_decode_input_formats(tmp_path):
+    """Vectors, hex and bytes produce the same output."""
     vectors = VECTORS / "GetVariable.json"
     shown = run("wire", "decode", vectors).output
     assert 'task->supervisor: #1 GetVariable\n    key: "v1"\n' in shown
@@ -92,8 +92,8 @@ def test_decode_says_where_a_frame_is_broken(tmp_path):
 
 
 @pytest.mark.skipif(shutil.which("perl") is None, reason="perl is not installed")
-def test_the_smallest_program_of_the_page_runs(tmp_path):
-    """Fifty lines in a language without an SDK, and the session as it is shown."""
+def test_documented_minimal_program(tmp_path):
+    """The program without an SDK produces the documented output."""
     source = re.search(r"^```perl\n(.*?)^```", PAGE, re.M | re.S)[1]
     assert len([line for line in source.splitlines() if line.strip()]) <= 50
     program = tmp_path / "double.pl"
@@ -105,7 +105,7 @@ def test_the_smallest_program_of_the_page_runs(tmp_path):
     assert "logs  info: doubling in Perl" in done.output
 
 
-def test_the_decoded_line_of_the_page_is_what_comes_out():
-    """The session as it is shown."""
+def test_documented_decode_output():
+    """The command prints what the page shows."""
     text, shown = re.search(r"^\$ echo (\w+) \| handoff wire decode -\n(.*?)```", PAGE, re.M | re.S).groups()
     assert run("wire", "decode", "-", input=text).output == shown

@@ -1,4 +1,4 @@
-"""Both ends of a run, against each other and against a peer that misbehaves."""
+"""Test the supervisor and task sessions against each other and against invalid input."""
 
 from __future__ import annotations
 
@@ -50,12 +50,12 @@ def pair(**arguments: Any) -> tuple[SupervisorSession, TaskSession]:
 
 
 def carry(theirs: TaskSession, ours: SupervisorSession) -> list[Any]:
-    """Bring what the task wrote to the supervisor."""
+    """Deliver the task's output to the supervisor."""
     return [event for data in theirs.data_to_send() for event in ours.receive_comm(data)]
 
 
 def carry_back(ours: SupervisorSession, theirs: TaskSession) -> list[Any]:
-    """Bring what the supervisor wrote to the task."""
+    """Deliver the supervisor's output to the task."""
     return [event for data in ours.data_to_send() for event in theirs.receive_comm(data)]
 
 
@@ -78,7 +78,7 @@ def succeed(**fields: Any) -> dict[str, Any]:
 # -- the ordinary run -------------------------------------------------------------------------------------
 
 
-def test_a_run_from_start_to_end() -> None:
+def test_run_from_start_to_end() -> None:
     """Startup, a request, its answer, and a success that both ends agree on."""
     ours, theirs = pair()
     number = theirs.request(GetVariable(key="k"), carrier={"traceparent": "00-1"})
@@ -105,7 +105,7 @@ def test_a_run_from_start_to_end() -> None:
     assert (ours.state, theirs.state) == (State.ENDED, State.ENDED)
 
 
-def test_the_startup_frame_has_id_zero_and_may_clash_with_the_first_request() -> None:
+def test_startup_frame_has_id_zero_and_may_clash_with_the_first_request() -> None:
     """Both count from zero, as on the real wire."""
     ours, theirs = SupervisorSession(), TaskSession()
     ours.start(STARTUP)
@@ -117,7 +117,7 @@ def test_the_startup_frame_has_id_zero_and_may_clash_with_the_first_request() ->
     assert theirs.request(GetVariable(key="k")) == 0
 
 
-def test_an_error_reaches_the_task_from_both_places() -> None:
+def test_error_reaches_the_task_from_both_places() -> None:
     """A body of type ErrorResponse and a third element are the same to the caller."""
     ours, theirs = pair()
     for place in ("body", "error"):
@@ -130,7 +130,7 @@ def test_an_error_reaches_the_task_from_both_places() -> None:
 
 
 def test_two_open_requests_may_share_an_id_and_each_has_one_reply() -> None:
-    """Replies belong to requests and not to ids, and a second reply is a mistake of the caller."""
+    """Replies are tracked per request, and replying twice is an error."""
     session = supervisor()
     first = send(session, 3, {"type": "GetVariable", "key": "a"})
     second = send(session, 3, {"type": "GetVariable", "key": "b"})
@@ -142,7 +142,7 @@ def test_two_open_requests_may_share_an_id_and_each_has_one_reply() -> None:
 
 
 def test_should_retry_is_taken_from_the_startup_details() -> None:
-    """The API server's word counts where it is there."""
+    """The API server's value is used if present."""
     assert supervisor(should_retry=True).should_retry is True
     session = SupervisorSession(should_retry=True)
     session.start({"type": "StartupDetails", "ti_context": {}})
@@ -152,8 +152,8 @@ def test_should_retry_is_taken_from_the_startup_details() -> None:
 @pytest.mark.parametrize(
     "vector", [vector for vector in WELL_FORMED if vector.from_task], ids=lambda vector: vector.name
 )
-def test_every_captured_request_is_handed_out_or_refused(vector: Vector) -> None:
-    """What real runtimes sent causes one event each, with the id and the body that were captured."""
+def test_captured_requests_produce_events(vector: Vector) -> None:
+    """Each produces one event with the captured ID and body."""
     session = supervisor(should_retry=True)
     (event,) = session.receive_comm(vector.frame)
     assert event.id == vector.decoded[0]
@@ -163,7 +163,7 @@ def test_every_captured_request_is_handed_out_or_refused(vector: Vector) -> None
     assert len(session.data_to_send()) == 1
 
 
-def test_neither_room_imports_airflow() -> None:
+def test_airflow_is_not_imported() -> None:
     """An SDK author installs the package without it."""
     rooms = "wire.session, airflow_handoff.wire.task_session, airflow_handoff.bundles.index"
     code = f"import sys, airflow_handoff.{rooms}; print('airflow' in sys.modules)"
@@ -186,7 +186,7 @@ def test_neither_room_imports_airflow() -> None:
         ({"type": "TaskState", "state": "success"}, 422),
     ],
 )
-def test_case_unknown_request_is_answered_and_the_connection_stays(body: Any, status: int) -> None:
+def test_unknown_request_is_answered_and_the_connection_stays(body: Any, status: int) -> None:
     """The answer has the same id and says what is wrong; the next request is served."""
     session = supervisor()
     refused = send(session, 41, body)
@@ -199,16 +199,16 @@ def test_case_unknown_request_is_answered_and_the_connection_stays(body: Any, st
     assert session.state is State.RUNNING
 
 
-def test_another_schema_is_served_by_another_parser() -> None:
-    """What types a request is an argument; what it returns is handed out with the map as sent."""
+def test_custom_parser() -> None:
+    """The event has the parser's result and the original map."""
     session = supervisor(parse=lambda body: MaskSecret(value=body))
     asked = send(session, 1, {"type": "FromTheFuture"})
     assert asked.message == MaskSecret(value={"type": "FromTheFuture"})
     assert asked.body == {"type": "FromTheFuture"}
 
 
-def test_a_reply_that_cannot_be_sent_is_an_error_reply() -> None:
-    """The task is told, instead of waiting for ever."""
+def test_reply_that_cannot_be_sent_is_an_error_reply() -> None:
+    """The task gets an error instead of waiting forever."""
     session = supervisor(limits=Limits(max_frame=2000))
     for value in ("x" * 5000, object(), 2**70):
         asked = send(session, 5, {"type": "GetVariable", "key": "k"})
@@ -222,8 +222,8 @@ def test_a_reply_that_cannot_be_sent_is_an_error_reply() -> None:
 
 @pytest.mark.parametrize("terminal", ["final", "provisional"])
 @pytest.mark.parametrize("vector", MALFORMED, ids=lambda vector: vector.name)
-def test_case_broken_frame_ends_the_session_with_one_line(vector: Vector, terminal: Any) -> None:
-    """One violation, nothing written behind it, nothing read behind it, and the outcome gives the reason."""
+def test_broken_frame_ends_the_session_with_one_line(vector: Vector, terminal: Any) -> None:
+    """Nothing is read or written after the violation, and the outcome has the reason."""
     session = supervisor(terminal=terminal)
     good = encode_frame([1, {"type": "GetVariable", "key": "k"}])
     asked, violation = session.receive_comm(bytes(good) + vector.frame)
@@ -240,8 +240,8 @@ def test_case_broken_frame_ends_the_session_with_one_line(vector: Vector, termin
     assert "\n" not in violation.reason
 
 
-def test_a_recording_session_reads_on_while_the_stream_is_in_step() -> None:
-    """The conformance kit sees every fault of a runtime and not only the first."""
+def test_recording_session_continues_after_violations() -> None:
+    """The conformance suite sees all violations while the framing is intact."""
     session = supervisor(on_violation="record")
     faults = encode_frame({"a": 1})  # type: ignore[arg-type]
     events = session.receive_comm(
@@ -255,16 +255,16 @@ def test_a_recording_session_reads_on_while_the_stream_is_in_step() -> None:
     assert session.state is State.BROKEN
 
 
-def test_a_request_before_the_startup_details_is_a_violation() -> None:
-    """A runtime that speaks first is broken."""
+def test_request_before_the_startup_details_is_a_violation() -> None:
+    """The supervisor must send the first message."""
     session = SupervisorSession()
     event = send(session, 0, {"type": "GetVariable", "key": "k"})
     assert isinstance(event, Violation)
     assert "before the startup details" in event.reason
 
 
-def test_a_caller_can_declare_a_violation_of_its_own() -> None:
-    """What only the caller can see ends the session the same way."""
+def test_caller_can_declare_a_violation_of_its_own() -> None:
+    """It ends the session like any other violation."""
     session = supervisor()
     violation = session.break_off("too many connections")
     assert session.state is State.BROKEN
@@ -273,8 +273,8 @@ def test_a_caller_can_declare_a_violation_of_its_own() -> None:
     assert session.finish(None).failure == "too many connections"
 
 
-def test_a_channel_that_ends_inside_a_frame_is_a_violation() -> None:
-    """A runtime that dies while it writes is told from one that ends in order."""
+def test_channel_that_ends_inside_a_frame_is_a_violation() -> None:
+    """A crash during a write is distinguished from a clean exit."""
     session = supervisor()
     assert session.receive_comm(b"\x00\x00") == []
     (violation,) = session.receive_comm(b"")
@@ -289,8 +289,8 @@ def test_a_channel_that_ends_inside_a_frame_is_a_violation() -> None:
     ("exit_code", "words"), [(0, "exit code 0"), (3, "exit code 3"), (-9, "killed by SIGKILL")]
 )
 @pytest.mark.parametrize("terminal", ["final", "provisional"])
-def test_case_silent_success_is_a_failure_that_says_so(exit_code: int, words: str, terminal: Any) -> None:
-    """Exit code zero proves nothing; only a report does."""
+def test_exit_without_terminal_message_fails(exit_code: int, words: str, terminal: Any) -> None:
+    """Exit code 0 alone is not a success."""
     session = supervisor(terminal=terminal)
     session.receive_comm(b"")
     outcome = session.finish(exit_code)
@@ -300,15 +300,15 @@ def test_case_silent_success_is_a_failure_that_says_so(exit_code: int, words: st
     assert outcome.terminal(NOW) == TaskState(state="failed", end_date=NOW)
 
 
-def test_a_failed_attempt_with_retries_left_is_retried() -> None:
-    """The message that stands for a failure asks for a retry where Airflow would grant one."""
+def test_failed_attempt_with_retries_left_is_retried() -> None:
+    """The failure becomes a retry if Airflow allows one."""
     session = supervisor(should_retry=True)
     outcome = session.finish(1)
     assert outcome.terminal(NOW) == RetryTask(end_date=NOW, retry_reason=outcome.failure)
 
 
 @pytest.mark.parametrize("terminal", ["final", "provisional"])
-def test_case_null_lists_are_filled(terminal: Any) -> None:
+def test_null_lists_are_filled(terminal: Any) -> None:
     """A success without outlets, or with null ones, carries empty lists to the API server."""
     for fields in ({}, {"task_outlets": None, "outlet_events": None}):
         session = supervisor(terminal=terminal)
@@ -321,8 +321,8 @@ def test_case_null_lists_are_filled(terminal: Any) -> None:
     assert (told.body["task_outlets"], told.body["outlet_events"]) == ([outlet], [{"x": 1}])
 
 
-def test_case_retries_are_gated_on_what_the_server_allows() -> None:
-    """A retry stays one where retries are left, and is a failure with a note where none is."""
+def test_retry_requires_remaining_attempts() -> None:
+    """Otherwise the task fails with a note."""
     body = {"type": "RetryTask", "end_date": NOW, "retry_reason": "because"}
     granted = send(supervisor(should_retry=True), 1, body)
     assert isinstance(granted.message, RetryTask)
@@ -338,8 +338,8 @@ def test_case_retries_are_gated_on_what_the_server_allows() -> None:
     assert session.finish(1).terminal(NOW) == TaskState(state="failed", end_date=NOW)
 
 
-def test_a_final_report_counts_when_the_caller_accepts_it() -> None:
-    """What the API server refused does not count, and the task may report something else."""
+def test_final_report_counts_when_the_caller_accepts_it() -> None:
+    """If the API server rejects it, the task may report another state."""
     session = supervisor()
     told = send(session, 1, succeed())
     session.reply(told, error={"type": "ErrorResponse", "error": "API_SERVER_ERROR"})
@@ -352,7 +352,7 @@ def test_a_final_report_counts_when_the_caller_accepts_it() -> None:
     assert session.report == TaskState(state="failed")
 
 
-def test_a_final_report_stands_whatever_follows() -> None:
+def test_final_report_is_not_overridden() -> None:
     """Airflow has it already; a later crash or violation only adds a line to the log."""
     session = supervisor()
     session.reply(send(session, 1, succeed()))
@@ -362,8 +362,8 @@ def test_a_final_report_stands_whatever_follows() -> None:
     assert session.violation is not None
 
 
-def test_a_provisional_report_is_acknowledged_by_the_session_and_held() -> None:
-    """The caller hears of it, answers nothing, and takes it from the outcome when the process has ended."""
+def test_provisional_report_is_acknowledged_by_the_session_and_held() -> None:
+    """The caller does not reply, and reads it from the outcome after the process exits."""
     session = supervisor(terminal="provisional")
     told = send(session, 8, succeed())
     assert told.terminal
@@ -373,8 +373,8 @@ def test_a_provisional_report_is_acknowledged_by_the_session_and_held() -> None:
     assert isinstance(session.finish(0).report, SucceedTask)
 
 
-def test_a_violation_takes_a_provisional_report_back() -> None:
-    """Nothing was sent to Airflow yet, and the peer cannot be believed."""
+def test_violation_discards_provisional_report() -> None:
+    """It has not been sent to Airflow, and the program is no longer trusted."""
     session = supervisor(terminal="provisional")
     send(session, 8, succeed())
     session.receive_comm(b"\x00\x00\x00\x00")
@@ -385,8 +385,8 @@ def test_a_violation_takes_a_provisional_report_back() -> None:
 
 
 @pytest.mark.parametrize("terminal", ["final", "provisional"])
-def test_the_first_report_stands_and_late_requests_are_served(terminal: Any) -> None:
-    """After the report a second one gets a 409; anything else is handed out, marked late."""
+def test_messages_after_first_report(terminal: Any) -> None:
+    """A second report gets a 409. Other requests are served and marked as late."""
     session = supervisor(terminal=terminal)
     told = send(session, 1, succeed())
     if terminal == "final":
@@ -403,7 +403,7 @@ def test_the_first_report_stands_and_late_requests_are_served(terminal: Any) -> 
     assert isinstance(session.finish(0).report, SucceedTask)
 
 
-def test_a_report_accepted_after_the_channel_ended_counts() -> None:
+def test_report_accepted_after_the_channel_ended_counts() -> None:
     """A runtime may exit while its report is still on the way to the API server."""
     session = supervisor()
     told = send(session, 1, {"type": "RescheduleTask", "end_date": NOW, "reschedule_date": NOW})
@@ -421,15 +421,15 @@ def test_a_report_accepted_after_the_channel_ended_counts() -> None:
         (-99, "signal 99"),
     ],
 )
-def test_an_exit_is_described_in_words(code: int | None, words: str) -> None:
-    """Signals have names where they have one."""
+def test_exit_description(code: int | None, words: str) -> None:
+    """Signals are shown by name if possible."""
     assert words in describe_exit(code)
 
 
 # -- logs and output --------------------------------------------------------------------------------------
 
 
-def test_logs_and_output_come_out_of_the_session_until_their_last_line() -> None:
+def test_final_partial_lines_are_kept() -> None:
     """All three streams keep their unfinished last line, also after the comm channel has broken."""
     session = supervisor()
     assert session.receive_logs(b'{"event":"a","level":"error"}\n{"event"') == [LogRecord("a", "error")]
@@ -444,8 +444,8 @@ def test_logs_and_output_come_out_of_the_session_until_their_last_line() -> None
 # -- misuse by the local caller ---------------------------------------------------------------------------
 
 
-def test_a_supervisor_cannot_start_twice_or_with_what_cannot_be_sent() -> None:
-    """Nothing is written where the caller is wrong."""
+def test_invalid_supervisor_start() -> None:
+    """Starting twice or with unencodable details writes nothing."""
     session = SupervisorSession()
     with pytest.raises(UnencodableFrame):
         session.start({"type": "StartupDetails", "ti": object()})
@@ -455,8 +455,8 @@ def test_a_supervisor_cannot_start_twice_or_with_what_cannot_be_sent() -> None:
     assert len(session.data_to_send()) == 1
 
 
-def test_a_task_cannot_ask_before_the_start_after_the_end_or_report_twice() -> None:
-    """The task's table refuses what the supervisor would."""
+def test_invalid_task_transitions() -> None:
+    """The task session rejects the same transitions as the supervisor."""
     theirs = TaskSession()
     with pytest.raises(SessionMisuse, match=r"request: .* new"):
         theirs.request(GetVariable(key="k"))
@@ -472,7 +472,7 @@ def test_a_task_cannot_ask_before_the_start_after_the_end_or_report_twice() -> N
     del ours
 
 
-def test_a_task_may_report_again_where_its_report_was_refused() -> None:
+def test_task_may_report_again_where_its_report_was_refused() -> None:
     """Both ends go back to running together."""
     ours, theirs = pair()
     theirs.request(SucceedTask(end_date=NOW))
@@ -491,8 +491,8 @@ def test_a_task_may_report_again_where_its_report_was_refused() -> None:
         ([0, None, {"type": "ErrorResponse"}], "got ErrorResponse"),
     ],
 )
-def test_a_task_that_hears_no_startup_details_first_breaks_off(content: list[Any], reason: str) -> None:
-    """The runtime sees the supervisor's fault as its own kind of violation."""
+def test_first_message_must_be_startup_details(content: list[Any], reason: str) -> None:
+    """The task session reports anything else as a violation."""
     theirs = TaskSession()
     (violation,) = theirs.receive_comm(encode_frame(content))
     assert reason in violation.reason
@@ -500,8 +500,8 @@ def test_a_task_that_hears_no_startup_details_first_breaks_off(content: list[Any
     assert theirs.receive_comm(b"x") == []
 
 
-def test_an_answer_to_nothing_is_a_violation_and_an_unknown_answer_is_not() -> None:
-    """A newer supervisor may know more answers; an id that was never sent is another matter."""
+def test_unexpected_replies() -> None:
+    """An unknown type is tolerated, but an unknown ID is a violation."""
     ours, theirs = pair()
     number = theirs.request(GetVariable(key="k"))
     (answer,) = theirs.receive_comm(encode_frame([number, {"type": "FromTheFuture"}, None]))

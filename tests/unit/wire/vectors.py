@@ -1,4 +1,4 @@
-"""The captured frames, as the tests of this room read them."""
+"""Load the captured test frames."""
 
 from __future__ import annotations
 

@@ -19,14 +19,14 @@ from airflow_handoff.capabilities.evidence import Proof
 from airflow_handoff.capabilities.locate import BuildFile
 
 
-def test_a_proven_manifest_has_no_fault() -> None:
-    """No rule speaks without a reason."""
+def test_verified_manifest_passes() -> None:
+    """There are no findings."""
     proven = subject(sound(), evidence=evidence())
     assert not [finding for rule in PROOF_RULES for finding in rule(proven)]
 
 
 def test_claim_without_evidence() -> None:
-    """A tick needs a case, and a file without evidence has none."""
+    """Every claim needs a passing case."""
     (finding,) = found(claim_without_evidence, sound(), evidence=evidence(task_logging=Proof()))
     assert (finding.line, finding.rule) == (line_of(sound(), "task-logging"), "claim-without-evidence")
     assert "handoff conformance run --write-evidence" in finding.write
@@ -42,7 +42,7 @@ def test_claim_failing() -> None:
 
 
 def test_stale_claim() -> None:
-    """What all cases show, and nobody claims, is a manifest that lags behind."""
+    """A capability that passes all cases but is not claimed is reported."""
     proven = evidence(skipped=Proof(passed=("states/skip",)))
     (finding,) = found(stale_claim, sound(), evidence=proven)
     assert (finding.line, finding.rule) == (line_of(sound(), "skipped"), "stale-claim")
@@ -63,14 +63,14 @@ def test_evidence_outdated(tmp_path: Path) -> None:
     assert "the SDK is at 1.1.0" in finding.message
 
 
-def test_evidence_is_asked_for_only_on_demand() -> None:
-    """Without the option an unproven manifest is sound; with it, it is not."""
+def test_evidence_is_optional() -> None:
+    """An unverified manifest fails only with the option."""
     assert not check(subject(sound()))
     assert check(subject(sound()), require_evidence=True)
 
 
-def test_everything_is_told_at_once_in_the_order_of_the_file() -> None:
-    """Six faults of six rules in one file are six findings, sorted by line."""
+def test_all_findings_are_reported() -> None:
+    """Six errors produce six findings, sorted by line."""
     data = changed(
         min_airflow_version="latest",
         skipped={"supported": "no"},

@@ -16,7 +16,7 @@ from airflow_handoff.capabilities.locate import BuildFile
 
 
 def test_schema_unknown_to_airflow() -> None:
-    """The claimed Airflow must accept the schema; both ways out are told."""
+    """The claimed Airflow version must accept the schema. Both fixes are suggested."""
     (finding,) = found(schema_unknown_to_airflow, changed(supervisor_schema_version="2026-10-30"))
     assert (finding.line, finding.rule) == (3, "schema-unknown-to-airflow")
     assert all(fact in finding.message for fact in ("3.3", "2026-10-30", "2026-06-16"))
@@ -29,23 +29,23 @@ def test_schema_unknown_to_airflow() -> None:
     ("airflow", "schema"),
     [("3.3", "2026-06-16"), ("3.3.2", "2026-06-16"), ("3.4", "2026-10-30"), ("3.4.0rc1", "2026-06-16")],
 )
-def test_a_schema_that_the_airflow_knows_is_no_fault(airflow: str, schema: str) -> None:
+def test_supported_schema_passes(airflow: str, schema: str) -> None:
     """Patch releases and pre-releases count as their minor release."""
     assert not found(
         schema_unknown_to_airflow, changed(min_airflow_version=airflow, supervisor_schema_version=schema)
     )
 
 
-def test_the_oldest_of_several_schemas_is_what_the_airflow_must_know() -> None:
-    """An SDK that speaks two runs under Airflow 3.3, although it names the newer."""
+def test_airflow_must_support_oldest_schema() -> None:
+    """An SDK that supports both schemas runs on Airflow 3.3."""
     both = changed(supervisor_schema_version="2026-10-30") | {"oldest_schema_version": "2026-06-16"}
     assert not found(schema_unknown_to_airflow, both)
     (finding,) = found(schema_unknown_to_airflow, both | {"oldest_schema_version": "2026-10-30"})
     assert finding.write.startswith("Write `oldest_schema_version: '2026-06-16'`")
 
 
-def test_an_airflow_that_is_not_known_yet_is_not_judged() -> None:
-    """An old copy of this package calls no newer Airflow wrong."""
+def test_unknown_airflow_version_passes() -> None:
+    """Versions newer than this package are not checked."""
     assert not found(
         schema_unknown_to_airflow, changed(min_airflow_version="9.0", supervisor_schema_version="2031-01-01")
     )
@@ -59,7 +59,7 @@ def test_airflow_without_supervisor() -> None:
 
 
 def test_schema_differs_from_build(tmp_path: Path) -> None:
-    """The manifest follows the build file, which is named with its key."""
+    """The finding names the build file and its key."""
     build = tmp_path / "gradle.properties"
     build.write_text("airflowSupervisorSchemaVersion=2026-10-30\n")
     (finding,) = found(schema_differs_from_build, sound(), build_file=BuildFile(build))
@@ -71,7 +71,7 @@ def test_schema_differs_from_build(tmp_path: Path) -> None:
 
 
 def test_schema_not_located(tmp_path: Path) -> None:
-    """A search that finds nothing is at fault itself: it is told on the build file, and is no mismatch."""
+    """The finding points to the build file and is not reported as a mismatch."""
     build = tmp_path / "Cargo.toml"
     build.write_text('[package]\nname = "zig"\n')
     (finding,) = found(schema_not_located, sound(), build_file=BuildFile(build))

@@ -1,4 +1,4 @@
-"""One test for each rule on the shape of a claim file."""
+"""One test for each rule on the structure of a manifest."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ from airflow_handoff.capabilities.checks.shape import (
 from airflow_handoff.capabilities.manifest import Manifest
 
 
-def test_a_sound_manifest_has_no_fault_of_shape() -> None:
-    """No rule speaks without a reason."""
+def test_valid_manifest_passes() -> None:
+    """There are no findings."""
     assert not [finding for rule in SHAPE_RULES for finding in rule(subject(sound()))]
 
 
 @pytest.mark.parametrize("text", ["- a\n", "just text\n", "", "42\n"])
 def test_not_a_manifest(text: str) -> None:
-    """A file that holds no mapping is told which keys to write."""
+    """The finding lists the required keys."""
     (finding,) = found(not_a_manifest, text)
     assert (finding.line, finding.rule) == (1, "not-a-manifest")
     assert "`min_airflow_version:`" in finding.write
@@ -45,7 +45,7 @@ def test_repeated_key() -> None:
 
 
 def test_missing_key() -> None:
-    """A missing top-level key and an entry that says nothing are both told, with what to write."""
+    """Missing top-level keys and empty entries are reported with a fix."""
     data = changed(sdk=..., skipped={"note": "soon"})
     top, entry = found(missing_key, data)
     assert (top.rule, top.write) == ("missing-key", "Write `sdk: 'rust'`.")
@@ -54,7 +54,7 @@ def test_missing_key() -> None:
 
 
 def test_unknown_key() -> None:
-    """A misspelt key is answered with the nearest one, a strange one with the list."""
+    """The finding suggests a close match, or lists the valid keys."""
     data = changed(skipped={"supported": False, "sdk_versoin": "1"}, owner="me")
     strange, misspelt = found(unknown_key, data)
     assert (misspelt.line, misspelt.write) == (line_of(data, "sdk_versoin"), "Write `sdk_version:`.")
@@ -63,7 +63,7 @@ def test_unknown_key() -> None:
 
 
 def test_not_a_mapping() -> None:
-    """A bare boolean and a list where a mapping belongs are told apart."""
+    """A boolean and a list produce different findings."""
     data = changed(skipped=True)
     data["capabilities"] = ["task-logging"]
     entry, section = found(not_a_mapping, data)
@@ -76,13 +76,13 @@ def test_not_a_mapping() -> None:
 
 @pytest.mark.parametrize("value", ["yes please", 1, None])
 def test_not_a_boolean(value: object) -> None:
-    """``supported`` is not guessed from a text or a number."""
+    """``supported`` is not coerced from a string or a number."""
     data = changed(skipped={"supported": value})
     (finding,) = found(not_a_boolean, data)
     assert (finding.line, finding.rule) == (line_of(data, "skipped") + 1, "not-a-boolean")
 
 
-def test_not_a_text() -> None:
+def test_not_a_string() -> None:
     """An unquoted version keeps the digits that its author typed: 3.10 is not 3.1."""
     text = "sdk: zig\nmin_airflow_version: 3.10\nsupervisor_schema_version: 2026-06-16\n"
     version, schema = found(not_a_text, text)
@@ -94,7 +94,7 @@ def test_not_a_text() -> None:
 
 
 def test_malformed_version() -> None:
-    """Versions and dates that are none are shown one that is."""
+    """The finding includes a valid example."""
     data = changed(min_airflow_version="latest", failed={"supported": True, "since": "3"})
     top, entry = found(malformed_version, data)
     assert (top.line, top.message) == (
@@ -107,7 +107,7 @@ def test_malformed_version() -> None:
     )
 
 
-def test_an_empty_note_and_a_null_since_are_sound() -> None:
+def test_empty_note_and_null_since_are_valid() -> None:
     """The first generation of manifests wrote both."""
     data = changed(skipped={"supported": False, "since": None, "note": ""})
     assert not [finding for rule in SHAPE_RULES for finding in rule(subject(data))]
@@ -149,8 +149,8 @@ _KEYS = (
     st.dictionaries(st.sampled_from(_KEYS), st.one_of(_values, _section), max_size=3),
     st.sampled_from([*_KEYS, None]),
 )
-def test_the_rules_and_the_models_agree(changes: dict[str, object], removed: str | None) -> None:
-    """What the light rules accept, the pydantic model accepts, and the other way round."""
+def test_rules_and_the_models_agree(changes: dict[str, object], removed: str | None) -> None:
+    """The rules and the Pydantic model accept the same input."""
     data = {**SMALL, **changes}
     data.pop(removed, None) if removed else None
     faults = [finding for rule in SHAPE_RULES for finding in rule(subject(data))]

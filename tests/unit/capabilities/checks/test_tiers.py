@@ -15,8 +15,8 @@ from airflow_handoff.capabilities.checks.tiers import (
 )
 
 
-def test_a_sound_manifest_fits_the_list() -> None:
-    """No rule speaks without a reason."""
+def test_valid_manifest_passes() -> None:
+    """There are no findings."""
     assert not [finding for rule in TIER_RULES for finding in rule(subject(sound()))]
 
 
@@ -35,7 +35,7 @@ def test_a_sound_manifest_fits_the_list() -> None:
     ],
 )
 def test_unknown_dimension(section: str, name: str, write: str) -> None:
-    """A misspelt name is answered with the nearest one, a misplaced one with its place."""
+    """The finding suggests the correct name or section."""
     data = sound()
     data["states"].pop("skipped")
     data[section][name] = {"supported": False}
@@ -48,7 +48,7 @@ def test_unknown_dimension(section: str, name: str, write: str) -> None:
 
 
 def test_since_on_unsupported() -> None:
-    """What is not supported has no version since which it works."""
+    """An unsupported capability cannot have ``since``."""
     data = changed(skipped={"supported": False, "since": "3.4"})
     (finding,) = found(since_on_unsupported, data)
     assert (finding.line, finding.rule) == (line_of(data, "'3.4'"), "since-on-unsupported")
@@ -57,7 +57,7 @@ def test_since_on_unsupported() -> None:
 
 @pytest.mark.parametrize("gate", [{"supported": False}, ...])
 def test_gate_contradiction(gate: object) -> None:
-    """Task groups without whole Dags cannot be, whether the gate is denied or not mentioned."""
+    """Task groups require native Dags to be declared as supported."""
     data = changed(native_dag_authoring=gate, task_group={"supported": True})
     (finding,) = found(gate_contradiction, data)
     assert (finding.line, finding.rule) == (line_of(data, "task-group"), "gate-contradiction")
@@ -65,7 +65,7 @@ def test_gate_contradiction(gate: object) -> None:
 
 
 def test_must_not_met() -> None:
-    """A MUST that is denied and one that is left out are told, with the way to admit a gap."""
+    """Unsupported and omitted MUSTs are reported, with instructions for declaring a known gap."""
     data = changed(up_for_retry={"supported": False}, connection_read=...)
     denied, left_out = found(must_not_met, data)
     assert (denied.line, denied.message) == (
@@ -79,27 +79,27 @@ def test_must_not_met() -> None:
     assert "add 'connection-read' to `unmet`" in left_out.write
 
 
-def test_a_newer_must_that_is_left_out_is_undeclared_not_a_fault() -> None:
+def test_newer_must_may_be_omitted() -> None:
     """A dimension that is added to the list breaks no manifest."""
     assert not found(must_not_met, changed(taskflow_binding=..., retry_policy=...))
     assert found(must_not_met, changed(taskflow_binding={"supported": False}))
 
 
-def test_a_conditional_must_counts_only_with_its_gate() -> None:
-    """Task arguments are a MUST for those who write whole Dags."""
+def test_conditional_must() -> None:
+    """Task arguments are required only for SDKs with native Dags."""
     assert not found(must_not_met, changed(native_dag_authoring={"supported": False}))
     opened = found(must_not_met, changed(native_dag_authoring={"supported": True}))
     names = [finding.message.split("`")[1] for finding in opened]
     assert names == ["task-args", "dag-params", "taskflow-dependencies", "dag-args", "explicit-dependencies"]
 
 
-def test_an_admitted_gap_is_no_fault() -> None:
-    """The project knows, and says so in its configuration."""
+def test_known_gap_passes() -> None:
+    """A gap that is listed in the configuration is not reported."""
     assert not found(must_not_met, changed(connection_read={"supported": False}), unmet=("connection-read",))
 
 
 def test_stale_gap() -> None:
-    """An admitted gap that is closed, or never was one, is told."""
+    """A listed gap that does not exist is reported."""
     (finding,) = found(stale_gap, sound(), unmet=("connection-read",))
     assert (finding.rule, finding.write) == (
         "stale-gap",

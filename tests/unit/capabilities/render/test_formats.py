@@ -80,7 +80,7 @@ _printable = st.text(st.sampled_from(list("ab1 .|*_`\\:<>[](){}#-+=~$^&!@/'\"\n\
 @settings(max_examples=100, deadline=None)
 @given(_printable)
 def test_any_note_survives_every_format(text: str) -> None:
-    """Also those that nobody thought of; white space counts as one space."""
+    """Arbitrary text is preserved, except that whitespace is collapsed."""
     wanted = " ".join(text.split())
     assert shown_by_markdown(text) == wanted
     assert shown_by_rst(text) == wanted

@@ -1,4 +1,4 @@
-"""What the tables say of claims."""
+"""Test the rendered capability tables."""
 
 from __future__ import annotations
 
@@ -33,8 +33,8 @@ def rows(markdown: str) -> dict[str, list[str]]:
     return {cells[0].strip(" `*"): [cell.strip() for cell in cells[1:]] for cells in lines}
 
 
-def test_a_tick_shows_its_evidence_and_everything_else_shows_what_it_is() -> None:
-    """Cases, SDK version and schema belong to the tick; no other status has one."""
+def test_verified_cells_show_evidence() -> None:
+    """Only verified cells have cases, an SDK version and a schema."""
     data = changed(retry_policy=..., skipped={"supported": True})
     proven = evidence(task_logging=Proof(("a", "b"), ("c",)), failed=Proof(("a", "b")))
     found = rows(render(matrix_blocks((claims(data, proven),), known_dimensions()), "md"))
@@ -48,15 +48,15 @@ def test_a_tick_shows_its_evidence_and_everything_else_shows_what_it_is() -> Non
     assert found["Evidence"] == ["", "1.0.0 under airflow-provider-handoff 0.2.0"]
 
 
-def test_outdated_evidence_is_said_to_be_so() -> None:
-    """A reader sees why the ticks are gone."""
+def test_outdated_evidence_is_labeled() -> None:
+    """The table explains why the check marks are missing."""
     found = rows(render(matrix_blocks((claims(proven=evidence(), version="2.0"),), known_dimensions()), "md"))
     assert found["Evidence"] == ["", "outdated: 1.0.0 under airflow-provider-handoff 0.2.0"]
     assert found["failed"] == ["MUST", "unproven"]
 
 
-def test_evidence_without_a_release_leaves_no_hole() -> None:
-    """An SDK that never said which release it is at has its ticks all the same."""
+def test_evidence_without_sdk_version() -> None:
+    """The check marks are still shown."""
     shown = claims(changed(), replace(evidence(), sdk_version=""), version=None)
     found = rows(render(matrix_blocks((shown,), known_dimensions()), "md"))
     assert found["success"] == ["MUST", "✓ 1 case, 2026-06-16"]
@@ -64,8 +64,8 @@ def test_evidence_without_a_release_leaves_no_hole() -> None:
 
 
 @pytest.mark.parametrize("form", FORMS)
-def test_no_tick_without_evidence(form: str) -> None:
-    """Airflow's three manifests are claims: not one tick, in any format, until somebody proves one."""
+def test_check_marks_require_evidence(form: str) -> None:
+    """Airflow's manifests have no evidence, so no format shows a check mark."""
     sdks = tuple(read_claims(SdkSource(DATA / name)) for name in MANIFESTS[:3])
     blocks = (*matrix_blocks(sdks, known_dimensions()), *(block for one in sdks for block in sdk_blocks(one)))
     text = render(blocks, form)
@@ -74,8 +74,8 @@ def test_no_tick_without_evidence(form: str) -> None:
     assert text.count("unproven") > 50
 
 
-def test_the_matrix_has_a_column_for_each_sdk() -> None:
-    """In the order in which they were named, with what each one needs."""
+def test_matrix_has_a_column_for_each_sdk() -> None:
+    """Columns are in argument order and include each SDK's requirements."""
     sdks = tuple(read_claims(SdkSource(DATA / name)) for name in MANIFESTS[:3])
     found = rows(render(matrix_blocks(sdks, known_dimensions()), "md"))
     assert found["Dimension"] == ["Tier", "go", "java", "ts"]
@@ -85,15 +85,15 @@ def test_the_matrix_has_a_column_for_each_sdk() -> None:
     assert set(known_dimensions().by_name) <= set(found)
 
 
-def test_the_first_generation_renders_with_what_it_lacks() -> None:
-    """What came later is undeclared."""
+def test_first_generation_manifest() -> None:
+    """Dimensions that were added later are undeclared."""
     found = rows(render(sdk_blocks(read_claims(SdkSource(DATA / "java-first-generation.json"))), "md"))
     assert found["taskflow-binding"][:2] == ["MUST", "undeclared"]
     assert found["retry-policy"][:2] == ["MAY", "undeclared"]
     assert found["failed"] == ["MUST", "unproven", "3.3", "", ""]
 
 
-def test_the_table_of_one_sdk_carries_its_notes() -> None:
+def test_table_of_one_sdk_carries_its_notes() -> None:
     """In one line, escaped, with the versions that brought each thing."""
     data = changed(
         skipped={"supported": True, "since": "3.3.1", "sdk_version": "1.1", "note": "by | \n hand"}
@@ -104,8 +104,8 @@ def test_the_table_of_one_sdk_carries_its_notes() -> None:
     assert "with its evidence" in text
 
 
-def test_json_says_everything() -> None:
-    """For programs: the status by name, the cases, and nothing escaped."""
+def test_json_output() -> None:
+    """It has status names and cases, without escaping."""
     data = changed(skipped={"supported": False, "note": "a | b"})
     written = json.loads(to_json((claims(data, evidence()),)))
     assert written == to_data((claims(data, evidence()),))
@@ -118,21 +118,21 @@ def test_json_says_everything() -> None:
     assert sdk["dimensions"]["skipped"]["note"] == "a | b"
 
 
-def test_the_page_stands_alone() -> None:
-    """One file with the matrix and each SDK's table and notes, for dark screens too."""
+def test_standalone_page() -> None:
+    """One file has the matrix, each SDK's table and notes, and a dark theme."""
     noted = changed(skipped={"supported": False, "note": "<b>soon</b>"})
     other = replace(claims(noted), sdk="ada")
     page = to_page("Who can do what", page_blocks((claims(sound(), evidence()), other), known_dimensions()))
     assert page.startswith("<!doctype html>")
     assert "<h1>Who can do what</h1>" in page
     assert page.count("<table>") == 3
-    assert page.count("&lt;b&gt;soon&lt;/b&gt;") == 2  # in its row, and on pointing at the matrix
+    assert page.count("&lt;b&gt;soon&lt;/b&gt;") == 2  # in the row and in the matrix tooltip
     assert "<b>" not in page
     assert "http" not in page
     assert "prefers-color-scheme: dark" in page
 
 
-def test_the_prose_explains_each_dimension() -> None:
+def test_prose_explains_each_dimension() -> None:
     """Generated from the list, with tier, revision, meaning and gate."""
     text = render(dimension_blocks(known_dimensions()), "md")
     for dimension in known_dimensions().dimensions:
@@ -143,7 +143,7 @@ def test_the_prose_explains_each_dimension() -> None:
 
 
 @pytest.mark.parametrize("form", [*FORMS, "json"])
-def test_the_same_claims_are_the_same_bytes(form: str) -> None:
+def test_output_is_deterministic(form: str) -> None:
     """Also in another process with another hash seed."""
     program = (
         "import sys; from pathlib import Path\n"
