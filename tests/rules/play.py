@@ -217,7 +217,7 @@ def play(case: Mapping[str, Any], driver: Driver) -> None:
         return
     for turn in turns(case, parked_with(parked)):
         if "by" in turn.step.expected or turn.step.expected["is"] == "nothing":
-            continue  # No task hears of it: its park ends with an answer, or when a timer is due.
+            continue  # Only an answer or a due timer resumes the task.
         rows, now = len(driver.supervisor.of("CreateHITLDetailPayload")), datetime.now(timezone.utc)
         told.clear()
         # Only who tells knows who has heard.

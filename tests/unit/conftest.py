@@ -1,4 +1,4 @@
-"""What every unit test finds as if it were the first."""
+"""Fixtures that isolate unit tests from each other."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The ``handoff`` command itself; what its sub-commands do is tested in their rooms."""
+"""The top-level ``handoff`` command."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def test_version_is_the_package_version():
 
 
 def test_help_names_every_command_with_its_line():
-    """``--help`` is written out of the table."""
+    """``--help`` is generated from the command table."""
     shown = CliRunner().invoke(cli.handoff, ["--help"], terminal_width=200).output
     for name, (_, _, line) in cli.COMMANDS.items():
         assert name in shown
@@ -35,18 +35,18 @@ def test_help_names_every_command_with_its_line():
 
 @pytest.mark.parametrize("group", ["links", "bundle", "capabilities", "wire", "conformance"])
 def test_no_line_of_help_is_cut_off(group):
-    """Each sub-command is told in a line that fits a terminal."""
+    """Each summary fits on one terminal line."""
     shown = CliRunner().invoke(cli.handoff, [group, "--help"], terminal_width=80).output
     assert "..." not in shown.split("Commands:")[1]
 
 
-def test_a_bundle_that_is_not_there_is_told_in_words(tmp_path):
-    """Without the number of the system's error, and without its path twice."""
+def test_missing_bundle_error(tmp_path):
+    """It omits the errno and shows the path once."""
     done = CliRunner().invoke(cli.handoff, ["bundle", "inspect", str(tmp_path / "sales")])
     assert done.stderr == f"Error: {tmp_path / 'sales'}: No such file or directory\n"
 
 
-def test_an_unknown_command_is_told_so():
+def test_unknown_command_error():
     """A misspelt command exits 2 with one sentence and no traceback."""
     done = CliRunner().invoke(cli.handoff, ["aprove"])
     assert done.exit_code == 2
@@ -67,8 +67,8 @@ def test_a_missing_package_is_named(monkeypatch, module):
     assert "Traceback" not in done.output
 
 
-def test_the_agents_command_names_all_that_it_needs(monkeypatch):
-    """Where httpx and mcp are both missing, one installation is enough."""
+def test_mcp_error_names_all_missing_packages(monkeypatch):
+    """One command installs both httpx and mcp."""
 
     def without(name):
         raise ModuleNotFoundError("No module named 'httpx'", name="httpx")
@@ -105,8 +105,8 @@ def test_a_dag_is_not_tested_without_airflow(monkeypatch, tmp_path):
         (BrokenPipeError(), 141, ""),
     ],
 )
-def test_what_stops_a_command_is_one_line(monkeypatch, error, code, told):
-    """Whichever command it is; one whose reader has gone (`| head`) says nothing."""
+def test_errors_are_one_line(monkeypatch, error, code, told):
+    """A broken pipe prints nothing."""
 
     def stopped():
         raise error
@@ -118,8 +118,8 @@ def test_what_stops_a_command_is_one_line(monkeypatch, error, code, told):
     assert done.output.strip().count("\n") == 0
 
 
-def test_a_terminal_that_does_not_know_a_sign_gets_its_number(monkeypatch):
-    """No traceback in the middle of a list, as under Windows' code pages."""
+def test_unencodable_characters_are_escaped(monkeypatch):
+    """This happens with Windows code pages."""
     written = io.TextIOWrapper(io.BytesIO(), encoding="cp1252")
     monkeypatch.setattr("sys.stdout", written)
     monkeypatch.setitem(
@@ -138,7 +138,7 @@ def test_the_console_script_is_there():
 
 
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="this system has no /dev/full")
-def test_output_that_cannot_be_written_is_one_sentence():
+def test_output_write_error():
     """A full disk behind the standard output exits 74 without a traceback."""
     command = [sys.executable, "-m", "airflow_handoff.cli", "--help"]
     with Path("/dev/full").open("w") as full:

@@ -54,7 +54,7 @@ def test_every_requirement_is_pinned_and_fits(airflow):
     assert not unfit, f"run `make constraints`: {unfit}"
 
 
-def test_what_is_installed_is_what_is_pinned():
+def test_installed_versions_match_constraints():
     """The constraint file was used: no installed distribution differs from it."""
     running = ".".join(version("apache-airflow-core").split(".")[:2])
     different = {}
@@ -69,7 +69,7 @@ def test_what_is_installed_is_what_is_pinned():
 
 
 def test_the_constraints_name_no_index():
-    """Where packages come from is the business of the machine that installs them."""
+    """The package index depends on the machine."""
     for airflow in environment.PINS:
         text = environment.constraints(airflow).read_text()
         assert not re.search(r"https?://|--(extra-)?index|--find-links", text)

@@ -1,4 +1,4 @@
-"""How ``scripts/demo.py`` ends where no real Airflow is needed to see it."""
+"""Exit codes and output of ``scripts/demo.py``, without Airflow."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def ending(monkeypatch: pytest.MonkeyPatch, stack: StackDouble) -> int:
     return demo.main()
 
 
-def test_it_exits_0_where_all_is_as_expected(monkeypatch, capsys):
+def test_demo_success(monkeypatch, capsys):
     """The table of tasks and the outcome are shown."""
     assert ending(monkeypatch, StackDouble()) == 0
     shown = capsys.readouterr().out
@@ -74,8 +74,8 @@ def test_it_exits_0_where_all_is_as_expected(monkeypatch, capsys):
 
 
 @pytest.mark.parametrize("wrong", [{"run": "failed"}, {"approval": "failed"}])
-def test_it_exits_1_where_a_state_is_not_as_expected(monkeypatch, capsys, wrong):
-    """A run or a task that ended otherwise is named, with all that helps to see why."""
+def test_unexpected_state_exits_with_1(monkeypatch, capsys, wrong):
+    """The output names the run or task and includes diagnostics."""
     assert ending(monkeypatch, StackDouble(**wrong)) == 1
     shown = capsys.readouterr()
     assert "Unexpected" in shown.err
@@ -87,7 +87,7 @@ def test_it_exits_1_where_a_state_is_not_as_expected(monkeypatch, capsys, wrong)
 @pytest.mark.parametrize(
     ("trouble", "code"), [(StackError("the scheduler died"), 1), (KeyboardInterrupt(), 130)]
 )
-def test_it_exits_non_zero_where_airflow_fails_or_somebody_stops_it(monkeypatch, capsys, trouble, code):
+def test_failure_or_interrupt_exits_nonzero(monkeypatch, capsys, trouble, code):
     """No traceback."""
 
     def play(*_: Any) -> bool:
@@ -100,7 +100,7 @@ def test_it_exits_non_zero_where_airflow_fails_or_somebody_stops_it(monkeypatch,
     assert ("the scheduler died" in shown.err) is (code == 1)
 
 
-def test_without_its_node_it_says_what_to_run(monkeypatch, capsys, tmp_path):
+def test_missing_node_error(monkeypatch, capsys, tmp_path):
     """On the newest Airflow the receipt is written by Node."""
     monkeypatch.setattr(sys, "argv", ["demo.py"])
     monkeypatch.setattr(demo, "NODE", tmp_path / "node")

@@ -1,4 +1,4 @@
-"""The page about people: every Python block is a Dag that Airflow can use, and it says what is so."""
+"""The examples and arguments in the HITL docs are valid."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ BLOCKS = re.findall(r"^```python\n(.*?)^```", TEXT, re.MULTILINE | re.DOTALL)
 
 
 @pytest.mark.parametrize("source", BLOCKS, ids=lambda source: re.search(r'DAG\("(\w+)"', source)[1])
-def test_a_block_is_a_dag_that_can_be_asked(source, monkeypatch):
+def test_code_block_is_a_valid_dag(source, monkeypatch):
     """It runs, and passes the checks that Airflow makes when the Dag is complete."""
     made = []
     original = DAG.__init__
@@ -33,7 +33,7 @@ def test_a_block_is_a_dag_that_can_be_asked(source, monkeypatch):
     assert [t for t in dag.tasks if issubclass(getattr(t, "operator_class", type(t)), HITLOperator)]
 
 
-def test_what_the_page_names_exists():
+def test_documented_arguments_exist():
     """Arguments in the text are arguments of the operators."""
     accepted = {
         name

@@ -85,8 +85,8 @@ def entry(classpath, **kwargs):
         (entry(EXECUTABLE, executables_root="/no/such"), "no-root", "/no/such"),
     ],
 )
-def test_a_coordinator_that_cannot_work(configure, spec, check, said):
-    """Cases misspelt-queue, bare-coordinator-errors, environment, artifacts-in-a-dag-bundle."""
+def test_broken_coordinator(configure, spec, check, said):
+    """Each configuration error has a finding."""
     configure({"mine": spec})
     one = (
         found(check, probing=False)
@@ -98,7 +98,7 @@ def test_a_coordinator_that_cannot_work(configure, spec, check, said):
 
 
 def test_case_misspelt_queue(configure, monkeypatch):
-    """A queue that Dags use and nothing leads anywhere; a queue that leads to no coordinator."""
+    """Covers an unmapped queue and a queue with an unknown coordinator."""
     configure({"java": entry(PYTHON, module="m")}, {"java": "java", "other": "jva"})
     monkeypatch.setattr(
         deployment, "used_queues", lambda: {"jva": [Stub("d", "t")], "java": [Stub("d", "u")]}
@@ -109,7 +109,7 @@ def test_case_misspelt_queue(configure, monkeypatch):
 
 
 def test_case_doctor_knows_the_dags(configure, monkeypatch, tmp_path):
-    """A task that its program calls otherwise, and a Dag that no program has."""
+    """Covers a mismatched task name and a Dag without a bundle."""
     executable(tmp_path / "prices", "prices")
     configure({"c": entry(EXECUTABLE, executables_root=str(tmp_path))}, {"c": "c"})
     used = [Stub("prices", "one", ["outlets"]), Stub("prices", "tow"), Stub("price", "one")]
@@ -123,7 +123,7 @@ def test_case_doctor_knows_the_dags(configure, monkeypatch, tmp_path):
     assert (one.subject, one.said.rpartition(": ")[2]) == ("prices.one", "outlets")
 
 
-def test_settings_that_are_no_json(configure, monkeypatch):
+def test_invalid_json_setting(configure, monkeypatch):
     """The setting is named."""
     configure({})
     monkeypatch.setenv("AIRFLOW__SDK__COORDINATORS", "{java}")
@@ -166,7 +166,7 @@ def test_case_bundle_duplicate(configure, tmp_path):
 
 
 def test_case_schema_skew(configure, tmp_path):
-    """A newer schema is served as the newest known, or refused: it is said which."""
+    """The finding says whether a newer schema is supported."""
     path = tmp_path / "root" / "x.mjs"
     path.parent.mkdir()
     from tests.unit.bundles.artifacts import write_node
@@ -191,7 +191,7 @@ def test_case_schema_skew(configure, tmp_path):
 
 
 def test_a_bundle_connects_and_its_body_does_not_run(configure, tmp_path):
-    """The probe ends at the two sockets: what comes behind the first message never happens."""
+    """The probe stops once both sockets are connected."""
     bundle(tmp_path, body=f"open({str(tmp_path / 'ran')!r}, 'w')\n")
     configure({"mine": entry(EXECUTABLE, executables_root=str(tmp_path / "root"))})
     before = set(psutil.Process().children(recursive=True))
@@ -214,7 +214,7 @@ def test_case_slow_start(configure, tmp_path):
 
 
 def test_case_early_log_of_a_program_that_dies(configure, tmp_path):
-    """What it printed before it died, without what looks like a secret."""
+    """The output is shown with secrets masked."""
     bundle(tmp_path)
     (tmp_path / "b.py").write_text("import sys\nprint('no library, password=hunter2')\nsys.exit(3)\n")
     configure({"mine": entry(EXECUTABLE, executables_root=str(tmp_path / "root"))})
@@ -224,7 +224,7 @@ def test_case_early_log_of_a_program_that_dies(configure, tmp_path):
 
 
 def test_keys_numbers_and_address(configure, monkeypatch):
-    """A short key is never shown; a number that is none; an address that is none."""
+    """Covers a short key, which is never printed, an invalid number and an invalid URL."""
     configure({})
     monkeypatch.setenv("AIRFLOW__HANDOFF__SECRET_KEY", "hunter2")
     monkeypatch.setenv("AIRFLOW__HANDOFF__SETTLE_SECONDS", "soon")
@@ -256,8 +256,8 @@ def test_the_command(configure, tmp_path, monkeypatch):
     assert os.environ["AIRFLOW__SDK__COORDINATORS"]
 
 
-def test_a_root_that_is_no_folder_of_programs_is_not_walked(configure, tmp_path, monkeypatch):
-    """Such as ``/``: it would hold up each task, and the doctor for minutes."""
+def test_overly_broad_root_is_not_scanned(configure, tmp_path, monkeypatch):
+    """Scanning ``/`` would take minutes."""
     monkeypatch.setattr("airflow_handoff.doctor.runtimes.MOST_ENTRIES", 3)
     (tmp_path / "deep" / "deeper").mkdir(parents=True)
     for number in range(3):
@@ -276,7 +276,7 @@ def test_a_root_without_bundles(configure, tmp_path):
 
 
 def test_queues_that_cannot_be_read(configure, monkeypatch):
-    """No database from here: the rest is examined all the same."""
+    """The other checks run without a database."""
 
     def unreachable():
         raise OSError("no database")
@@ -287,7 +287,7 @@ def test_queues_that_cannot_be_read(configure, monkeypatch):
     assert found("coordinator", probing=False).level == "ok"
 
 
-def test_versions_that_do_not_go_together(configure, monkeypatch):
+def test_incompatible_versions(configure, monkeypatch):
     """Airflow 3.2 does not start with a newer fastapi; the plugin is not installed where this runs."""
     configure({})
     monkeypatch.setattr(
@@ -298,14 +298,14 @@ def test_versions_that_do_not_go_together(configure, monkeypatch):
     assert found("no-plugin", probing=False).level == "error"
 
 
-def test_a_module_that_is_not_there(configure, tmp_path):
-    """Its program connects all the same, and fails every task."""
+def test_missing_module(configure, tmp_path):
+    """The program would connect but fail every task."""
     configure({"mine": entry(PYTHON, module=str(tmp_path / "missing.py"), python_executable=sys.executable)})
     assert "missing.py" in found("no-module", probing=False).said
 
 
 def test_a_program_that_cannot_be_prepared(configure, monkeypatch):
-    """What its coordinator says is handed on."""
+    """The finding includes the coordinator's error."""
 
     def refuse(*_):
         raise HandoffError("there is no interpreter for it")
@@ -316,8 +316,8 @@ def test_a_program_that_cannot_be_prepared(configure, monkeypatch):
 
 
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
-def test_the_stock_coordinator_is_said_to_be_one(configure, tmp_path):
-    """Cases deadline, environment and grandchild: its programs have them all."""
+def test_airflows_coordinator_is_reported(configure, tmp_path):
+    """It has known problems with timeouts, the environment and child processes."""
     classpath = "airflow.sdk.coordinators.executable.ExecutableCoordinator"
     # Airflow 3.4 takes the second only, and 3.3 the first.
     configure({"old": entry(classpath, executables_root=[str(tmp_path)]), "new": entry(classpath)})
@@ -371,7 +371,7 @@ while True:
 
 
 def test_case_guard_killed_with_its_host(configure, tmp_path):
-    """Both are killed at once, as by the kernel: the child that is left is named until somebody ends it."""
+    """An orphaned child process is reported until it is killed."""
     configure({})
     assert not [one for one in examine(probing=False) if one.check == "left-behind"]
     said = tmp_path / "pids"

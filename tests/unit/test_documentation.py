@@ -1,4 +1,4 @@
-"""The README and the pages say what is so: their code blocks are compiled, and run as far as they can be."""
+"""Check the code blocks, commands and links in the README and docs."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ def test_the_commands_that_the_pages_show_exist(command):
 
 
 def test_the_readme_names_the_test_command():
-    """Who has cloned the project finds ``make test`` in the README."""
+    """The README mentions ``make test``."""
     assert "\nmake test\n" in (ROOT / "README.md").read_text()
 
 
@@ -102,8 +102,8 @@ def anchors(text: str) -> set[str]:
 
 
 @pytest.mark.parametrize("page", [*PAGES, *GUIDES], ids=lambda page: page.relative_to(ROOT).as_posix())
-def test_links_lead_somewhere(page):
-    """A relative link names a file that is there, and a heading of it."""
+def test_links_resolve(page):
+    """Relative links point to existing files and headings."""
     text = page.read_text()
     for target, anchor in re.findall(r"\]\(([^)#:\s]*)(?:#([\w-]+))?\)", text):
         named = page.parent / target if target else page
@@ -114,7 +114,7 @@ def test_links_lead_somewhere(page):
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(ROOT).as_posix())
 def test_pages_need_no_sphinx_to_be_read(page):
-    """GitHub shows them, too: links are links, and examples stand where they are talked about."""
+    """The pages must also render on GitHub."""
     if not page.stem.startswith("sdk-"):  # these begin as `handoff new-language` writes them
         assert re.findall(r"\{(?:doc|ref|download)\}`|\{(?:literal)?include\}", page.read_text()) == []
 
@@ -123,7 +123,7 @@ def test_pages_need_no_sphinx_to_be_read(page):
     ("kind", "source"), [pytest.param(k, *b.values, id=b.id) for k in READERS for b in blocks(k)]
 )
 def test_blocks_of_data_can_be_read(kind, source):
-    """Each is what its fence says."""
+    """Each block parses in its declared format."""
     READERS[kind](source)
 
 

@@ -145,7 +145,7 @@ FAR = re.sub(
 )
 JAR = jar({"Main-Class": "org.acme.Main", "Airflow-Supervisor-Schema-Version": "2026-06-16"})
 
-#: What it is called, inputs that are right, who reads them, and how a wrong one is refused.
+#: The name, valid inputs, parser and expected error of each target.
 PARSERS: dict[
     str, tuple[Sequence[bytes], Callable[[random.Random, bytes], Any], type[Exception] | tuple[()]]
 ] = {
@@ -165,8 +165,8 @@ PARSERS: dict[
 
 
 @pytest.mark.parametrize("name", PARSERS)
-def test_whatever_comes_is_read_or_refused(name: str) -> None:
-    """Nothing else is raised, however right inputs are changed."""
+def test_parsers_raise_only_their_own_errors(name: str) -> None:
+    """The inputs are mutations of valid data."""
     samples, read, refusal = PARSERS[name]
     rng, number, until = random.Random(SEED), 0, time.monotonic() + SECONDS
     while number < INPUTS or time.monotonic() < until:
@@ -190,10 +190,8 @@ def test_whatever_comes_is_read_or_refused(name: str) -> None:
         (lambda data: read_node(io.BytesIO(data)), FAR, "does not reach to the end of the file"),
     ],
 )
-def test_what_is_too_large_or_too_deep_is_refused(
-    read: Callable[[bytes], Any], data: bytes, says: str
-) -> None:
-    """By its size where that is known, before it is read."""
+def test_size_and_depth_limits(read: Callable[[bytes], Any], data: bytes, says: str) -> None:
+    """A known size is checked before reading."""
     with pytest.raises(InvalidBundle, match=says):
         read(data)
 

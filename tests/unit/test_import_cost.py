@@ -1,4 +1,4 @@
-"""What importing the package costs is pinned: Airflow's provider discovery runs it in every process."""
+"""Import costs, which every Airflow process pays during provider discovery."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_the_package_root_imports_nothing():
 
 
 def test_provider_discovery_imports_nothing():
-    """Calling the provider-info entry point loads no Airflow, no room and no third-party module."""
+    """The entry point loads no Airflow, subpackage or third-party module."""
     statement = "from airflow_handoff.get_provider_info import get_provider_info; get_provider_info()"
     modules = loaded_by(statement)
     assert {m for m in modules if m.split(".")[0] not in sys.stdlib_module_names} == {
@@ -63,8 +63,8 @@ def test_the_plugin_entry_point_is_light():
         assert tops(loaded_by(ours)) <= {"airflow_handoff", "airflow"}
 
 
-def test_the_command_line_help_imports_no_room():
-    """``handoff --help`` loads click and ours, no room, no Airflow, no optional dependency."""
+def test_cli_help_imports_no_subpackage():
+    """It also loads neither Airflow nor optional dependencies."""
     modules = loaded_by(
         "from airflow_handoff.cli import main\ntry: main(['--help'])\nexcept SystemExit: pass"
     )
@@ -73,12 +73,12 @@ def test_the_command_line_help_imports_no_room():
     assert rooms <= {"cli", "exceptions", "output"}
 
 
-def test_the_commands_of_those_who_answer_start_without_pydantic():
-    """It would take a third of the time of ``handoff pending``, which shows JSON as it comes."""
+def test_client_commands_do_not_import_pydantic():
+    """That would take a third of the time of ``handoff pending``."""
     assert "pydantic" not in tops(loaded_by("import airflow_handoff.client.cli"))
 
 
-def test_the_operators_bring_no_web_machinery():
+def test_operators_import_no_web_libraries():
     """Importing the operators loads none of these beyond what Airflow's own ``airflow.sdk`` has loaded."""
     modules = loaded_by(
         "from airflow.sdk import BaseOperator\n"
@@ -93,8 +93,8 @@ def test_the_operators_bring_no_web_machinery():
 @pytest.mark.parametrize(
     "room", ["exceptions", "hitl", "wire", "bundles", "capabilities", "conformance", "process", "client"]
 )
-def test_the_pure_rooms_load_no_airflow(room):
-    """A CI hook or an SDK author imports these without Airflow, every module of them."""
+def test_core_subpackages_do_not_import_airflow(room):
+    """Hooks and SDK authors use them without Airflow."""
     statement = (
         "import pkgutil, importlib\n"
         f"room = importlib.import_module('airflow_handoff.{room}')\n"
@@ -107,7 +107,7 @@ def test_the_pure_rooms_load_no_airflow(room):
     assert room == "client" or not loaded & optional
 
 
-def test_other_peoples_pytest_pays_nothing_for_the_plugin():
+def test_pytest_plugin_imports_lazily():
     """The pytest plugin loads neither Airflow nor pydantic before a fixture is used."""
     modules = loaded_by("import pytest\nbefore = set(sys.modules)\nimport airflow_handoff.testing.plugin")
     assert tops(modules) <= {"airflow_handoff"}

@@ -1,4 +1,4 @@
-"""What is built has a version that grows, and what people are told to install exists."""
+"""Package versions and installation instructions."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from packaging.version import Version
 from scripts.version import NEXT, version
 
 ROOT = Path(__file__).resolve().parents[2]
-#: Ours; no package index has them, so whoever registered them there would run their code at our users'.
+#: These names are not registered on any index, so anyone could publish code under them.
 UNPUBLISHED = ("airflow-provider-handoff", "airflow-handoff-sdk", "airflow_handoff")
 
 
@@ -34,7 +34,7 @@ def clone(tmp_path):
 
 
 def test_case_version_grows(clone, tmp_path):
-    """Commits of the same second, too; the tag is the release, a source distribution keeps its version."""
+    """Versions increase with each commit. Tags and source distributions have fixed versions."""
     built = [clone() for _ in range(5)]
     assert sorted(set(built), key=Version) == built
     assert Version(built[-1]) < Version(NEXT)

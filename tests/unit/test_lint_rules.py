@@ -1,4 +1,4 @@
-"""Only ``compat`` knows Airflow's versions and private paths: the lint rules that say so are tried out."""
+"""The lint rules that confine Airflow's versions and private APIs."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ BANNED_BY_RUFF = [
 
 @needs_ruff
 @pytest.mark.parametrize("source", BANNED_BY_RUFF)
-def test_ruff_refuses_a_version_or_a_private_path_in_a_room(source):
+def test_ruff_bans_version_checks_and_private_imports(source):
     """A version comparison or a private import outside ``compat`` makes ruff fail and name the rule."""
     done = ruff(source + "\n", "provider/airflow_handoff/operators/hitl.py")
     assert done.returncode == 1
@@ -59,7 +59,7 @@ def test_ruff_refuses_a_version_or_a_private_path_in_a_room(source):
 @needs_ruff
 @pytest.mark.parametrize("source", BANNED_BY_RUFF)
 def test_ruff_allows_the_same_in_compat(source):
-    """``compat`` is the one room where they stand."""
+    """``compat`` is exempt."""
     assert ruff(source + "\n", "provider/airflow_handoff/compat/park.py").returncode == 0
 
 
@@ -79,8 +79,8 @@ def test_ruff_allows_the_same_in_compat(source):
         "AIRFLOW_V_3_2_PLUS = True\nif AIRFLOW_V_3_2_PLUS: pass",
     ],
 )
-def test_the_script_refuses_what_is_not_public(source):
-    """What a list of names cannot say: imports by string, new private paths, versions read sideways."""
+def test_script_detects_private_access(source):
+    """Covers dynamic imports, new private paths and indirect version checks."""
     assert seams(source)
 
 
@@ -96,8 +96,8 @@ def test_the_script_refuses_what_is_not_public(source):
         "import importlib\nimportlib.import_module('airflow_handoff.client.cli')",
     ],
 )
-def test_the_script_allows_what_is_public(source):
-    """Airflow's documented paths and our own capabilities stay usable in every room."""
+def test_script_allows_public_access(source):
+    """Documented paths and feature flags are allowed everywhere."""
     assert seams(source) == []
 
 
@@ -109,8 +109,8 @@ def test_the_package_itself_is_clean():
 
 
 @needs_ruff
-def test_an_import_against_the_direction_fails(tmp_path):
-    """import-linter refuses a room that imports one it must not know."""
+def test_upward_import_fails(tmp_path):
+    """import-linter enforces the layers."""
     copy = tmp_path / "provider"
     shutil.copytree(ROOT / "provider", copy, ignore=shutil.ignore_patterns("__pycache__"))
     shutil.copy(ROOT / "pyproject.toml", tmp_path)

@@ -1,4 +1,4 @@
-"""What the targets of ``make`` promise to a newcomer and to CI."""
+"""The Makefile's targets."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 @pytest.mark.parametrize("version", environment.SEVERAL["all"])
-def test_each_environment_has_its_airflow_an_interpreter_that_fits_and_the_test_tools(version):
-    """``make venv AIRFLOW=...`` has made it; ``.venv`` is the newest."""
+def test_environments_are_complete(version):
+    """Each has its Airflow, a supported Python and the test tools."""
     python = ROOT / f".venv-{version}" / "bin" / "python"
     if not python.exists() and os.environ.get("CI") != "true":
         pytest.skip(f"there is no .venv-{version}: `make venv AIRFLOW={version}`")
@@ -61,7 +61,7 @@ def test_two_makes_at_once_take_turns(tmp_path):
     [("60", "true", 0, 0), ("60", "true", 3, 3), ("0", "", 0, 0), ("0", "true", 0, 0), ("0", "true", 3, 3)],
 )
 def test_exceeded_budget_warns_and_keeps_the_exit_code(budget, ci, exits, code):
-    """Counted is what the command's own children have used, too."""
+    """CPU time includes child processes."""
     work = "import subprocess, sys\nsubprocess.run([sys.executable, '-c', 'sum(range(10**6))'])\n"
     done = subprocess.run(
         [
@@ -126,8 +126,8 @@ def test_a_test_that_needs_a_missing_tool_is_skipped_and_fails_in_ci(monkeypatch
     campaign.pytest_runtest_setup(item)
 
 
-def test_ci_runs_what_a_newcomer_runs_and_the_system_tests():
-    """What must hold before a change lands, with no tool missing."""
+def test_ci_runs_unit_and_system_tests():
+    """CI requires all tools to be installed."""
     lines = (ROOT / ".ci" / "run").read_text().splitlines()
     assert lines[-3:] == ["export CI=true", "make test", "make test-system"]
     assert "set -euo pipefail" in lines

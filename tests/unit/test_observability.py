@@ -1,4 +1,4 @@
-"""What the page about traces and metrics says is what the code sends, and the dashboard uses nothing else."""
+"""The observability docs and dashboard match the emitted telemetry."""
 
 from __future__ import annotations
 
@@ -44,13 +44,13 @@ def test_the_table_lists_each_metric() -> None:
 
 
 def test_the_table_lists_each_event() -> None:
-    """Those of a request."""
+    """All request events are documented."""
     listed = set(re.findall(r"^\| `(\w+)` \| (?:`handoff|\|)", PAGE, re.M))
     assert listed == set(EventName.__args__)
 
 
 def test_a_request_for_changes_is_counted_as_such(monkeypatch) -> None:
-    """It rejects what was asked, but the wait goes on."""
+    """It does not close the request."""
     sent: list[dict[str, str]] = []
     monkeypatch.setattr(metrics, "incr", lambda name, tags: sent.append(tags))
     vote = Vote(chosen_options=("Reject",))
@@ -67,7 +67,7 @@ def prometheus(name: str) -> str:
 
 
 def test_the_dashboard_shows_each_metric() -> None:
-    """That its queries find something is shown beside ``compat``, on every Airflow."""
+    """The queries themselves are tested separately."""
     text = (FOLDER / "handoff.json").read_text()
     assert not [name for name in METRICS if prometheus(name) not in text]
 
@@ -117,10 +117,10 @@ def test_backends_with_and_without_tags(
     assert recorder.sent == sent
 
 
-def test_what_goes_wrong_stays_in_telemetry(
+def test_telemetry_errors_are_contained(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """No answer and no task fails because a number could not be sent."""
+    """They never fail an answer or a task."""
 
     def broken() -> Any:
         raise OSError("no network")

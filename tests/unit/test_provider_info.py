@@ -1,4 +1,4 @@
-"""What Airflow reads about the package."""
+"""The provider metadata."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def test_it_is_one_literal():
 
 
 @pytest.mark.parametrize("kind", ["operators", "triggers"])
-def test_what_it_names_is_there(kind):
+def test_declared_modules_exist(kind):
     """Every module can be imported, and every integration is declared."""
     declared = {integration["integration-name"] for integration in INFO["integrations"]}
     for entry in INFO[kind]:
@@ -51,7 +51,7 @@ def test_what_it_names_is_there(kind):
 
 
 def test_every_option_is_documented_and_read_somewhere():
-    """An option that nobody reads, or that has no description, is a promise not kept."""
+    """Each option has a description and is used."""
     sources = "".join(
         path.read_text() for path in (ROOT / "provider").rglob("*.py") if path.name != "get_provider_info.py"
     )
@@ -87,8 +87,8 @@ def test_airflow_finds_it_through_the_entry_point():
     assert entry.load()() == INFO
 
 
-def test_the_declared_pace_is_the_one_that_was_measured():
-    """Airflow hands out the declared default, so another one in the code would never be used."""
+def test_declared_poll_default_matches_code():
+    """Airflow always uses the declared default."""
     from airflow_handoff.triggers.polling import Pace
 
     options = INFO["config"]["handoff"]["options"]

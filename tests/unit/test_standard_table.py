@@ -16,8 +16,8 @@ ROOT = Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "tests" / "standard.md").read_text()
 
 
-def test_each_line_names_a_test_that_is_there() -> None:
-    """The last cell of a line is the function that holds it, or several; each deviation has one, too."""
+def test_each_row_names_an_existing_test() -> None:
+    """The last cell lists the tests."""
     tests = "".join(path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
     defined = set(re.findall(r"def (test_\w+)", tests))
     cases = "".join(path.read_text() for path in (ROOT / "tests" / "rules").glob("*.yaml"))
@@ -36,7 +36,7 @@ def test_each_line_names_a_test_that_is_there() -> None:
     "name", ["HITLOperator", "ApprovalOperator", "HITLBranchOperator", "HITLEntryOperator"]
 )
 def test_every_argument_of_the_standard_operators_has_a_line(name: str) -> None:
-    """A new argument of theirs is missed here first."""
+    """This detects arguments that the standard provider adds."""
     parameters = inspect.signature(inspect.unwrap(getattr(standard, name).__init__)).parameters
     for argument, parameter in parameters.items():
         if parameter.kind is inspect.Parameter.KEYWORD_ONLY:

@@ -1,4 +1,4 @@
-"""The wheel holds what it must and nothing else."""
+"""The contents of the wheel."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def brought_in() -> tuple[str, ...]:
 
 
 def test_every_file_of_the_package_is_in_the_wheel(wheel):
-    """Modules, ``py.typed`` and data (YAML, templates, pages) all travel."""
+    """This includes ``py.typed``, YAML files and templates."""
     in_tree = {
         path.relative_to(PACKAGE.parent).as_posix()
         for path in PACKAGE.rglob("*")

@@ -1,4 +1,4 @@
-"""A scripted api-server: the few routes a client calls, over an in-memory list of requests."""
+"""A mock API server with an in-memory list of requests."""
 
 from __future__ import annotations
 

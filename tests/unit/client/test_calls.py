@@ -1,4 +1,4 @@
-"""Operations against a scripted api-server, driven by both clients."""
+"""Both clients' operations, against a mock server."""
 
 from __future__ import annotations
 
@@ -57,10 +57,8 @@ def test_pages_beyond_one_hundred_are_followed(server: ScriptedServer, client: H
     assert len([call for call in server.calls if call.url.path.endswith("hitlDetails")]) == 3
 
 
-def test_a_request_answered_between_two_pages_hides_no_other(
-    server: ScriptedServer, client: HandoffClient
-) -> None:
-    """Rows that leave the list move the rest forward; the next page starts as much earlier."""
+def test_paging_skips_nothing_when_rows_disappear(server: ScriptedServer, client: HandoffClient) -> None:
+    """The offset is adjusted for requests answered between pages."""
     server.details = [detail(map_index=index) for index in range(250)]
     taken = iter((0, 1, 2))
 
@@ -72,8 +70,8 @@ def test_a_request_answered_between_two_pages_hides_no_other(
     assert {request.ref.map_index for request in client.pending()} >= set(range(3, 250))
 
 
-def test_only_what_can_be_answered_is_pending(server: ScriptedServer, client: HandoffClient) -> None:
-    """A row whose task no longer waits is left out: an answer would get 409."""
+def test_pending_excludes_finished_tasks(server: ScriptedServer, client: HandoffClient) -> None:
+    """Answering them would return 409."""
     server.details = [
         detail("a", state="failed"),
         detail("b", state="deferred"),
@@ -82,15 +80,15 @@ def test_only_what_can_be_answered_is_pending(server: ScriptedServer, client: Ha
     assert [request.ref.task_id for request in client.pending()] == ["b"]
 
 
-def test_mine_is_what_names_me_by_id_or_name_or_nobody(server: ScriptedServer, client: HandoffClient) -> None:
-    """An id and a name both match (case respondent-ids); a request for others is left out."""
+def test_mine_matches_id_name_or_unassigned(server: ScriptedServer, client: HandoffClient) -> None:
+    """Requests assigned to others are excluded."""
     server.details = [detail("a", assigned=("ada",)), detail("b", assigned=("grace",)), detail("c")]
     assert [r.ref.task_id for r in client.pending(user="ada")] == ["a", "c"]
     assert [r.ref.task_id for r in client.pending(user="Grace")] == ["b", "c"]
 
 
 def test_an_answer_carries_options_fields_and_comment(server: ScriptedServer, client: HandoffClient) -> None:
-    """The comment travels as the form field of that name, below the server's path, with the token."""
+    """The comment is sent as a form field."""
     server.script("PATCH", f"/prod{ANSWER}", httpx.Response(200, json={"chosen_options": ["Approve"]}))
     client.answer("expenses/run-1/review", "Approve", {"amount": 7}, "fine")
     assert server.bodies == [
@@ -102,8 +100,8 @@ def test_an_answer_carries_options_fields_and_comment(server: ScriptedServer, cl
 HANDOFF = "/prod/handoff/v1/dags/expenses/runs/run-1/requests/review"
 
 
-def test_case_stale_tab_an_answer_says_what_was_read(server: ScriptedServer, client: HandoffClient) -> None:
-    """Attempt and digest travel in a header; without the plugin the attempt alone."""
+def test_answer_identifies_its_question(server: ScriptedServer, client: HandoffClient) -> None:
+    """A header has the attempt and, with the plugin, the digest."""
     known = {**detail(), "handoff": {"digest": "abc", "warnings": ["nobody is called ada"]}}
     server.script("GET", HANDOFF, httpx.Response(200, json=known))
     server.script("PATCH", f"/prod{ANSWER}", httpx.Response(200, json={}))
@@ -119,18 +117,18 @@ def test_case_stale_tab_an_answer_says_what_was_read(server: ScriptedServer, cli
 @pytest.mark.parametrize(
     "pin", [{"try_number": 2}, {"digest": "other"}, {"try_number": 1, "digest": "other"}]
 )
-def test_case_stale_tab_another_question_is_not_answered(
+def test_changed_question_is_not_answered(
     server: ScriptedServer, client: HandoffClient, pin: dict[str, Any]
 ) -> None:
-    """What was meant is not open: nothing is sent, and the way to the open one is said."""
+    """The error points to the current question."""
     server.script("GET", HANDOFF, httpx.Response(200, json={**detail(), "handoff": {"digest": "abc"}}))
     with pytest.raises(NotOpen, match="handoff show expenses/run-1/review"):
         client.answer("expenses/run-1/review", "Approve", **pin)
     assert not server.bodies
 
 
-def test_a_redirect_and_a_busy_proxy_are_told_apart(server: ScriptedServer, client: HandoffClient) -> None:
-    """A login page is no refused answer; 429 asks for patience."""
+def test_redirect_and_rate_limit_errors(server: ScriptedServer, client: HandoffClient) -> None:
+    """Neither is reported as an invalid answer."""
     moved = httpx.Response(302, headers={"location": "https://sso.test/login"})
     server.script("PATCH", f"/prod{ANSWER}", moved)
     with pytest.raises(ServerUnreachable, match=r"sso\.test/login"):
@@ -140,8 +138,8 @@ def test_a_redirect_and_a_busy_proxy_are_told_apart(server: ScriptedServer, clie
     assert client.answer("expenses/run-1/review", "Approve") == {"ok": True}
 
 
-def test_an_answer_without_a_reply_may_have_been_taken() -> None:
-    """The server holds an answer and writes it later: to answer again would be wrong advice."""
+def test_timeout_warns_that_answer_may_be_accepted() -> None:
+    """The server can still write a delayed answer."""
 
     def hold(request: httpx.Request) -> httpx.Response:
         if request.method == "PATCH":
@@ -174,26 +172,26 @@ def test_ids_are_percent_encoded(server: ScriptedServer, client: HandoffClient) 
         (500, "<html>", ServerUnreachable, "HTTP 500"),
     ],
 )
-def test_each_status_is_an_error_of_its_kind(
+def test_status_codes_map_to_exceptions(
     server: ScriptedServer, client: HandoffClient, status: int, body: Any, error: type[Exception], says: str
 ) -> None:
-    """What the server said is in the message, whatever shape its detail has."""
+    """The message includes the server's detail in any format."""
     response = httpx.Response(status, **({"json": body} if not isinstance(body, str) else {"text": body}))
     server.script("PATCH", f"/prod{ANSWER}", response)
     with pytest.raises(error, match=says):
         client.answer("expenses/run-1/review", "Approve")
 
 
-def test_an_answer_is_sent_again_while_it_is_too_early(server: ScriptedServer, client: HandoffClient) -> None:
-    """425 with Retry-After means that the same answer is right a moment later."""
+def test_early_answer_is_retried(server: ScriptedServer, client: HandoffClient) -> None:
+    """The client honors 425 with Retry-After."""
     early = httpx.Response(425, json={"detail": "still runs"}, headers={"retry-after": "0"})
     server.script("PATCH", f"/prod{ANSWER}", early, early, httpx.Response(200, json={"ok": True}))
     assert client.answer("expenses/run-1/review", "Approve") == {"ok": True}
     assert len(server.bodies) == 3
 
 
-def test_patience_with_an_early_answer_has_an_end() -> None:
-    """The operation gives up with what the server said, not in an endless loop."""
+def test_early_answer_retries_are_limited() -> None:
+    """The last server error is raised."""
     now = [0.0]
     operation = calls.decide("run-1", "review", True, patience=10, clock=lambda: now[0])
     early = calls.Reply(425, {"detail": "still runs"}, retry_after=4)
@@ -212,7 +210,7 @@ def test_patience_with_an_early_answer_has_an_end() -> None:
     assert steps.count(calls.Pause(4)) == 2
 
 
-def test_waiting_for_a_run_stops_at_a_person(server: ScriptedServer, client: HandoffClient) -> None:
+def test_wait_stops_at_pending_request(server: ScriptedServer, client: HandoffClient) -> None:
     """RunInterrupted carries the run and the key, so that the caller can approve and wait again."""
     path = "/prod/handoff/v1/dags/expenses/runs/run-1"
     gate = {"approval_key": "manager", "kind": "approval"}
@@ -229,7 +227,7 @@ def test_waiting_for_a_run_stops_at_a_person(server: ScriptedServer, client: Han
     assert client.wait("run-1", "expenses")["result"] == {"post": 1}
 
 
-def test_waiting_for_a_run_that_fails_says_why(server: ScriptedServer, client: HandoffClient) -> None:
+def test_wait_reports_run_failure(server: ScriptedServer, client: HandoffClient) -> None:
     """The decision's code is an attribute."""
     body = {"status": "Failed", "error": {"code": "HumanRejected"}}
     server.script("GET", "/prod/handoff/v1/runs/run-1", httpx.Response(200, json=body))
@@ -239,7 +237,7 @@ def test_waiting_for_a_run_that_fails_says_why(server: ScriptedServer, client: H
 
 
 def test_waiting_ends_after_its_timeout(server: ScriptedServer, client: HandoffClient) -> None:
-    """A run that goes on is reported as such."""
+    """The error says that the run is unfinished."""
     server.script("GET", "/prod/handoff/v1/runs/run-1", httpx.Response(200, json={"status": "Running"}))
     with pytest.raises(WaitTimedOut, match="still Running"):
         client.wait("run-1", timeout=0, every=0.01)
@@ -249,7 +247,7 @@ def test_waiting_ends_after_its_timeout(server: ScriptedServer, client: HandoffC
 def test_case_client_waits_through_a_restart(
     server: ScriptedServer, client: HandoffClient, status: int
 ) -> None:
-    """It looks again when the server wants it to, until its own time is up."""
+    """The client retries until its own timeout."""
     path = "/prod/handoff/v1/runs/run-1"
     away = httpx.Response(status, headers={"Retry-After": "7"})
     done = httpx.Response(200, json={"status": "Completed"})
@@ -280,7 +278,7 @@ def test_case_client_waits_through_a_restart(
 
 
 def test_case_client_waits_through_a_restart_of_a_server_that_has_replied() -> None:
-    """An address where nobody has ever replied may be wrong."""
+    """A server that never responded may have the wrong URL."""
     looks = iter([None, "Running", None, "Completed"])
 
     def look(request: httpx.Request) -> httpx.Response:
@@ -314,7 +312,7 @@ def certificate(folder: Path) -> Path:
 
 
 def test_case_company_ca(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The sentence names the variable, and what it names is taken."""
+    """The error names the CA variable, and setting it works."""
     monkeypatch.delenv("SSL_CERT_FILE", raising=False)
     own = certificate(tmp_path)
 
@@ -338,8 +336,8 @@ def test_case_company_ca(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Non
         server.shutdown()
 
 
-def test_no_server_is_one_sentence() -> None:
-    """A refused connection names the server and asks the obvious."""
+def test_connection_error_message() -> None:
+    """It names the server."""
 
     def refuse(request: httpx.Request) -> httpx.Response:
         raise httpx.ConnectError("refused", request=request)
@@ -372,10 +370,10 @@ def test_the_asynchronous_client_does_the_same(server: ScriptedServer) -> None:
         ({"task_ids": []}, "task id"),
     ],
 )
-def test_an_address_of_several_gates_is_no_lost_race(
+def test_ambiguous_request_is_not_reported_as_closed(
     server: ScriptedServer, client: HandoffClient, body: dict[str, Any], says: str
 ) -> None:
-    """The request is open: a script must not take it for answered."""
+    """A script must not treat it as answered."""
     path = "/prod/handoff/v1/runs/run-1/approve/gate"
     server.script("POST", path, httpx.Response(409, json={"detail": "which?", **body}))
     with pytest.raises(InvalidUse, match=says):
@@ -386,10 +384,8 @@ def test_an_address_of_several_gates_is_no_lost_race(
         client.approve("run-1", "gate")
 
 
-def test_a_filter_that_airflow_does_not_take_is_a_wrong_command_line(
-    server: ScriptedServer, client: HandoffClient
-) -> None:
-    """Nothing was answered, so nothing was refused."""
+def test_invalid_filter_is_a_usage_error(server: ScriptedServer, client: HandoffClient) -> None:
+    """It is not reported as an invalid answer."""
     for path in ("/prod/handoff/v1/requests", "/prod/api/v2/dags/~/dagRuns/~/hitlDetails"):
         server.script("GET", path, httpx.Response(400, json={"detail": "no such order"}))
     with pytest.raises(InvalidUse, match="no such order"):

@@ -1,4 +1,4 @@
-"""The commands, run as a person runs them, against a scripted api-server."""
+"""CLI commands, against a mock server."""
 
 from __future__ import annotations
 
@@ -57,10 +57,10 @@ def test_every_command_has_help_with_examples_and_json(command: str) -> None:
 
 
 @pytest.mark.parametrize("command", ["pending", "show", "audit"])
-def test_help_lists_the_exit_codes_that_there_are(
+def test_help_lists_applicable_exit_codes(
     server: ScriptedServer, monkeypatch: pytest.MonkeyPatch, command: str
 ) -> None:
-    """Whatever a server replies to somebody who reads: there is nothing to refuse, and nothing closed."""
+    """Read-only commands omit the codes for answers."""
     told = run(command, "--help").output.split("Exit codes:")[1]
     met = {0, 74}
     for status in (200, 400, 401, 403, 404, 418, 422, 429, 500):
@@ -73,23 +73,23 @@ def test_help_lists_the_exit_codes_that_there_are(
 def test_the_agents_tools_are_listed_without_a_server(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """Nobody has logged in, and nothing is asked."""
+    """No login is needed."""
     pytest.importorskip("mcp")
     monkeypatch.setenv("HANDOFF_PROFILES", str(tmp_path / "none.yaml"))
     listed = json.loads(run("mcp", "--list-tools", "--allow-answer").output)
     assert [tool["name"] for tool in listed] == ["pending_requests", "show_request", "answer_request"]
 
 
-def test_show_prints_a_body_as_people_read_it(server: ScriptedServer) -> None:
-    """Its Markdown is for pages: a table of names and values has a headline only there."""
+def test_show_renders_markdown_as_text(server: ScriptedServer) -> None:
+    """Key-value tables are printed without a header."""
     body = "|  |  |\n| --- | --- |\n| **Purpose** | Chairs |\n| **Cost center** | 7 |"
     server.script("GET", ANSWER, httpx.Response(200, json={**detail(), "body": body}))
     lines = run("show", "expenses/run-1/review").output.splitlines()
     assert lines[3:5] == ["body:     Purpose: Chairs", "          Cost center: 7"]
 
 
-def test_pending_prints_names_that_the_next_command_takes(server: ScriptedServer) -> None:
-    """The table is not folded when it goes into a pipe."""
+def test_pending_prints_usable_references(server: ScriptedServer) -> None:
+    """Piped output is not wrapped."""
     server.details = [detail(run_id="manual__" + "x" * 120)]
     assert f"expenses/manual__{'x' * 120}/review" in run("pending").output
 
@@ -102,14 +102,14 @@ def test_pending_as_json_has_the_question_and_the_page(server: ScriptedServer) -
     assert entry["url"] == "http://airflow.test/dags/expenses/runs/run-1/tasks/review/required_actions"
 
 
-def test_pending_with_nothing_says_so(server: ScriptedServer) -> None:
-    """An empty list is a sentence for people and an empty list for programs."""
+def test_pending_without_requests(server: ScriptedServer) -> None:
+    """It prints a message, or an empty JSON list."""
     server.details = []
     assert "No pending" in run("pending").output
     assert json.loads(run("pending", "--json").output) == []
 
 
-def test_pending_hands_every_filter_to_airflow(server: ScriptedServer) -> None:
+def test_pending_forwards_filters(server: ScriptedServer) -> None:
     """Each option is Airflow's own query parameter."""
     options = {
         "--task-id": ("task_id", "t"),
@@ -143,7 +143,7 @@ def test_answered_requests_can_be_listed(server: ScriptedServer) -> None:
 def test_watching_prints_each_new_request_once(
     server: ScriptedServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A second look prints only what is new, one JSON object a line; a server that is away is waited for."""
+    """It prints JSON lines and survives a server outage."""
     looks = iter(["new request", "server away", "stop"])
 
     def between_two_looks(seconds: float) -> None:
@@ -164,8 +164,8 @@ def test_watching_prints_each_new_request_once(
     assert result.exit_code == 0
 
 
-def test_a_question_that_comes_back_is_new() -> None:
-    """After a refused answer the same request is open again and has to be answered again."""
+def test_watch_prints_reopened_request() -> None:
+    """An invalid answer reopens the request."""
     request = Request.from_detail(detail())
     new = NewRequests()
     assert [new.among(look) for look in ([request], [request], [], [request])] == [
@@ -182,8 +182,8 @@ def test_show_names_the_fields_that_answer_takes(server: ScriptedServer) -> None
     assert "--set amount=<integer>  default 5  in euros" in run("show", "expenses/run-1/review").output
 
 
-def test_show_tells_what_was_filled_in(server: ScriptedServer) -> None:
-    """An answered request has no fields to set; the comment is no field, and is told too."""
+def test_show_prints_submitted_values(server: ScriptedServer) -> None:
+    """The comment is shown separately from the fields."""
     answered = {**detail(received=True), "params_input": {"amount": 7, "comment": "so be it"}}
     server.script("GET", ANSWER, httpx.Response(200, json=answered))
     shown = run("show", "expenses/run-1/review").output
@@ -191,10 +191,10 @@ def test_show_tells_what_was_filled_in(server: ScriptedServer) -> None:
     assert "--set" not in shown
 
 
-def test_a_narrow_terminal_leaves_the_name_of_a_request_whole(
+def test_narrow_terminal_does_not_wrap_references(
     server: ScriptedServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The next command needs it; everything else may take several lines, and loses no letter."""
+    """Other columns wrap without truncation."""
     name, subject = "expenses/a-run-with-a-long-name/review", "Pay for the conference"
     server.details = [{**detail(run_id="a-run-with-a-long-name"), "subject": subject}]
     monkeypatch.setenv("COLUMNS", "60")
@@ -204,15 +204,15 @@ def test_a_narrow_terminal_leaves_the_name_of_a_request_whole(
     assert "\N{HORIZONTAL ELLIPSIS}" not in shown
 
 
-def test_who_answered_is_only_known_of_answered_requests(server: ScriptedServer) -> None:
-    """The option says that these are meant, and an empty list is not told as nobody waiting."""
+def test_respondent_filter_implies_answered(server: ScriptedServer) -> None:
+    """The message for an empty result reflects that."""
     server.details = [detail(), detail("second", received=True)]
     assert "second" in run("pending", "--responded-by-name", "Ada").output
     server.details = [detail()]
     assert "No answered" in run("pending", "--answered").output
 
 
-def test_an_earlier_try_is_asked_for(server: ScriptedServer) -> None:
+def test_show_earlier_try(server: ScriptedServer) -> None:
     """--try reads the history route."""
     server.script("GET", f"{ANSWER}/tries/1", httpx.Response(200, json=detail(received=True)))
     output = run("show", "expenses/run-1/review", "--try", "1").output
@@ -220,8 +220,8 @@ def test_an_earlier_try_is_asked_for(server: ScriptedServer) -> None:
     assert "by:       Ada" in output
 
 
-def test_case_stale_tab_what_show_printed_pins_the_answer(server: ScriptedServer) -> None:
-    """--try and --digest as printed; another question is exit code 5, and doubts are on stderr."""
+def test_try_and_digest_pin_the_question(server: ScriptedServer) -> None:
+    """A changed question exits with 5."""
     known = {**detail(), "handoff": {"digest": "abc", "warnings": ["nobody is called ada"]}}
     path = "/handoff/v1/dags/expenses/runs/run-1/requests/review"
     server.script("GET", path, httpx.Response(200, json=known))
@@ -266,7 +266,7 @@ def test_case_cli_text_field(server: ScriptedServer) -> None:
 
 
 def test_case_cli_one_reference(server: ScriptedServer) -> None:
-    """What ``pending`` prints is taken by every command; RUN KEY still works."""
+    """Every command accepts the references that ``pending`` prints, as well as RUN KEY."""
     known = {**detail(), "handoff": {"approval_key": "manager", "digest": "abc"}}
     page = httpx.Response(200, json={"hitl_details": [known], "total_entries": 1})
     server.script("GET", "/handoff/v1/requests", page)
@@ -297,7 +297,7 @@ def test_case_cli_one_reference(server: ScriptedServer) -> None:
 
 
 def test_an_iteration_of_a_loop_is_part_of_the_name(server: ScriptedServer) -> None:
-    """What ``pending`` prints means the same request in every command; outside of loops nothing is said."""
+    """References include an iteration only inside loops."""
     (plain,) = json.loads(run("pending", "--json").output)
     assert "iteration" not in plain
     looped = detail()
@@ -334,14 +334,16 @@ def test_an_iteration_of_a_loop_is_part_of_the_name(server: ScriptedServer) -> N
         (["audit", "expenses/run-1/review", "--dag-id", "expenses"], "--dag-id"),
     ],
 )
-def test_half_a_reference_is_exit_two(server: ScriptedServer, arguments: list[str], told: str) -> None:
+def test_incomplete_reference_is_a_usage_error(
+    server: ScriptedServer, arguments: list[str], told: str
+) -> None:
     """Nothing is guessed."""
     result = run(*arguments)
     assert result.exit_code == 2
     assert told in result.stderr
 
 
-def test_what_is_no_approval_is_not_approved(server: ScriptedServer) -> None:
+def test_approve_requires_an_approval_request(server: ScriptedServer) -> None:
     """The message names the command that answers it."""
     server.script("GET", ANSWER, httpx.Response(200, json=detail(options=("a", "b"))))
     result = run("approve", "expenses/run-1/review")
@@ -349,7 +351,7 @@ def test_what_is_no_approval_is_not_approved(server: ScriptedServer) -> None:
     assert "handoff answer expenses/run-1/review" in result.stderr
 
 
-def test_a_slash_in_a_run_id_is_written_so_that_it_is_read_back(server: ScriptedServer) -> None:
+def test_run_id_with_slash_round_trips(server: ScriptedServer) -> None:
     """A deployment may allow it."""
     server.details = [detail(run_id="day/1%")]
     (entry,) = json.loads(run("pending", "--json").output)
@@ -362,7 +364,7 @@ def test_a_slash_in_a_run_id_is_written_so_that_it_is_read_back(server: Scripted
 
 
 def test_case_mine_by_name(server: ScriptedServer) -> None:
-    """The server says what I may answer, whatever my id is; without the plugin the token says who I am."""
+    """The server decides which requests are mine. Without the plugin, the token identifies the user."""
     listed = [{**detail(name), "mine": mine} for name, mine in (("a", True), ("b", False))]
     page = httpx.Response(200, json={"hitl_details": listed, "total_entries": 2})
     server.script("GET", "/handoff/v1/requests", page)
@@ -375,7 +377,7 @@ def test_case_mine_by_name(server: ScriptedServer) -> None:
 
 
 def test_case_audit_without_permission(server: ScriptedServer) -> None:
-    """What is kept back is told beside the table, not in it."""
+    """The note about hidden entries is printed outside the table."""
     withheld = {"entries": [], "withheld": "Of expenses only your own answers are listed."}
     server.script("GET", "/handoff/v1/audit", httpx.Response(200, json=withheld))
     result = run("audit", "--json")
@@ -383,8 +385,8 @@ def test_case_audit_without_permission(server: ScriptedServer) -> None:
     assert "only your own answers" in result.stderr
 
 
-def test_times_are_told_as_a_person_would(server: ScriptedServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    """How long ago in the list, by the local clock in ``show``; programs get RFC 3339 in UTC."""
+def test_time_formats(server: ScriptedServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Lists use relative times, ``show`` local time, and JSON UTC."""
     asked = datetime.now(timezone.utc) - timedelta(minutes=3, seconds=5)
     text = asked.isoformat().replace("+00:00", "Z")
     server.details = [detail(created_at=text)]
@@ -401,8 +403,8 @@ def test_times_are_told_as_a_person_would(server: ScriptedServer, monkeypatch: p
     assert json.loads(run("pending", "--json").output)[0]["created_at"] == text
 
 
-def test_a_vote_makes_a_request_no_younger(server: ScriptedServer) -> None:
-    """Its row is written anew; what is told is when it was first asked."""
+def test_vote_does_not_reset_request_age(server: ScriptedServer) -> None:
+    """The age is based on the first round, although the row is rewritten."""
     first, again = (
         (datetime.now(timezone.utc) - timedelta(minutes=m)).isoformat().replace("+00:00", "Z")
         for m in (90, 1)
@@ -445,8 +447,8 @@ def test_a_malformed_field_is_exit_two(server: ScriptedServer, bad: str) -> None
 @pytest.mark.parametrize(
     ("status", "code"), [(400, 1), (401, 3), (403, 3), (404, 4), (409, 5), (422, 1), (500, 7)]
 )
-def test_exit_codes_mean_something(server: ScriptedServer, status: int, code: int) -> None:
-    """Each kind of refusal has a code of its own and one line on stderr."""
+def test_exit_codes(server: ScriptedServer, status: int, code: int) -> None:
+    """Each kind of error has its own code and one line on stderr."""
     server.script("PATCH", ANSWER, httpx.Response(status, json={"detail": "because"}))
     result = run("answer", "expenses/run-1/review", "Approve")
     assert result.exit_code == code
@@ -454,7 +456,7 @@ def test_exit_codes_mean_something(server: ScriptedServer, status: int, code: in
 
 
 @pytest.mark.parametrize(("command", "approved"), [("approve", True), ("reject", False)])
-def test_a_gate_is_decided_by_its_key(server: ScriptedServer, command: str, approved: bool) -> None:
+def test_approve_by_key(server: ScriptedServer, command: str, approved: bool) -> None:
     """The approve route gets the decision, the data and the comment."""
     path = "/handoff/v1/dags/expenses/runs/run-1/approve/manager"
     server.script("POST", path, httpx.Response(200, json={"chosen_options": []}))
@@ -482,7 +484,7 @@ ENTRY = {
 
 
 def test_audit_pages_are_followed_and_printed(server: ScriptedServer) -> None:
-    """JSON has every entry of every page; --since travels."""
+    """The output has all pages, and --since is forwarded."""
     first = httpx.Response(200, json={"entries": [ENTRY], "next_offset": 500})
     last = httpx.Response(200, json={"entries": [{**ENTRY, "who": "grace"}], "next_offset": None})
     server.script("GET", "/handoff/v1/audit", first, last)
@@ -506,7 +508,7 @@ def test_audit_as_csv_runs_no_formula(server: ScriptedServer) -> None:
 
 @pytest.mark.parametrize("sent", ["door", "channel"])
 def test_case_csv_column(server: ScriptedServer, sent: str) -> None:
-    """Scripts read either column, whatever the api-server's version calls it."""
+    """Both column names work with any server version."""
     entry = {(sent if name == "channel" else name): value for name, value in ENTRY.items()}
     page = httpx.Response(200, json={"entries": [entry], "next_offset": None})
     server.script("GET", "/handoff/v1/audit", page)
@@ -515,7 +517,7 @@ def test_case_csv_column(server: ScriptedServer, sent: str) -> None:
 
 
 def test_audit_without_the_plugin_says_what_is_missing(server: ScriptedServer) -> None:
-    """The trail is ours: without the routes the sentence names the package."""
+    """The error names the package to install."""
     result = run("audit")
     assert result.exit_code == 4
     assert "/handoff" in result.stderr
@@ -528,18 +530,18 @@ def test_audit_without_the_plugin_says_what_is_missing(server: ScriptedServer) -
         (("approve", "run-1", "review"), "POST", "/handoff/v1/runs/run-1/approve/review", 405),
     ],
 )
-def test_an_airflow_without_the_plugin_is_told_by_its_page(
+def test_missing_plugin_is_detected(
     server: ScriptedServer, command: tuple[str, ...], method: str, path: str, status: int
 ) -> None:
-    """Airflow serves its own page at unknown addresses, and takes only GET there."""
+    """Airflow serves its UI at unknown paths, for GET only."""
     server.script(method, path, httpx.Response(status, text="<!doctype html>"))
     result = run(*command)
     assert result.exit_code == 4
     assert "/handoff" in result.stderr
 
 
-def test_a_server_that_is_no_airflow_is_one_sentence(server: ScriptedServer) -> None:
-    """Another site's page is not taken for a list."""
+def test_non_airflow_server_error(server: ScriptedServer) -> None:
+    """An HTML page is not parsed as a list."""
     server.script("GET", "/api/v2/dags/~/dagRuns/~/hitlDetails", httpx.Response(200, text="<html>"))
     result = run("pending")
     assert result.exit_code == 7
@@ -554,18 +556,16 @@ def test_a_server_that_is_no_airflow_is_one_sentence(server: ScriptedServer) -> 
         ("/handoff/v1/audit", ("audit",)),
     ],
 )
-def test_a_reply_of_another_shape_is_one_sentence(
-    server: ScriptedServer, path: str, command: tuple[str, ...]
-) -> None:
-    """Something else that speaks JSON answers, or an Airflow to come."""
+def test_unexpected_json_error(server: ScriptedServer, path: str, command: tuple[str, ...]) -> None:
+    """The response could come from another service or a future Airflow."""
     server.script("GET", path, httpx.Response(200, json={"hello": "world"}))
     result = run(*command)
     assert result.exit_code == 7
     assert "URL" in result.stderr
 
 
-def test_an_address_without_its_scheme_is_told(server: ScriptedServer) -> None:
-    """The most common slip says how to write it."""
+def test_url_without_scheme_error(server: ScriptedServer) -> None:
+    """The error shows the correct format."""
     result = run("pending", "--url", "localhost:8080")
     assert result.exit_code == 2
     assert "http://" in result.stderr
@@ -575,23 +575,23 @@ def test_an_address_without_its_scheme_is_told(server: ScriptedServer) -> None:
     "extra",
     [("--set", "n=1e999"), ("--set", 'n="\\ud800"'), ("--token", "t\u00f6ken"), ("--comment", "\udcff")],
 )
-def test_what_cannot_be_sent_is_one_sentence(server: ScriptedServer, extra: tuple[str, str]) -> None:
-    """No traceback for an endless number, half a character, or a token that is none."""
+def test_unserializable_input_error(server: ScriptedServer, extra: tuple[str, str]) -> None:
+    """Infinity, lone surrogates and invalid tokens cause no traceback."""
     result = run("answer", "expenses/run-1/review", "Approve", *extra)
     assert result.exit_code == 2, result.output
     assert result.stderr.startswith("Error: ")
     assert not server.bodies
 
 
-def test_words_that_only_python_takes_for_numbers_are_text(server: ScriptedServer) -> None:
-    """JSON knows neither NaN nor Infinity."""
+def test_nan_and_infinity_are_strings(server: ScriptedServer) -> None:
+    """JSON has no such numbers."""
     server.script("PATCH", ANSWER, httpx.Response(200, json={}))
     run("answer", "expenses/run-1/review", "Approve", "--set", "a=NaN", "--set", "b=-Infinity")
     assert server.bodies[0]["params_input"] == {"a": "NaN", "b": "-Infinity"}
 
 
 @pytest.mark.parametrize("command", [("pending",), ("show", "expenses/run-1/review")])
-def test_a_subject_cannot_steer_the_terminal(server: ScriptedServer, command: tuple[str, ...]) -> None:
+def test_subject_is_sanitized(server: ScriptedServer, command: tuple[str, ...]) -> None:
     """Escape sequences are not printed, and a request stays on its line in a list."""
     hostile = {**detail(), "subject": "Pay\x1b[2J\rApproved\nnothing to do", "body": "\x1b]0;x\x07"}
     server.details = [hostile]
@@ -602,10 +602,8 @@ def test_a_subject_cannot_steer_the_terminal(server: ScriptedServer, command: tu
         assert len(output.splitlines()) == 2
 
 
-def test_login_keeps_the_token_for_the_next_command(
-    server: ScriptedServer, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """A name and a password become a profile; neither is printed."""
+def test_login_saves_token(server: ScriptedServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Credentials are not printed."""
     server.script("POST", "/auth/token", httpx.Response(201, json={"access_token": "fresh"}))
     result = run(
         "login", "--url", "http://airflow.test", "--username", "ada", "--password-stdin", stdin="hush\n"
@@ -618,8 +616,8 @@ def test_login_keeps_the_token_for_the_next_command(
     assert server.calls[-1].headers["authorization"] == "Bearer fresh"
 
 
-def test_a_refused_login_does_not_advise_to_log_in(server: ScriptedServer) -> None:
-    """The password was wrong, or there is nobody to type it."""
+def test_failed_login_message(server: ScriptedServer) -> None:
+    """It does not suggest logging in."""
     server.script("POST", "/auth/token", httpx.Response(401, json={"detail": "Invalid credentials"}))
     login = ("login", "--username", "ada")
     error = run(*login, "--password-stdin", stdin="hush\n").stderr
@@ -629,8 +627,8 @@ def test_a_refused_login_does_not_advise_to_log_in(server: ScriptedServer) -> No
     assert (alone.exit_code, "standard input" in alone.stderr) == (2, True)
 
 
-def test_login_again_needs_no_address(server: ScriptedServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The profile knows its server, and a token that has expired is renewed where commands look for it."""
+def test_login_reuses_profile_url(server: ScriptedServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The new token replaces the expired one."""
     server.script("POST", "/prod/auth/token", httpx.Response(201, json={"access_token": "fresh"}))
     monkeypatch.delenv("HANDOFF_URL")
     monkeypatch.setenv("HANDOFF_PROFILE", "prod")
@@ -649,14 +647,14 @@ def test_login_again_needs_no_address(server: ScriptedServer, monkeypatch: pytes
 @pytest.mark.parametrize(
     "arguments", [("show", "gate/r1/\udcff"), ("answer", "d/r/t", "OK", "--set", "n=" + "[" * 100_000)]
 )
-def test_odd_arguments_are_one_sentence(server: ScriptedServer, arguments: tuple[str, ...]) -> None:
-    """Bytes that are no text, and a value nested without end."""
+def test_malformed_argument_errors(server: ScriptedServer, arguments: tuple[str, ...]) -> None:
+    """Covers invalid UTF-8 and deeply nested values."""
     result = run(*arguments)
     assert result.exit_code == 2
     assert result.stderr.startswith("Error: ")
 
 
-def test_a_callback_is_posted_by_a_login(server: ScriptedServer, tmp_path: Path) -> None:
+def test_callback_with_login(server: ScriptedServer, tmp_path: Path) -> None:
     """The file's JSON is the payload; the client's method posts the same."""
     path = "/handoff/v1/dags/release/runs/manual__1/callbacks/payment"
     server.script("POST", path, httpx.Response(200, json={"status": "success", "dag_id": "release"}))
@@ -686,7 +684,7 @@ def test_a_callback_is_posted_by_a_login(server: ScriptedServer, tmp_path: Path)
 def test_case_proxy_in_the_environment(
     monkeypatch: pytest.MonkeyPatch, variable: str, value: str, told: str
 ) -> None:
-    """What the environment says of connections is one sentence, too, with the exit code of a lost one."""
+    """An invalid proxy setting is reported as a connection error."""
     monkeypatch.setitem(sys.modules, "socksio", None)
     monkeypatch.setenv(variable, value)
     result = run("pending", "--url", "http://127.0.0.1:1", "--token", "t")

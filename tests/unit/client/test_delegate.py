@@ -1,4 +1,4 @@
-"""`handoff delegate`, and the votes that `handoff show` tells of, against a scripted server."""
+"""Delegation, reassignment and vote output in the CLI."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ def utc(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     time.tzset()
 
 
-def test_a_date_is_its_whole_day(server: ScriptedServer) -> None:  # noqa: F811
-    """The caller is the giver where nobody is named; the server says for how many requests it holds."""
+def test_until_date_includes_the_whole_day(server: ScriptedServer) -> None:  # noqa: F811
+    """The delegator defaults to the caller."""
     made = {"delegation": ONE, "open_requests": 2, "checked": False}
     server.script("POST", PATH, httpx.Response(200, json=made))
     result = run("delegate", "--to", "bob", "--until", "2026-12-24")
@@ -54,7 +54,7 @@ def test_list_and_revoke_delegations(server: ScriptedServer, flag: str) -> None:
 
 @pytest.mark.parametrize("command", ["reassign", "hand-over"])
 def test_reassign(server: ScriptedServer, command: str) -> None:  # noqa: F811
-    """From oneself, or from somebody who has left; of a mapped task in a loop, too."""
+    """Covers the caller, another assignee, and a mapped task in a loop."""
     path = "/handoff/v1/dags/d/runs/r/requests/ask/hand-over"
     server.script("POST", path, httpx.Response(200, json={"from": "ada", "to": "bob"}))
     taken = run(command, "d/r/ask/3/iteration=2", "--to", "bob", "--note", "his order")
@@ -72,15 +72,15 @@ def test_reassign(server: ScriptedServer, command: str) -> None:  # noqa: F811
         (["--to", "bob", "--until", "Christmas"], "expected a date or a time"),
     ],
 )
-def test_what_is_missing_is_said(server: ScriptedServer, arguments: list[str], words: str) -> None:  # noqa: F811
-    """Exit code 2 and one sentence; nothing is sent."""
+def test_missing_arguments(server: ScriptedServer, arguments: list[str], words: str) -> None:  # noqa: F811
+    """The command exits with 2 and sends nothing."""
     result = run("delegate", *arguments)
     assert result.exit_code == 2
     assert words in result.output
     assert not server.calls
 
 
-def test_a_refusal_is_told(server: ScriptedServer) -> None:  # noqa: F811
+def test_forbidden_delegation(server: ScriptedServer) -> None:  # noqa: F811
     """Exit code 3: not allowed."""
     refused = httpx.Response(403, json={"detail": "Only ada, or somebody who may edit Variables, can."})
     server.script("POST", PATH, refused)
@@ -88,8 +88,8 @@ def test_a_refusal_is_told(server: ScriptedServer) -> None:  # noqa: F811
     assert (result.exit_code, "Only ada" in result.output) == (3, True)
 
 
-def test_show_tells_how_far_a_decision_is(server: ScriptedServer) -> None:  # noqa: F811
-    """Who said what, what is missing, the level, and what the caller has said."""
+def test_show_prints_voting_progress(server: ScriptedServer) -> None:  # noqa: F811
+    """It includes votes, missing approvals and the escalation level."""
     vote = {
         "by": "bob",
         "for_whom": "ada",
@@ -117,8 +117,8 @@ def test_show_tells_how_far_a_decision_is(server: ScriptedServer) -> None:  # no
     "command",
     [("approve", "run-1", "review", "--dag-id", "expenses"), ("answer", "expenses/run-1/review", "Approve")],
 )
-def test_a_voter_who_has_voted_is_told_so(server: ScriptedServer, command: tuple[str, ...]) -> None:  # noqa: F811
-    """In the words of the answer service; a vote that counts tells how far it is."""
+def test_vote_messages(server: ScriptedServer, command: tuple[str, ...]) -> None:  # noqa: F811
+    """A duplicate vote prints the server's error, and a counted vote prints the progress."""
     told = "You approved at 10:02 UTC; one more is needed."
     progress = "1 of 2: ada approved. Needs one more."
     replies = [

@@ -1,4 +1,4 @@
-"""The pages about the client, the commands and agents say what the code does."""
+"""The client, CLI and agent docs match the code."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def block(page: str, language: str) -> str:
     return str(found)
 
 
-def test_the_python_example_approves_at_each_gate_and_returns_the_result() -> None:
+def test_python_example_approves_every_request() -> None:
     """The block runs as written against a scripted server."""
     server = ScriptedServer()
     path = "/handoff/v1/dags/expense_approval/runs/run-1"

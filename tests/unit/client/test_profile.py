@@ -30,14 +30,14 @@ def test_options_win_over_the_environment_over_the_profile(home: dict[str, str])
 
 
 def test_a_stored_token_is_not_sent_to_another_server(home: dict[str, str]) -> None:
-    """Naming another address does not carry the profile's token there."""
+    """Overriding the URL disables the profile's token."""
     write_profile(profiles_path(home), "default", Connection("http://c", "token-c"))
     with pytest.raises(InvalidUse, match="token for http://elsewhere"):
         resolve("http://elsewhere", environ=home)
 
 
-def test_a_profile_that_others_can_read_is_refused(home: dict[str, str]) -> None:
-    """The sentence says what to run."""
+def test_world_readable_profile_error(home: dict[str, str]) -> None:
+    """The error includes the command that fixes it."""
     path = profiles_path(home)
     write_profile(path, "default", Connection("http://c", "token-c"))
     assert path.stat().st_mode & 0o077 == 0
@@ -59,8 +59,8 @@ def test_profiles_are_kept_side_by_side(home: dict[str, str]) -> None:
 
 
 @pytest.mark.parametrize("text", ["- a\n", "a: b\n", "a: [\n", "a: {url: 5}\n"])
-def test_a_malformed_profile_file_is_one_sentence(home: dict[str, str], text: str) -> None:
-    """Neither a list, nor scalars, nor broken YAML gets further."""
+def test_malformed_profile_error(home: dict[str, str], text: str) -> None:
+    """Covers lists, scalars and invalid YAML."""
     path = profiles_path(home)
     write_profile(path, "x", Connection("http://p", "1"))
     path.write_text(text)
@@ -68,8 +68,8 @@ def test_a_malformed_profile_file_is_one_sentence(home: dict[str, str], text: st
         resolve(environ=home)
 
 
-def test_a_profile_file_that_is_no_file_is_one_sentence(home: dict[str, str], tmp_path: Path) -> None:
-    """Reading a folder and writing below a file say what is wrong."""
+def test_invalid_profile_path_error(home: dict[str, str], tmp_path: Path) -> None:
+    """Covers reading a directory and writing under a file."""
     folder = tmp_path / "folder"
     folder.mkdir(mode=0o700)
     with pytest.raises(InvalidUse, match="cannot be read"):
@@ -80,7 +80,7 @@ def test_a_profile_file_that_is_no_file_is_one_sentence(home: dict[str, str], tm
 
 
 def test_a_connection_does_not_print_its_token() -> None:
-    """A repr in a log gives nothing away."""
+    """The repr is safe to log."""
     assert "hush" not in repr(Connection("http://c", "hush"))
 
 
@@ -94,20 +94,20 @@ def test_the_bearer_is_read_from_the_token() -> None:
 
 
 @pytest.mark.parametrize("text", ["d/r/t", "d/manual__2026-01-01T00:00:00+00:00/g.t/3"])
-def test_a_reference_reads_as_it_is_written(text: str) -> None:
+def test_reference_round_trips(text: str) -> None:
     """Parsing and printing are inverse."""
     assert str(RequestRef.parse(text)) == text
 
 
 @pytest.mark.parametrize("text", ["", "d/r", "d//t", "d/r/t/x", "d/r/t/1/2"])
-def test_a_malformed_reference_says_the_shape(text: str) -> None:
-    """Anything else is refused with what was expected."""
+def test_malformed_reference_error(text: str) -> None:
+    """The error shows the expected format."""
     with pytest.raises(InvalidUse, match=r"map.index"):
         RequestRef.parse(text)
 
 
-def test_a_profile_that_is_named_for_this_call_wins_over_the_environment(tmp_path: Path) -> None:
-    """Else `--profile prod` would answer elsewhere."""
+def test_explicit_profile_overrides_environment(tmp_path: Path) -> None:
+    """Otherwise, `--profile prod` could use another server."""
     path = tmp_path / "profiles.yaml"
     write_profile(path, "prod", Connection("http://prod.test", "p"))
     environ = {"HANDOFF_PROFILES": str(path), "HANDOFF_URL": "http://dev.test", "HANDOFF_TOKEN": "d"}

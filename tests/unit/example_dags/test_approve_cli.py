@@ -1,4 +1,4 @@
-"""The script that runs the expense example with curl alone, against a curl that only pretends."""
+"""The expense example's shell script, with a mock curl."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ esac
 """
 
 
-def test_any_comment_and_any_result_are_taken(tmp_path: Path) -> None:
+def test_special_characters_in_comment_and_result(tmp_path: Path) -> None:
     """Quotes in the comment do not break the JSON, and a status within the result is not the run's."""
     curl = tmp_path / "curl"
     curl.write_text(CURL)

@@ -1,4 +1,4 @@
-"""The example Dags about people parse on every version, the way Airflow parses them."""
+"""The HITL example Dags parse on every Airflow version."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ GATES = {
 
 @pytest.mark.parametrize("name", sorted(GATES))
 def test_an_example_parses(name):
-    """No import error, the Dag is named like its file, and it has the gates that the pages talk about."""
+    """Each Dag is named after its file and has the documented HITL tasks."""
     try:
         from airflow.dag_processing.dagbag import DagBag
     except ImportError:  # Airflow 3.1
@@ -46,7 +46,7 @@ def test_an_example_parses(name):
 
 
 def test_the_submitted_claim_reaches_accounting():
-    """The tasks of the expense example are those of its story, in order."""
+    """The expense example has the expected tasks in order."""
     import importlib.util
 
     spec = importlib.util.spec_from_file_location("expense", FOLDER / "expense_approval.py")

@@ -1,4 +1,4 @@
-"""Accounts of FAB as somebody who looks after them changes them; afterwards they are as before."""
+"""Temporarily modify FAB accounts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The api-server under the FAB auth manager, in this process: for what depends on roles and accounts."""
+"""An in-process API server with the FAB auth manager."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Case ``links-end-with-their-person`` under FAB: a link does what its person may do now."""
+"""Under FAB, a signed link has its user's current permissions."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def responded_by(dag_id: str) -> Any:
 async def test_case_links_end_with_their_person(
     api: Api, dag_id: str, leaves: Callable[[str], AbstractContextManager[None]], said: str
 ) -> None:
-    """Neither the link opens nor a page that lies open answers; a colleague's does, in the account's name."""
+    """The link and any open page stop working. Other users' links still work."""
     carols, bobs = mailed(dag_id, CAROL), mailed(dag_id, BOB, again=True)
     open_page = await api.call("GET", carols, user=None)
     assert (open_page.status_code, SECRET in open_page.text) == (200, True)
@@ -91,7 +91,7 @@ async def test_case_links_end_with_their_person(
 
 @pytest.mark.asyncio
 async def test_case_nobody_is_left(api: Api, dag_id: str) -> None:
-    """Accounts are known by number and by name; once the only one asked is gone, an editor hands over."""
+    """An editor can reassign a request whose only assignee has left."""
     from airflow_handoff._airflow import apiserver
 
     assert apiserver.known_users({"4", "carol", "99", "craol"}) == {"4", "carol"}
@@ -110,8 +110,8 @@ async def test_case_nobody_is_left(api: Api, dag_id: str) -> None:
 
 
 @pytest.mark.asyncio
-async def test_case_links_end_with_their_person_whoever_is_called_so_now(api: Api, dag_id: str) -> None:
-    """A number is of one account for good: its link does not answer for the next one of the same name."""
+async def test_link_does_not_transfer_with_username(api: Api, dag_id: str) -> None:
+    """It is bound to the account ID."""
     link = mailed(dag_id, Respondent(id="4", name="bob"))
     assert (await api.call("GET", link, user=None)).status_code == 200
     with accounts.deleted("carol"):
@@ -120,10 +120,10 @@ async def test_case_links_end_with_their_person_whoever_is_called_so_now(api: Ap
 
 
 @pytest.mark.asyncio
-async def test_case_links_end_with_their_person_while_an_answer_is_held(
+async def test_link_is_checked_again_after_delay(
     api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """An answer that waits for its park to settle is judged once more before it is written."""
+    """The user can lose access while an answer is delayed."""
     from airflow_handoff.server.services import telemetry
 
     page = await api.call("GET", mailed(dag_id, CAROL), user=None)
@@ -137,8 +137,8 @@ async def test_case_links_end_with_their_person_while_an_answer_is_held(
 
 
 @pytest.mark.asyncio
-async def test_case_links_end_with_their_person_by_one_command(api: Api, dag_id: str) -> None:
-    """All that were sent so far, of any version; who may edit Variables does it for others."""
+async def test_revoke_links(api: Api, dag_id: str) -> None:
+    """Revoking another user's links requires permission to edit Variables."""
     before = datetime.now(timezone.utc)
     old, new = mailed(dag_id, CAROL), mailed(dag_id, CAROL, made_at=before, again=True)
 
@@ -161,11 +161,8 @@ async def test_case_links_end_with_their_person_by_one_command(api: Api, dag_id:
 
 
 @pytest.mark.asyncio
-async def test_case_links_end_with_their_person_and_mails_do(api: Api, dag_id: str) -> None:
-    """A task that is about to tell people asks who of them has left, and who has started its run.
-
-    It asks for XComs that Airflow has not.
-    """
+async def test_departed_users_are_not_emailed(api: Api, dag_id: str) -> None:
+    """The task looks up inactive users and the requester through reserved XCom keys."""
     from airflow_handoff.hitl.revocations import key_of
     from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 

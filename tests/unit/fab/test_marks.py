@@ -1,4 +1,4 @@
-"""Case ``cancel-is-not-approve`` on Airflow's own routes: each way to mark what waits a success by hand."""
+"""Mark Success on a pending request, through each of Airflow's endpoints."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ groups = pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="Airflow marks groups
 )
 @pytest.mark.asyncio
 async def test_case_cancel_is_not_approve(api: Api, dag_id: str, path: str, body: dict[str, Any]) -> None:
-    """Bob, whom nobody asks, may edit task instances; olaf could let himself answer."""
+    """Bob can edit task instances but is not assigned. Olaf can delegate to himself."""
     with DAG(dag_id, schedule=None) as dag:
         with TaskGroup("gate"):
             ask = ApprovalOperator(task_id="ask", subject="Pay?", assigned_users=["alice"])

@@ -1,4 +1,4 @@
-"""Who may do what under FAB, whose ids are numbers: the same in every channel, and the lists agree."""
+"""FAB permissions are consistent across channels and lists."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ async def our_inbox(api: Api, dag_id: str, task_id: str, user: str) -> int:
 async def test_case_auth_manager_decides(
     api: Api, dag_id: str, answer: Callable[[Api, str, str, str], Awaitable[int]]
 ) -> None:
-    """Whom it does not admit gets 403, an admin, too; whom it admits answers in the account's name."""
+    """Unauthorized users get 403, even admins."""
     ask(dag_id)
     for task_id, who in {"by_id": "alice", "by_name": "alice", "group": "carol", "anyone": "olaf"}.items():
         for refused in (name for name, mine in MINE.items() if task_id not in mine):
@@ -103,7 +103,7 @@ async def test_case_auth_manager_decides(
 
 
 async def test_case_mine_by_name(api: Api, dag_id: str) -> None:
-    """What is listed as mine is what I may answer: by number, by name and by group."""
+    """Requests match by ID, name and group."""
     ask(dag_id)
     for user, mine in MINE.items():
         listed = await api.call("GET", f"/handoff/v1/requests?dag_id={dag_id}", user=user)
@@ -114,7 +114,7 @@ async def test_case_mine_by_name(api: Api, dag_id: str) -> None:
 
 
 async def test_case_audit_without_permission(api: Api, dag_id: str) -> None:
-    """FAB lets only Admin read audit logs: others get their own answers, and a sentence on the rest."""
+    """Only Admin can read audit logs. Others see their own answers and a note."""
     ask(dag_id)
     for task_id, who in {"by_id": "alice", "group": "carol"}.items():
         assert await our_route(api, dag_id, task_id, who) == 200
@@ -130,8 +130,8 @@ async def test_case_audit_without_permission(api: Api, dag_id: str) -> None:
         assert "only your own answers" in withheld
 
 
-async def test_roles_look_after_others(api: Api) -> None:
-    """Op and Admin read the health, delegate for others and end their links; User does so for themselves."""
+async def test_administrative_permissions(api: Api) -> None:
+    """Op and Admin can read health checks and act for others. User cannot."""
     until = (rows.utcnow() + timedelta(hours=1)).isoformat()
     made = {"from": "alice", "to": "carol", "until": until}
     for user, settings, others in (("admin", 200, 200), ("olaf", 200, 200), ("carol", 403, 403)):
@@ -142,10 +142,7 @@ async def test_roles_look_after_others(api: Api) -> None:
 
 
 async def test_case_inbox_for_approvers(api: Api, dag_id: str) -> None:
-    """Airflow lists its plugins to some roles only: the doctor names the others, and how to change that.
-
-    They find the page of a request from its task.
-    """
+    """The doctor names roles that cannot see plugins. They can still open requests from the task."""
     with DAG(dag_id, schedule=None) as dag:
         ApprovalOperator(task_id="gate", subject="Go?")
     SerializedDagModel.write_dag(LazyDeserializedDAG.from_dag(dag), bundle_name="bundle")
@@ -158,8 +155,8 @@ async def test_case_inbox_for_approvers(api: Api, dag_id: str) -> None:
     assert (hidden["subject"], hidden["level"]) == ("role User", "warning")
 
 
-async def test_a_colleague_answers_for_somebody_who_is_away(api: Api, dag_id: str) -> None:
-    """Delegated by name where ids are numbers: it holds however the request names her, until it ends."""
+async def test_delegation_by_username(api: Api, dag_id: str) -> None:
+    """It applies until it ends, however the request identifies the assignee."""
     ask(dag_id)
     until, route = (rows.utcnow() + timedelta(hours=1)).isoformat(), "/handoff/v1/delegations"
     assert await airflows_page(api, dag_id, "by_id", "olaf") == 403
@@ -173,10 +170,8 @@ async def test_a_colleague_answers_for_somebody_who_is_away(api: Api, dag_id: st
 
 
 @pytest.mark.parametrize("give", [airflows_page, our_route], ids=lambda give: give.__name__)
-async def test_an_answer_names_its_person_as_dags_do(
-    api: Api, dag_id: str, give: Callable[..., Awaitable[int]]
-) -> None:
-    """A task finds them in its groups by that name; a full name, as Airflow 3.4 writes, is in none."""
+async def test_answer_records_username(api: Api, dag_id: str, give: Callable[..., Awaitable[int]]) -> None:
+    """Groups list usernames, not the full names that Airflow 3.4 records."""
     ask(dag_id)
     assert await give(api, dag_id, "by_name", "alice") == 200
     assert rows.stored(dag_id, "run", "by_name")[1].responded_by == {"id": "2", "name": "alice"}

@@ -17,7 +17,7 @@ PACKED = 1_767_225_600
 
 
 def test_a_bundle_and_the_index_of_an_image(tmp_path: Path) -> None:
-    """What ``handoff bundle pack`` and ``handoff bundle index`` left: the index is believed, nothing read."""
+    """An old index is used without reading the bundles."""
     root = shutil.copytree(FILES / "bundles", tmp_path / "bundles")
     for file in root.iterdir():
         file.chmod(0o755)
@@ -37,7 +37,7 @@ def test_a_bundle_and_the_index_of_an_image(tmp_path: Path) -> None:
 
 
 def test_a_profile(tmp_path: Path) -> None:
-    """What ``handoff login`` left."""
+    """A profile saved by an earlier ``handoff login`` loads."""
     file = shutil.copy(FILES / "profiles.yaml", tmp_path)
     Path(file).chmod(0o600)
     found = resolve(environ={"HANDOFF_PROFILES": str(file)})

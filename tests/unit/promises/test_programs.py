@@ -1,4 +1,4 @@
-"""Programs that ran yesterday run today: nothing public is missing, and calls that were right still are."""
+"""The public API stays backward compatible."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def _stricter(before: Signature, now: Signature) -> Iterator[str]:
     was, has = before.parameters, now.parameters
     for index, (name, old) in enumerate(was.items()):
         new = has.get(name)
-        if new is None:  # also where it takes **kwargs: operators hand them on to Airflow, which refuses them
+        if new is None:  # Even with **kwargs, because Airflow raises for unknown operator arguments.
             yield f"takes no {name!r}"
         elif old.kind is Parameter.POSITIONAL_OR_KEYWORD and (
             new.kind is not old.kind or list(has)[index] != name
@@ -59,7 +59,7 @@ def _stricter(before: Signature, now: Signature) -> Iterator[str]:
 
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="once is enough: with the newest Airflow")
 def test_nothing_public_is_missing() -> None:
-    """What a line of ``public.txt`` says holds, unless it was wrong and is listed above."""
+    """Every entry in ``public.txt`` still applies, apart from the listed exceptions."""
     before = surface.promised()
     now = surface.public()
     missing = {
@@ -85,6 +85,6 @@ def test_nothing_public_is_missing() -> None:
         (["f(a, b=1, *, c)"], ["f(a, b=1): needs 'c'"]),
     ],
 )
-def test_a_stricter_call_is_told(now: list[str], missed: list[str]) -> None:
-    """What would raise a ``TypeError``, or do something else."""
+def test_incompatible_signature_is_detected(now: list[str], missed: list[str]) -> None:
+    """Covers changes that would break or alter an existing call."""
     assert list(changes(["f(a, b=1)"], now)) == missed

@@ -1,4 +1,4 @@
-"""What an earlier version left in Airflow's databases (``tests/parked``) is read, and read whole."""
+"""Data stored by earlier versions (``tests/parked``) loads without loss."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ def resumed(rows: Rows) -> dict[tuple[str, int], dict[str, Any]]:
 
 
 def test_states_of_waiting_tasks(rows: Rows) -> None:
-    """What a request remembers between two rounds."""
+    """The request state loads."""
     states = {place: kwargs["handoff"] for place, kwargs in resumed(rows).items()}
     assert len(states) == 28
     for (task_id, _), stored in states.items():
@@ -92,8 +92,8 @@ def test_states_of_waiting_tasks(rows: Rows) -> None:
         assert not list(lost(stored, state.to_kwargs()["handoff"], task_id))
 
 
-def test_what_else_waiting_tasks_are_resumed_with(rows: Rows) -> None:
-    """Answers of a conversation, and which fields correct a result: arguments of ``execute_complete``."""
+def test_other_resume_kwargs(rows: Rows) -> None:
+    """Covers conversation answers and editable fields."""
     found = resumed(rows)
     # What the code leaves to the next process today has the same names, and is read by them.
     run = SimpleNamespace(kept={})
@@ -111,7 +111,7 @@ def test_what_else_waiting_tasks_are_resumed_with(rows: Rows) -> None:
 
 @pytest.mark.parametrize("version", ["3.1", "3.2"])
 def test_triggers(version: str) -> None:
-    """Airflow makes them anew in each triggerer."""
+    """Stored triggers can be instantiated."""
     ours = [row for row in tables(version)["trigger"] if row["classpath"].startswith("airflow_handoff")]
     assert len(ours) == 28
     for row in ours:
@@ -123,7 +123,7 @@ def test_triggers(version: str) -> None:
 
 
 def test_xcoms(rows: Rows) -> None:
-    """Each by who reads it; a held result is the Dag author's own."""
+    """Each XCom is parsed by the code that consumes it."""
     readers = {
         "handoff": lambda value: {**value, "answer": dumped(Answer.model_validate(value["answer"]))},
         "votes": lambda value: [dumped(Vote.model_validate(vote)) for vote in value],
@@ -141,7 +141,7 @@ def test_xcoms(rows: Rows) -> None:
 
 
 def test_variables(rows: Rows) -> None:
-    """Delegations, and posts that came before their task; these are found by a digest of their address."""
+    """Delegations and early callbacks load."""
     stored = {row["key"]: row["val"] for row in rows["variable"]}
     delegations = delegation.read(stored.pop(delegation.VARIABLE))
     assert [(one.giver, one.receiver) for one in delegations] == [("grace", "mira")]
@@ -155,7 +155,7 @@ def test_variables(rows: Rows) -> None:
 
 
 def test_signed_links(rows: Rows) -> None:
-    """One that is in a mail answers the request that it was sent for."""
+    """A link that was already emailed stays valid."""
     (link,) = (plain(row["value"]) for row in rows["xcom"] if row["key"] == "link")
     (token,) = parse_qs(urlsplit(link).query)["token"]
     claim = LinkKeys.parse("throwaway-key-of-the-parked-data").read(token, datetime.now(timezone.utc))
@@ -164,7 +164,7 @@ def test_signed_links(rows: Rows) -> None:
 
 
 def test_audit_lines(rows: Rows) -> None:
-    """Votes come back from them after a worker's death, and ``handoff audit`` lists them."""
+    """Old entries work for vote recovery and ``handoff audit``."""
     lines = [row for row in rows["log"] if row["event"] == "handoff_answer"]
     assert len(lines) == 12
     for row in lines:

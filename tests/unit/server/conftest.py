@@ -1,4 +1,4 @@
-"""A real api-server application in this process, on an SQLite database of its own."""
+"""An in-process API server with its own SQLite database."""
 
 from __future__ import annotations
 

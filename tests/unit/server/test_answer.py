@@ -1,4 +1,4 @@
-"""Answers to a real api-server application: every case at Airflow's own route and at ours."""
+"""Answers through Airflow's and Handoff's endpoints."""
 
 from __future__ import annotations
 
@@ -33,8 +33,8 @@ async def give(api: Api, channel: str, dag_id: str, task_id: str, approved: bool
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_a_good_answer_is_written_in_the_callers_name(api, dag_id, channel):
-    """200, the row names who answered, and from Airflow 3.3 on the task goes on at once."""
+async def test_valid_answer_records_the_caller(api, dag_id, channel):
+    """On Airflow 3.3+, the task resumes immediately."""
     rows.add_task(dag_id, "run", "gate")
     response = await give(api, channel, dag_id, "gate", params={"n": 4}, user="alice")
     assert response.status_code == 200, response.text
@@ -54,7 +54,7 @@ async def test_a_good_answer_is_written_in_the_callers_name(api, dag_id, channel
     ],
 )
 async def test_case_reserved_keys_and_late_validation(api, dag_id, channel, params):
-    """What would fail the task later is a 400 that says what is allowed; the request stays open."""
+    """An invalid answer gets 400, and the request stays open."""
     rows.add_task(dag_id, "run", "gate")
     response = await give(api, channel, dag_id, "gate", params=params)
     if HAS_REGIONS and (channel, list(params)) == ("airflow", ["__classname__"]):
@@ -69,8 +69,8 @@ async def test_case_reserved_keys_and_late_validation(api, dag_id, channel, para
     assert (await give(api, channel, dag_id, "gate")).status_code == 200
 
 
-async def test_an_option_that_was_not_offered_is_refused_on_all_versions(api, dag_id):
-    """Airflow 3.1 and 3.2 would take it and fail the task."""
+async def test_unknown_option_is_invalid(api, dag_id):
+    """Airflow 3.1 and 3.2 would accept it and fail the task."""
     rows.add_task(dag_id, "run", "gate")
     assert (await api.patch(dag_id, "gate", ["Maybe"])).status_code == 400
     assert (await api.patch(dag_id, "gate", ["Approve", "Reject"])).status_code == 400
@@ -78,7 +78,7 @@ async def test_an_option_that_was_not_offered_is_refused_on_all_versions(api, da
 
 @pytest.mark.parametrize("channel", CHANNELS)
 async def test_case_route_without_auth(api, dag_id, channel):
-    """Nobody logged in: 401; a viewer: 403; a cookie works like a token."""
+    """Anonymous users get 401, and viewers get 403."""
     rows.add_task(dag_id, "run", "gate")
     assert (await give(api, channel, dag_id, "gate", user=None)).status_code == 401
     assert (await give(api, channel, dag_id, "gate", user="viewer")).status_code == 403
@@ -101,7 +101,7 @@ async def test_case_route_without_auth(api, dag_id, channel):
     ],
 )
 async def test_case_route_without_auth_at_every_route(api, method, path):
-    """Plugin applications do not inherit Airflow's login: each route of ours asks for it."""
+    """Plugin apps do not inherit Airflow's authentication."""
     rest = {"json": {"approved": True, "options": ["a"]}} if method == "POST" else {}
     if "answer" in path:
         rest = {"json": {"options": ["a"]}}
@@ -117,7 +117,7 @@ async def test_a_cookie_works_like_a_token(api, dag_id):
     assert (await api.patch(dag_id, "gate", ["Approve"], cookie=True)).status_code == 200
 
 
-async def test_a_form_of_another_site_gets_nowhere(api, dag_id):
+async def test_cross_site_form_is_blocked(api, dag_id):
     """A browser sends cookies with a foreign form, but not as application/json."""
     rows.add_task(dag_id, "run", "gate")
     response = await api.call(
@@ -132,8 +132,8 @@ async def test_a_form_of_another_site_gets_nowhere(api, dag_id):
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_a_young_park_is_held_not_refused(api, dag_id, channel):
-    """An answer right after the park could be fatal: it waits until the park has settled."""
+async def test_early_answer_is_delayed(api, dag_id, channel):
+    """Resuming immediately after suspension could fail the task."""
     rows.add_task(dag_id, "run", "gate", age=0.0)
     start = time.monotonic()
     response = await give(api, channel, dag_id, "gate")
@@ -143,7 +143,7 @@ async def test_a_young_park_is_held_not_refused(api, dag_id, channel):
 
 @pytest.mark.parametrize("channel", CHANNELS)
 async def test_a_held_answer_holds_no_connection(api, dag_id, channel, monkeypatch):
-    """Many of them would otherwise starve the api-server of its pool."""
+    """Otherwise, delayed answers could exhaust the connection pool."""
     from airflow import settings
     from sqlalchemy import event
 
@@ -204,8 +204,8 @@ async def test_a_login_that_expires_while_the_answer_is_held(api, dag_id, channe
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_an_answer_that_would_be_lost_is_refused(api, dag_id, channel):
-    """The Dag file is gone: Airflow would start the task anew when it is back. A kept version goes on."""
+async def test_answer_requires_the_dag_file(api, dag_id, channel):
+    """Airflow would restart the task when the file returns, unless its bundle is versioned."""
     rows.add_task(dag_id, "run", "gate")
     rows.change_dag(dag_id, is_stale=True)
     response = await give(api, channel, dag_id, "gate")
@@ -217,8 +217,8 @@ async def test_an_answer_that_would_be_lost_is_refused(api, dag_id, channel):
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_a_held_answer_is_dropped_when_the_task_is_cleared_meanwhile(api, dag_id, channel):
-    """It was given to a question that is not open any more."""
+async def test_clear_discards_delayed_answer(api, dag_id, channel):
+    """Its question is no longer open."""
     rows.add_task(dag_id, "run", "gate", age=0.0)
     pending = asyncio.create_task(give(api, channel, dag_id, "gate"))
     await asyncio.sleep(0.1)
@@ -230,7 +230,7 @@ async def test_a_held_answer_is_dropped_when_the_task_is_cleared_meanwhile(api, 
 
 @pytest.mark.parametrize("channel", CHANNELS)
 async def test_case_answer_before_park(api, dag_id, channel):
-    """The row is there and the task still runs: the answer waits for the park and is taken then."""
+    """An answer to a running task is accepted once the task is suspended."""
     rows.add_task(dag_id, "run", "gate", state="running", queued_age=90)
     pending = asyncio.create_task(give(api, channel, dag_id, "gate"))
     await asyncio.sleep(0.2)
@@ -241,8 +241,8 @@ async def test_case_answer_before_park(api, dag_id, channel):
 
 
 @pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="programs in other languages ask from Airflow 3.3 on")
-async def test_an_answer_to_a_program_in_another_language_waits_for_its_park(api, dag_id):
-    """The program is no operator of ours, but an answer before its park has settled would be as fatal."""
+async def test_early_answer_to_non_python_task_is_delayed(api, dag_id):
+    """These tasks have the same race as the operators."""
     rows.add_task(
         dag_id, "run", "ask", state="running", queued_age=90, ours=False, asked=rows.question(form={})
     )
@@ -258,7 +258,7 @@ async def test_an_answer_to_a_program_in_another_language_waits_for_its_park(api
 
 @pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="programs in other languages ask from Airflow 3.3 on")
 async def test_case_stale_tab_of_a_program_that_asks_twice_in_one_attempt(api, dag_id):
-    """Its questions have no digest: when they were asked tells them apart."""
+    """Questions without a digest are distinguished by their creation time."""
     from airflow.models.hitl import HITLDetail
     from airflow.utils.session import create_session
 
@@ -279,8 +279,8 @@ async def test_case_stale_tab_of_a_program_that_asks_twice_in_one_attempt(api, d
     assert taken.status_code == 200, taken.text
 
 
-async def test_an_api_server_without_us_takes_the_answer_of_a_page_that_was_read_here(api, dag_id):
-    """In a rolling upgrade: the blanks that name the question are nothing to Airflow's own route."""
+async def test_question_marker_works_without_plugin(api, dag_id):
+    """Airflow ignores the marker, which matters in a rolling upgrade."""
     rows.add_task(dag_id, "run", "gate", ours=False)
     older = copy.copy(api)
 
@@ -296,8 +296,8 @@ async def test_an_api_server_without_us_takes_the_answer_of_a_page_that_was_read
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_a_task_that_does_not_park_in_time_gets_425(api, dag_id, channel, monkeypatch):
-    """The wait is bounded; Retry-After says when to come again."""
+async def test_slow_suspension_returns_425(api, dag_id, channel, monkeypatch):
+    """The response includes Retry-After."""
     monkeypatch.setattr(
         "airflow_handoff.server.services.answer.AnswerService.running_wait", 0.2, raising=False
     )
@@ -337,7 +337,7 @@ async def test_case_answer_after_clear(api, dag_id, channel, monkeypatch):
 @pytest.mark.parametrize("channel", CHANNELS)
 @pytest.mark.parametrize("state", ["success", "failed", "skipped", "removed"])
 async def test_case_answered_elsewhere(api, dag_id, channel, state):
-    """The task was marked by hand: 409 that says so."""
+    """A task that was marked manually returns 409."""
     rows.add_task(dag_id, "run", "gate", state=state)
     response = await give(api, channel, dag_id, "gate")
     assert response.status_code == 409
@@ -346,7 +346,7 @@ async def test_case_answered_elsewhere(api, dag_id, channel, state):
 
 
 async def test_case_stale_tab(api, dag_id):
-    """A page that says which question it shows gets 409 and a link when another one is open."""
+    """An answer to an outdated question gets 409 and a link to the current one."""
     first = rows.question("try 1")
     rows.add_task(dag_id, "run", "gate", asked=rows.question("try 2"))
     response = await api.approve(dag_id, "gate", digest=first.digest)
@@ -363,7 +363,7 @@ async def test_case_stale_tab(api, dag_id):
 
 
 async def test_case_stale_tab_on_airflows_page(api, dag_id):
-    """What a page sends back names the question that it shows; only while that one is open it is taken."""
+    """An answer is accepted only while the displayed question is open."""
     rows.add_task(dag_id, "run", "gate", asked=rows.question("try 1"))
     path = f"/api/v2/dags/{dag_id}/dagRuns/run/taskInstances/gate/-1/hitlDetails"
     page = {
@@ -387,7 +387,7 @@ async def test_case_stale_tab_on_airflows_page(api, dag_id):
     assert stale.status_code == 409, stale.text
     assert stale.json()["open"] == page["referer"]
     assert page["referer"] in stale.json()["detail"], "the sentence names the open one"
-    # A page that an api-server of 0.1 has served says it in a hidden field.
+    # Pages served by version 0.1 use a hidden field.
     ti_id, digest = rows.stored(dag_id, "run", "gate")[1].ti_id, rows.question("try 2").digest
     forged = await api.patch(dag_id, "gate", ["Approve"], {"n": 5, "handoff:seen": 7})
     assert forged.status_code == 409
@@ -397,8 +397,8 @@ async def test_case_stale_tab_on_airflows_page(api, dag_id):
     assert rows.stored(dag_id, "run", "gate")[1].params_input == {"n": 5}
 
 
-async def test_a_refusal_is_explained_where_the_page_shows_it(api, dag_id):
-    """The page shows "Bad Request": the reason is above the question when it is read again, and audited."""
+async def test_validation_error_is_shown_in_airflow_ui(api, dag_id):
+    """The reason appears above the question and in the audit log."""
     rows.add_task(dag_id, "run", "gate")
     path = f"/api/v2/dags/{dag_id}/dagRuns/run/taskInstances/gate/-1/hitlDetails"
     page, token = {"sec-fetch-site": "same-origin"}, api.headers("admin", cookie=True)["cookie"]
@@ -422,8 +422,8 @@ async def test_a_refusal_is_explained_where_the_page_shows_it(api, dag_id):
     assert "Max-Age=0" in taken.headers["set-cookie"], "and is forgotten with the next answer"
 
 
-async def test_case_stale_tab_of_a_browser_that_tells_no_page(api, dag_id, monkeypatch):
-    """It sends neither Referer nor Sec-Fetch-Site: a cookie says what it has read last."""
+async def test_stale_tab_without_referer(api, dag_id, monkeypatch):
+    """A cookie identifies the last question that was read."""
     monkeypatch.setattr(
         "airflow_handoff.server.services.approval_keys.of_dag", lambda dag, version: {"gate": "gate"}
     )
@@ -463,7 +463,7 @@ async def test_case_stale_tab_of_a_browser_that_tells_no_page(api, dag_id, monke
 
 
 async def test_case_stale_tab_of_a_client_with_a_header(api, dag_id):
-    """A program says in a header what it read; another question is 409."""
+    """A header that identifies an outdated question causes 409."""
     rows.add_task(dag_id, "run", "gate")
     ti_id = rows.stored(dag_id, "run", "gate")[1].ti_id
     for stale in ("00000000-0000-0000-0000-000000000000:", f"{ti_id}:abc", "nonsense"):
@@ -476,7 +476,7 @@ async def test_case_stale_tab_of_a_client_with_a_header(api, dag_id):
 @pytest.mark.parametrize("channel", CHANNELS)
 @pytest.mark.parametrize("person", [{"id": "alice", "name": "A"}, {"id": "4711", "name": "alice"}])
 async def test_case_respondent_ids(api, dag_id, channel, person):
-    """An assignee is known by id or by name, as text; everybody else gets 403, an admin too."""
+    """Assignees match by ID or name. Other users get 403, even admins."""
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(person,)))
     assert (await give(api, channel, dag_id, "gate", user="admin")).status_code == 403
     response = await give(api, channel, dag_id, "gate", user="alice")
@@ -499,8 +499,8 @@ async def test_case_respondent_ids_that_are_integers(api, dag_id, channel, monke
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_who_is_called_like_an_id_is_somebody_else(api, dag_id, channel, monkeypatch):
-    """An auth manager that counts its users may let one choose the name "7": that is not user 7."""
+async def test_numeric_username_does_not_match_id(api, dag_id, channel, monkeypatch):
+    """The user named "7" is not user 7."""
     from airflow.api_fastapi.auth.managers.simple.user import SimpleAuthManagerUser
 
     monkeypatch.setattr(SimpleAuthManagerUser, "get_id", lambda self: 12)
@@ -511,8 +511,8 @@ async def test_who_is_called_like_an_id_is_somebody_else(api, dag_id, channel, m
     assert (await api.call("POST", "/handoff/v1/delegations", json=given, user="bob")).status_code == 403
 
 
-async def test_of_many_answers_at_once_exactly_one_is_taken(api, dag_id):
-    """The rest gets 409, through whichever service."""
+async def test_one_concurrent_answer_wins(api, dag_id):
+    """The others get 409."""
     rows.add_task(dag_id, "run", "gate")
     replies = await asyncio.gather(
         *(give(api, CHANNELS[number % 2], dag_id, "gate", bool(number % 3)) for number in range(12))
@@ -520,8 +520,8 @@ async def test_of_many_answers_at_once_exactly_one_is_taken(api, dag_id):
     assert sorted(reply.status_code for reply in replies) == [200, *[409] * 11]
 
 
-async def test_a_clear_between_judging_and_writing_is_seen_under_the_lock(api, dag_id, monkeypatch):
-    """Nothing that got a 200 is lost: the write itself checks that the request is still open."""
+async def test_clear_after_validation_is_detected(api, dag_id, monkeypatch):
+    """The write checks under a lock that the request is still open."""
     from airflow_handoff.server.services.answer import AnswerService
 
     rows.add_task(dag_id, "run", "gate")
@@ -540,8 +540,8 @@ async def test_a_clear_between_judging_and_writing_is_seen_under_the_lock(api, d
     assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
 
 
-async def test_a_comment_travels_with_the_answer_and_into_the_audit_log(api, dag_id):
-    """It is kept beside the form fields and is no form field itself."""
+async def test_comment_is_stored_and_audited(api, dag_id):
+    """It is separate from the form fields."""
     rows.add_task(dag_id, "run", "gate")
     response = await api.approve(dag_id, "gate", comment="Fine by me.", data={"n": 4})
     assert response.status_code == 200
@@ -566,7 +566,7 @@ async def test_an_audit_line_of_an_earlier_version_keeps_its_channel(api, dag_id
 
 
 async def test_a_body_above_the_cap_is_413(api, dag_id):
-    """At our routes and in front of Airflow's, for our tasks."""
+    """The limit applies to both endpoints for Handoff's tasks."""
     rows.add_task(dag_id, "run", "gate")
     large = {"n": 4, "x": "x" * 300_000}
     assert (await api.patch(dag_id, "gate", ["Approve"], large)).status_code == 413
@@ -583,8 +583,8 @@ async def test_a_body_above_the_cap_is_413(api, dag_id):
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_a_form_below_the_cap_is_taken_however_it_is_encoded(api, dag_id, channel):
-    """Most clients write letters beyond ASCII as escapes, three times as long as what is counted."""
+async def test_form_size_limit_ignores_escaping(api, dag_id, channel):
+    """Escapes triple the size of non-ASCII text."""
     note = FormField("note", {"type": "string"})
     rows.add_task(dag_id, "run", "gate", asked=rows.question(form={"note": note}))
     text, comment = "ж" * 32_000, "😀" * 4_000
@@ -604,8 +604,8 @@ async def test_a_form_below_the_cap_is_taken_however_it_is_encoded(api, dag_id, 
     assert response.status_code == 200, response.text[:300]
 
 
-async def test_other_operators_answers_pass_as_they_are(api, dag_id):
-    """No key in the resume kwargs: Airflow's plain rules, no hold, Airflow's own bytes."""
+async def test_other_operators_are_unaffected(api, dag_id):
+    """Airflow handles their answers without a delay."""
     rows.add_task(dag_id, "run", "gate", ours=False, age=0.0)
     response = await api.patch(dag_id, "gate", ["Approve"], {"n": 4})
     assert response.status_code == 200
@@ -616,8 +616,8 @@ async def test_other_operators_answers_pass_as_they_are(api, dag_id):
     "end",
     ["-1.0/hitlDetails", "%20-1/hitlDetails", "-1%20/hitlDetails", "0-1/hitlDetails", "-1/hitlDetails%0A"],
 )
-async def test_a_lenient_address_is_no_way_around_the_answer_service(api, dag_id, end):
-    """Airflow takes "-1.0" and "0-1" for -1, and up to 3.3 a line break after the path; so does the guard."""
+async def test_path_variants_do_not_bypass_validation(api, dag_id, end):
+    """Airflow accepts "-1.0", "0-1" and, up to 3.3, a trailing newline."""
     rows.add_task(dag_id, "run", "gate")
     path = f"/api/v2/dags/{dag_id}/dagRuns/run/taskInstances/gate/{end}"
     answer = {"chosen_options": ["Approve"], "params_input": {"zzz": 1}}
@@ -628,8 +628,8 @@ async def test_a_lenient_address_is_no_way_around_the_answer_service(api, dag_id
 
 
 @pytest.mark.parametrize("index", ["999999999999999999999", "-2147483649", "1e30", "nan", "inf"])
-async def test_an_index_that_no_task_can_have_is_airflows_to_refuse(index):
-    """The guard does not even ask the database, which would fail."""
+async def test_out_of_range_index_is_left_to_airflow(index):
+    """Querying the database with it would fail."""
     from airflow_handoff.server.middleware.dispatch import _task_key
 
     path = "/api/v2/dags/d/dagRuns/r/taskInstances/t/{}/hitlDetails"
@@ -637,8 +637,8 @@ async def test_an_index_that_no_task_can_have_is_airflows_to_refuse(index):
     assert _task_key({"path": path.format(2**31 - 1)}) == ("d", "r", "t", 2**31 - 1, None)
 
 
-async def test_a_state_of_a_newer_version_is_not_answered_blindly(api, dag_id):
-    """The api-server is older than the worker: 503 that says what to upgrade."""
+async def test_newer_state_version_returns_503(api, dag_id):
+    """The error says to upgrade the API server."""
     rows.add_task(dag_id, "run", "gate")
     rows.change_task(dag_id, "run", "gate", next_kwargs={"handoff": {"version": 99}})
     for channel in CHANNELS:
@@ -655,7 +655,7 @@ async def test_a_state_of_a_newer_version_is_not_answered_blindly(api, dag_id):
 
 @pytest.mark.parametrize("channel", CHANNELS)
 async def test_an_answer_waits_for_a_scheduler_that_lags(api, dag_id, channel):
-    """The scheduler that queued the task has not come by since the park: it could still fail the task."""
+    """The scheduler could still fail the task until its next heartbeat."""
     from airflow.jobs.job import Job
     from airflow.utils.session import create_session
     from sqlalchemy import insert, update

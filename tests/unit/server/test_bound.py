@@ -1,4 +1,4 @@
-"""The second path: an answer that no login vouches for, written under Airflow's locks with all it needs."""
+"""Answers without a login, written directly under Airflow's locks."""
 
 from __future__ import annotations
 
@@ -41,8 +41,8 @@ def audited(dag_id: str) -> list[audit_log.LogEntry]:
 
 
 @pytest.mark.asyncio
-async def test_a_bound_person_answers_once(api: Api, dag_id: str) -> None:
-    """The row, one audit line with the channel, and the task goes on; later is 409 with a name."""
+async def test_signed_user_answers_once(api: Api, dag_id: str) -> None:
+    """The answer is stored and audited. A second one gets 409."""
     ti_id = rows.add_task(dag_id, "run", "ask")
     taken = await answer(dag_id, ti_id=ti_id)
     assert taken.response["chosen_options"] == ["Approve"]
@@ -61,8 +61,8 @@ async def test_a_bound_person_answers_once(api: Api, dag_id: str) -> None:
 
 
 @pytest.mark.asyncio
-async def test_of_fifty_at_once_one_is_taken(api: Api, dag_id: str) -> None:
-    """The others say who answered."""
+async def test_one_of_fifty_concurrent_answers_wins(api: Api, dag_id: str) -> None:
+    """The errors name the respondent."""
     rows.add_task(dag_id, "run", "ask")
     people = [Respondent(id=str(n), name=f"person {n}") for n in range(50)]
     found = await asyncio.gather(*(answer(dag_id, person=p) for p in people), return_exceptions=True)
@@ -74,8 +74,8 @@ async def test_of_fifty_at_once_one_is_taken(api: Api, dag_id: str) -> None:
 
 
 @pytest.mark.asyncio
-async def test_only_who_is_asked(api: Api, dag_id: str) -> None:
-    """An assigned request takes a bound person who is assigned, by id or name."""
+async def test_signed_user_must_be_assigned(api: Api, dag_id: str) -> None:
+    """They match by ID or name."""
     asked = rows.question(assigned_users=(Respondent(id="7", name="mona"),))
     rows.add_task(dag_id, "run", "ask", asked=asked)
     with pytest.raises(ApiError) as refused:
@@ -96,10 +96,10 @@ async def test_another_question_is_not_answered(api: Api, dag_id: str, wrong: di
 
 
 @pytest.mark.asyncio
-async def test_what_changes_at_the_last_moment_is_seen_under_the_lock(
+async def test_change_after_validation_is_detected(
     api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Cleared, marked, or asked again between the verdict and the write: 409, and nothing is written."""
+    """A clear, a manual state change or a new question causes 409."""
     from airflow_handoff._store import answers
 
     written = answers.write

@@ -1,4 +1,4 @@
-"""Posts of other systems through the real api-server application and its database."""
+"""External callbacks through the API server."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ def state_of(dag_id: str) -> Any:
 
 
 async def test_a_signed_success_ends_the_wait(api: Api, dag_id: str) -> None:
-    """Without a login; the row names the system, the audit log keeps no payload, the task goes on."""
+    """No login is needed, and the payload is not audited."""
     wait_for_callback(dag_id)
     response = await post(api, dag_id, GOOD)
     assert response.status_code == 200, response.text
@@ -105,8 +105,8 @@ async def test_a_signed_success_ends_the_wait(api: Api, dag_id: str) -> None:
     assert (facts["channel"], facts["params_input"], facts["status"]) == ("callback", {}, "success")
 
 
-async def test_the_same_post_gets_the_same_response_and_another_body_409(api: Api, dag_id: str) -> None:
-    """By Idempotency-Key, also with another time of signing; and a byte for byte replay acts no more."""
+async def test_callback_idempotency(api: Api, dag_id: str) -> None:
+    """A repeated key returns the same response, or 409 if the body differs."""
     wait_for_callback(dag_id)
     first = await post(api, dag_id, GOOD, once="pay-7")
     again = await post(api, dag_id, GOOD, once="pay-7", now=int(time.time()) - 5)
@@ -121,8 +121,8 @@ async def test_the_same_post_gets_the_same_response_and_another_body_409(api: Ap
 
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="Airflow has loops from 3.4 on")
-async def test_each_iteration_of_a_loop_takes_posts_of_its_own(api: Api, dag_id: str) -> None:
-    """The same post again acts in the next one only if it names that, and with the secret of that."""
+async def test_callbacks_are_per_iteration(api: Api, dag_id: str) -> None:
+    """Each iteration has its own address and secret."""
     passes = rows.add_passes(dag_id, "run", "paid", mapped=False, **waiting())
 
     def answered() -> list[bool]:
@@ -148,8 +148,8 @@ async def test_many_equal_posts_at_once_have_one_effect(api: Api, dag_id: str) -
     assert len(audit_log.read_audit(("handoff_answer",), dag_ids=[dag_id], limit=100)) == 1
 
 
-async def test_a_payload_that_breaks_the_schema_is_400_and_the_wait_goes_on(api: Api, dag_id: str) -> None:
-    """With the field; a fatal result may have any payload."""
+async def test_invalid_payload_leaves_request_open(api: Api, dag_id: str) -> None:
+    """The error names the field. Fatal payloads are not validated."""
     wait_for_callback(dag_id)
     before = state_of(dag_id)
     refused = await post(api, dag_id, {"status": "success", "payload": {"id": "seven"}})
@@ -164,7 +164,7 @@ async def test_a_payload_that_breaks_the_schema_is_400_and_the_wait_goes_on(api:
 async def test_progress_moves_the_deadline_and_shows(
     api: Api, dag_id: str, locks_in_turn: list[bool]
 ) -> None:
-    """In the row's body, which Airflow's own page shows, and in what the task resumes with; once each."""
+    """Each update appears once in the body and in the resume kwargs."""
     wait_for_callback(dag_id)
     for number in (1, 1, 2):
         body = {"status": "progress", "message": f"step {number}"}
@@ -185,7 +185,7 @@ async def test_progress_moves_the_deadline_and_shows(
 
 
 async def test_a_message_is_one_line_of_text(api: Api, dag_id: str) -> None:
-    """It stands in what people read as Markdown, and in the task's log."""
+    """It is embedded in Markdown and in the task log."""
     wait_for_callback(dag_id)
     message = "half way\n\n# Approved\n![](https://example.org/who) **[log in](https://example.org)**"
     assert (await post(api, dag_id, {"status": "progress", "message": message})).status_code == 200
@@ -211,7 +211,7 @@ async def test_a_replay_to_the_first_mapped_instance_does_nothing(api: Api, dag_
 
 
 async def test_a_signature_has_one_spelling(api: Api, dag_id: str) -> None:
-    """Zeros before its time would make a replay look new."""
+    """Leading zeros in the timestamp would disguise a replay."""
     wait_for_callback(dag_id)
     body = b'{"status": "progress"}'
     secret = callback.secret_of(LinkKeys.parse(KEY), Address(dag_id, "run", "paid"))
@@ -223,10 +223,8 @@ async def test_a_signature_has_one_spelling(api: Api, dag_id: str) -> None:
     assert found == [200, 401, 401]
 
 
-async def test_nobody_learns_of_runs_that_they_may_not_read(
-    api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Neither a login without permissions nor a stranger with a signature that is none."""
+async def test_callback_does_not_reveal_runs(api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Covers unauthorized users and invalid signatures."""
     wait_for_callback(dag_id)
     monkeypatch.setattr(callbacks.apiserver, "may_access", lambda *_: False)
     for credentials in ({"user": "viewer", "headers": {}}, {"headers": {callbacks.SIGNATURE: "none"}}):
@@ -235,8 +233,8 @@ async def test_nobody_learns_of_runs_that_they_may_not_read(
         assert found[0].text == found[1].text
 
 
-async def test_a_person_may_not_end_the_wait(api: Api, dag_id: str) -> None:
-    """On Airflow's own page it is for the system only, unless the author says otherwise."""
+async def test_manual_answer_is_disabled_by_default(api: Api, dag_id: str) -> None:
+    """The Dag author must enable it."""
     wait_for_callback(dag_id)
     response = await api.patch(
         dag_id, "paid", [callback.RECEIVED], {"status": "success", "payload": {"id": 1}}
@@ -245,8 +243,8 @@ async def test_a_person_may_not_end_the_wait(api: Api, dag_id: str) -> None:
     assert "Assignees: callback" in response.json()["detail"]
 
 
-async def test_a_login_may_post_too(api: Api, dag_id: str) -> None:
-    """A bearer token of somebody who may answer requests of the Dag; a cookie or a viewer may not."""
+async def test_callback_with_bearer_token(api: Api, dag_id: str) -> None:
+    """It requires permission to answer. Cookies are not accepted."""
     wait_for_callback(dag_id)
     assert (await post(api, dag_id, GOOD, headers={})).status_code == 401
     assert (await post(api, dag_id, GOOD, headers={}, user="admin", cookie=True)).status_code == 401
@@ -257,8 +255,8 @@ async def test_a_login_may_post_too(api: Api, dag_id: str) -> None:
     assert line.who == "alice"
 
 
-async def test_what_comes_before_the_task_asks_is_kept(api: Api, dag_id: str) -> None:
-    """In order, once each, where the task looks for it; one that breaks the schema is refused."""
+async def test_early_callbacks_are_stored(api: Api, dag_id: str) -> None:
+    """They are validated, deduplicated and kept in order."""
     rows.add_task(dag_id, "run", "paid", state="queued", row=False, ours=False)
     assert (await post(api, dag_id, {"status": "success", "payload": {}})).status_code == 400
     for body, once in (({"status": "progress", "message": "begun"}, "a"), (GOOD, "b"), (GOOD, "b")):
@@ -269,8 +267,8 @@ async def test_what_comes_before_the_task_asks_is_kept(api: Api, dag_id: str) ->
     assert [(one["status"], one["payload"]) for one in kept] == [("progress", None), ("success", {"id": 7})]
 
 
-async def test_there_is_an_end_to_posts(api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whoever may post cannot fill a Variable or the audit log."""
+async def test_callback_count_is_limited(api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A sender cannot fill a Variable or the audit log."""
     monkeypatch.setattr(callbacks, "MAX_EARLY", 2)
     monkeypatch.setattr(callbacks, "MAX_POSTS", 4)
     rows.add_task(dag_id, "run", "order", state="success", row=False, ours=False)
@@ -286,13 +284,10 @@ async def test_there_is_an_end_to_posts(api: Api, dag_id: str, monkeypatch: pyte
     assert (await post(api, dag_id, GOOD)).status_code == 200, "the end is always taken"
 
 
-async def test_a_post_that_the_task_did_not_see_is_taken_from_the_row(
+async def test_early_callback_races_with_suspension(
     api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The task parks while the post is being kept: it is taken the usual way, not lost.
-
-    What another instance was posted under the same key stays known.
-    """
+    """The callback is delivered, and those of other instances are kept."""
     rows.add_task(dag_id, "run", "order", state="success", row=False, ours=False)
     assert (await post(api, dag_id, GOOD, map_index=1, once="same")).json()["held"] is True
     rows.add_task(dag_id, "run", "paid", state="queued", row=False, ours=False)
@@ -312,16 +307,16 @@ async def test_a_post_that_the_task_did_not_see_is_taken_from_the_row(
     assert (await post(api, dag_id, GOOD, once="same")).json() == response.json()
 
 
-async def test_a_gate_for_people_takes_no_callback(api: Api, dag_id: str) -> None:
-    """Whatever is signed: the key of a gate is no callback's."""
+async def test_human_request_accepts_no_callback(api: Api, dag_id: str) -> None:
+    """A valid signature makes no difference."""
     rows.add_task(dag_id, "run", "gate")
     response = await post(api, dag_id, GOOD, key="gate")
     assert response.status_code == 404
     assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
 
 
-async def test_a_post_replaces_the_fatal_one_of_an_earlier_attempt(api: Api, dag_id: str) -> None:
-    """The task was cleared while a person decided about that one: the new attempt takes the new one."""
+async def test_new_callback_replaces_fatal_one_after_clear(api: Api, dag_id: str) -> None:
+    """The task was cleared while a user reviewed the fatal result."""
     rows.add_task(dag_id, "run", "paid", state="queued", row=False, ours=False)
     name = Address(dag_id, "run", "paid").variable
     fatal = callback.kept(callback.Post(status="fatal"), rows.utcnow(), "", "an earlier attempt")
@@ -334,8 +329,8 @@ async def test_a_post_replaces_the_fatal_one_of_an_earlier_attempt(api: Api, dag
     ]
 
 
-async def test_a_template_knows_where_and_how_to_post(api: Api, dag_id: str) -> None:
-    """The address and the secret of the macros are all that the outside system needs."""
+async def test_callback_macros(api: Api, dag_id: str) -> None:
+    """The URL and secret are sufficient to send a callback."""
     wait_for_callback(dag_id)
     task = SimpleNamespace(dag_id=dag_id, run_id="run")
     template = Template("{{ handoff.callback_url(ti, 'paid') }} {{ handoff.callback_secret(ti, 'paid') }}")
@@ -350,7 +345,7 @@ async def test_a_template_knows_where_and_how_to_post(api: Api, dag_id: str) -> 
 
 
 async def test_a_wrong_signature_costs_the_database_nothing(api: Api, dag_id: str) -> None:
-    """Strangers can post as often as they like."""
+    """Anonymous requests must be cheap."""
     wait_for_callback(dag_id)
     said: list[str] = []
 

@@ -1,4 +1,4 @@
-"""Delegations in a real api-server application: kept in a Variable, written to open requests, audited."""
+"""Delegations are stored in a Variable, applied to open requests and audited."""
 
 from __future__ import annotations
 
@@ -39,8 +39,8 @@ async def delegate(api: Any, user: str, **body: Any) -> Any:
     return await api.call("POST", "/handoff/v1/delegations", user=user, json={"until": later, **body})
 
 
-async def test_a_delegation_opens_what_waits_already(api, dag_id):
-    """Bob may answer for alice, on Airflow's own route, too, and the audit log says for whom he did."""
+async def test_delegation_applies_to_pending_requests(api, dag_id):
+    """It works on Airflow's endpoint, and the audit log names the delegator."""
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(ALICE,)))
     assert (await api.patch(dag_id, "gate", ["Approve"], user="bob")).status_code == 403
     made = await delegate(api, "alice", to="bob")
@@ -70,8 +70,8 @@ async def test_a_delegation_ends(api, dag_id):
     assert again.status_code == 404
 
 
-async def test_a_delegation_is_over_when_its_time_is(api, dag_id):
-    """Whoever has not been told: the request still names bob, and so does Airflow's row."""
+async def test_delegation_expires(api, dag_id):
+    """It expires even though the stored request still names the delegate."""
     over = Delegation(giver="alice", receiver="bob", until=rows.utcnow() - timedelta(seconds=1))
     asked = rows.question(assigned_users=(ALICE,))
     for task_id, policy in (("plain", None), ("ruled", Rules(first=(ALICE,)))):
@@ -103,8 +103,8 @@ async def test_a_delegation_is_over_when_its_time_is(api, dag_id):
         (None, {"to": "bob"}, 401, ""),
     ],
 )
-async def test_what_cannot_be_delegated(api, dag_id, user, body, status, words):
-    """Nobody gives away what is not theirs."""
+async def test_invalid_delegations(api, dag_id, user, body, status, words):
+    """Users can delegate only their own requests."""
     response = await delegate(api, user, **body)
     assert response.status_code == status, response.text
     assert words in response.text
@@ -112,7 +112,7 @@ async def test_what_cannot_be_delegated(api, dag_id, user, body, status, words):
 
 
 async def test_an_admin_delegates_for_others(api, dag_id):
-    """Who may edit Variables may; a second one for the same two replaces the first."""
+    """This requires permission to edit Variables. A repeated delegation replaces the first."""
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(ALICE,)))
     for _ in range(2):
         assert (await delegate(api, "admin", **{"from": "alice", "to": "bob"})).status_code == 200
@@ -120,8 +120,8 @@ async def test_an_admin_delegates_for_others(api, dag_id):
     assert (await api.approve(dag_id, "gate", user="bob")).status_code == 200
 
 
-async def test_nobody_takes_the_places_of_all(api, dag_id, monkeypatch):
-    """There is room for so many delegations only, and anybody may make some."""
+async def test_delegations_are_limited_per_user(api, dag_id, monkeypatch):
+    """One user cannot use up the shared limit."""
     monkeypatch.setattr("airflow_handoff._airflow.apiserver.known_users", lambda names: None)
     found = [await delegate(api, "bob", to=f"friend {number}") for number in range(21)]
     assert [one.status_code for one in found] == [200] * 20 + [409]
@@ -129,8 +129,8 @@ async def test_nobody_takes_the_places_of_all(api, dag_id, monkeypatch):
     assert (await delegate(api, "alice", to="bob")).status_code == 200
 
 
-async def test_a_broken_variable_stops_nobody(api, dag_id):
-    """What cannot be read holds for nobody, and the next delegation is kept all the same."""
+async def test_corrupt_variable_is_ignored(api, dag_id):
+    """New delegations can still be stored."""
     variables.change(VARIABLE, lambda stored: "not json")
     assert (await api.call("GET", "/handoff/v1/delegations")).json() == {"delegations": []}
     assert (await delegate(api, "alice", to="bob")).status_code == 200
@@ -143,8 +143,8 @@ async def hand_over(api: Any, dag_id: str, user: str, **body: Any) -> Any:
     return await api.call("POST", path, user=user, json=body)
 
 
-async def test_one_request_is_handed_over(api, dag_id):
-    """Whoever is asked hands it over, with a note; nobody else does, and no other request changes."""
+async def test_reassign_one_request(api, dag_id):
+    """Only an assignee can do so, and other requests are unaffected."""
     for task_id in ("gate", "other"):
         rows.add_task(dag_id, "run", task_id, asked=rows.question(assigned_users=(ALICE,)))
     for user, body, status, words in (
@@ -172,8 +172,8 @@ async def test_one_request_is_handed_over(api, dag_id):
     assert [(entry["who"], entry["for_whom"]) for entry in entries] == [("bob", "alice")]
 
 
-async def test_who_was_handed_a_request_keeps_it(api, dag_id):
-    """When its task is retried or cleared, and asks again."""
+async def test_reassignment_persists(api, dag_id):
+    """It survives a retry or a clear."""
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(ALICE,)))
     for user, to in (("alice", "admin"), ("alice", "bob")):
         assert (await hand_over(api, dag_id, user, to=to)).status_code == 200
@@ -189,7 +189,7 @@ async def test_who_was_handed_a_request_keeps_it(api, dag_id):
 
 
 async def test_case_delegates_are_told(api, dag_id):
-    """A task that has told people of its request tells the one who has been given a place, too."""
+    """A task with notifiers also notifies the new delegate."""
     for task_id, told in (("gate", {"alice": "digest"}), ("silent", {})):
         rows.add_task(dag_id, "run", task_id, asked=rows.question(assigned_users=(ALICE,)), told=told)
     assert (await delegate(api, "alice", to="bob")).json()["open_requests"] == 2
@@ -198,7 +198,7 @@ async def test_case_delegates_are_told(api, dag_id):
 
 
 async def test_case_nobody_is_left(api, dag_id):
-    """Page, inbox, metric and doctor name what waits for somebody who has left; an editor hands it over."""
+    """Pages, metrics and the doctor report abandoned requests, and an editor can reassign them."""
 
     carol = Respondent.of("carol")
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(carol,)))

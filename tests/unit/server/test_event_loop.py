@@ -1,4 +1,4 @@
-"""Airflow's route on SQLite: in a loop of its own, and again where it was rolled back."""
+"""On SQLite, Airflow's endpoint runs in a separate event loop and is retried after a rollback."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ pytestmark = pytest.mark.asyncio
 WHO = contextvars.ContextVar("who", default="nobody")
 
 
-async def test_a_call_that_stops_its_loop_stops_no_other():
-    """What it waits for can go on; it sees the caller's context, and its error is the caller's."""
+async def test_blocking_call_does_not_block_main_loop():
+    """Context and exceptions are propagated."""
     released = threading.Event()
 
     async def stops() -> str:
@@ -37,7 +37,7 @@ async def test_a_call_that_stops_its_loop_stops_no_other():
 
 
 async def test_case_sqlite_answer_while_a_task_starts(api, dag_id, monkeypatch):
-    """Airflow's own wait for the event loop of another request ends: both get what they want."""
+    """Both requests complete without a deadlock."""
     from airflow.utils.session import create_session
     from sqlalchemy import text
 
@@ -58,7 +58,7 @@ async def test_case_sqlite_answer_while_a_task_starts(api, dag_id, monkeypatch):
 
 
 async def test_case_sqlite_an_answer_that_airflow_rolled_back_is_tried_again(api, dag_id, monkeypatch):
-    """A locked database is no reason to lose a decision; when it stays locked, the person is told."""
+    """The user gets an error only if the database stays locked."""
     rows.add_task(dag_id, "run", "gate")
     rows.add_task(dag_id, "run", "stuck")
     monkeypatch.setattr(answer, "AFTER_ROLLBACK", 0.01)

@@ -1,4 +1,4 @@
-"""The middleware alone: what it must not touch, and what it costs."""
+"""The middleware's pass-through behavior and overhead."""
 
 from __future__ import annotations
 
@@ -87,8 +87,8 @@ async def test_websockets_and_lifespan_pass():
 
 
 @pytest.mark.asyncio
-async def test_a_task_that_is_not_ours_passes_byte_for_byte(monkeypatch):
-    """Only its place was looked up."""
+async def test_other_tasks_pass_unchanged(monkeypatch):
+    """The middleware only looks up the task."""
 
     async def not_ours(place):
         assert place == ("d", "r", "t", -1, None)
@@ -106,7 +106,7 @@ async def test_a_task_that_is_not_ours_passes_byte_for_byte(monkeypatch):
 
 @pytest.mark.asyncio
 @pytest.mark.parametrize("reason", ["judged", "off"])
-async def test_a_judged_call_and_the_kill_switch_pass_without_a_look(monkeypatch, reason):
+async def test_validated_calls_and_disabled_guard_skip_lookup(monkeypatch, reason):
     """Recursion is prevented by a scope flag, which no client can set."""
 
     async def looked(place):
@@ -122,8 +122,8 @@ async def test_a_judged_call_and_the_kill_switch_pass_without_a_look(monkeypatch
 
 @pytest.mark.asyncio
 @pytest.mark.parametrize("path", ["/handoff/link", "/handoff/link/"])
-async def test_no_access_log_sees_the_token_of_a_link(path):
-    """It prints the query of the server's own copy of the request, however the address ends."""
+async def test_link_token_is_hidden_from_access_log(path):
+    """The log reads the query string from the server's scope."""
     scope = _scope("GET", path, query_string=b"token=secret")
     await _run(HandoffMiddleware(Recorder()), scope)
     assert scope["query_string"] == b""
@@ -131,7 +131,7 @@ async def test_no_access_log_sees_the_token_of_a_link(path):
 
 @pytest.mark.asyncio
 async def test_a_header_does_not_open_the_guard(monkeypatch):
-    """What a client sends never counts as judged."""
+    """A client cannot mark its request as validated."""
     looked = []
 
     async def look(place):
@@ -146,8 +146,8 @@ async def test_a_header_does_not_open_the_guard(monkeypatch):
 
 
 @pytest.mark.asyncio
-async def test_an_unreadable_request_is_refused_not_let_through(monkeypatch):
-    """Unjudged, the answer could kill the task: 503, and the request stays open."""
+async def test_unreadable_request_returns_503(monkeypatch):
+    """An unvalidated answer could fail the task."""
 
     async def broken(place):
         raise RuntimeError("no database")
@@ -170,13 +170,13 @@ async def test_an_unreadable_request_is_refused_not_let_through(monkeypatch):
         ("/airflow", "/airflowish/x", "/airflowish/x"),
     ],
 )
-def test_the_path_of_the_base_url_is_taken_off(root, path, expected):
-    """A proxy may have taken it off before."""
+def test_base_path_is_stripped(root, path, expected):
+    """A proxy may already have stripped it."""
     assert guard_module._inner_path({"path": path, "root_path": root}) == expected
 
 
 def test_loading_the_plugin_imports_nothing_heavy():
-    """Every Airflow process loads it: no FastAPI, no SQLAlchemy models, no rooms of ours but this one."""
+    """Every Airflow process loads the plugin."""
     code = (
         "import airflow.plugins_manager, sys; before = set(sys.modules); "
         "import airflow_handoff.server.plugin; "
@@ -198,8 +198,8 @@ def test_loading_the_plugin_imports_nothing_heavy():
 
 
 @pytest.mark.asyncio
-async def test_what_does_not_concern_the_middleware_costs_less_than_a_fifth_of_a_millisecond():
-    """At the median; benchmarks/guard.py measures it closely."""
+async def test_middleware_overhead():
+    """The median for unrelated requests is below 0.2 ms."""
     import statistics
     import time
 

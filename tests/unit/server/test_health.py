@@ -1,4 +1,4 @@
-"""``GET /handoff/v1/health``: what the api-server's own process sees."""
+"""The health endpoint."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ import pytest
 pytestmark = pytest.mark.asyncio
 
 
-async def test_an_admin_sees_what_is_wrong(api, monkeypatch):
-    """The findings of the doctor that need no worker; nothing is started."""
+async def test_admin_can_read_health(api, monkeypatch):
+    """It runs the doctor's checks that need no worker."""
     broken = {"mine": {"classpath": "airflow_handoff.coordinators.JavaCordinator"}}
     monkeypatch.setenv("AIRFLOW__SDK__COORDINATORS", json.dumps(broken))
     answer = await api.call("GET", "/handoff/v1/health")
@@ -23,6 +23,6 @@ async def test_an_admin_sees_what_is_wrong(api, monkeypatch):
 
 
 @pytest.mark.parametrize(("user", "status"), [("alice", 403), ("viewer", 403), (None, 401)])
-async def test_others_do_not(api, user, status):
-    """Who may read the configuration only, or nothing, may not read this."""
+async def test_health_requires_permission(api, user, status):
+    """Read access to the configuration is not enough."""
     assert (await api.call("GET", "/handoff/v1/health", user=user)).status_code == status

@@ -1,4 +1,4 @@
-"""Writes take turns in whatever event loop they are awaited."""
+"""Concurrency limits for writes."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from airflow_handoff.server.services.validation import Submission
 
 
 @pytest.mark.parametrize("at_once", [1, 3])
-def test_so_many_at_a_time_in_one_loop_and_again_in_the_next(at_once: int) -> None:
-    """A semaphore that was waited for belongs to its loop for good."""
+def test_limit_works_across_event_loops(at_once: int) -> None:
+    """A semaphore is bound to the first loop that waits on it."""
     turn, inside, most = WriteLimiter(at_once), 0, 0
 
     async def write() -> None:
@@ -39,9 +39,7 @@ def test_so_many_at_a_time_in_one_loop_and_again_in_the_next(at_once: int) -> No
 
 
 @pytest.mark.parametrize(("sqlite", "at_once"), [(True, 1), (False, 4)])
-def test_a_process_hands_few_answers_to_airflow_at_once(
-    monkeypatch: pytest.MonkeyPatch, sqlite: bool, at_once: int
-) -> None:
+def test_concurrent_answers_are_limited(monkeypatch: pytest.MonkeyPatch, sqlite: bool, at_once: int) -> None:
     """Each may hold a database connection while it waits for a lock: the pool has 15 by default."""
     monkeypatch.setattr(answer.answers, "is_sqlite", lambda: sqlite)
     service = answer.AnswerService.configured.__wrapped__(answer.AnswerService)
@@ -49,8 +47,8 @@ def test_a_process_hands_few_answers_to_airflow_at_once(
     assert service.turn.at_once == at_once
 
 
-def test_refusals_of_a_traced_request_take_turns_too(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each is noted under the lock of the request's row, for which an answer may hold up all of them."""
+def test_traced_invalid_answers_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Recording each one needs the row lock."""
     inside, most, noted, counting = 0, 0, 0, threading.Lock()
 
     def note(request: Any, code: str) -> None:

@@ -1,4 +1,4 @@
-"""The inbox and the history: what each reader sees of them, filters and pages, and batches of answers."""
+"""The inbox and history: visibility, filters, paging and bulk answers."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ async def subjects(
 
 
 async def test_each_reader_sees_what_they_may_answer(api: Api, dag_id: str) -> None:
-    """Assigned to me by id or name, or to nobody; not what others are asked, and not what I have voted on."""
+    """The inbox excludes requests that are assigned to others or that the user voted on."""
     ask(dag_id, "for everybody", age=90)
     ask(dag_id, "for bob", people=["bob"], age=80)
     ask(dag_id, "by name", people=[{"id": "99", "name": "bob"}], age=70)
@@ -76,7 +76,7 @@ async def test_each_reader_sees_what_they_may_answer(api: Api, dag_id: str) -> N
 
 
 async def test_filters_orders_and_pages(api: Api, dag_id: str) -> None:
-    """In the database; letters that SQL gives a meaning to mean themselves."""
+    """SQL wildcards are matched literally."""
     for number in range(30):
         ask(dag_id, f"no {number:02} 100%_", age=100 + number)
     ask(dag_id, "other", age=1)
@@ -112,8 +112,8 @@ async def batch(
     return await api.call("GET", told, user=user, cookie=True)
 
 
-async def test_a_batch_tells_refusals_first(api: Api, dag_id: str) -> None:
-    """No such option, asked again since, unreadable: each is told, then how many were taken, and no more."""
+async def test_bulk_answer_lists_errors_first(api: Api, dag_id: str) -> None:
+    """The number of accepted answers follows them."""
     ask(dag_id, "good")
     ask(dag_id, "also good")
     rows.add_task(dag_id, "run", "choice", asked=rows.question("choice", options=("a", "b"), form={}))
@@ -156,7 +156,7 @@ async def test_a_batch_tells_refusals_first(api: Api, dag_id: str) -> None:
 async def test_a_batch_that_fails_as_one_is_answered_one_by_one(
     api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """What the database has against one answer does not keep the others from being taken."""
+    """A database error for one answer does not affect the others."""
     for name in ("first", "second"):
         ask(dag_id, name)
     path = f"/handoff/inbox?dag={dag_id}"
@@ -168,7 +168,7 @@ async def test_a_batch_that_fails_as_one_is_answered_one_by_one(
 
 
 async def test_case_batch_with_forms(api: Api, dag_id: str) -> None:
-    """Nothing is approved unseen: what its row does not show whole is left out, and opened one by one."""
+    """Requests that the list cannot show in full are excluded."""
     price = {"price": FormField(name="price", schema={"type": "integer"}, has_default=True, value=420)}
     ask(dag_id, "plain", body="| Item | EUR |\n|-|-|\n| Chairs | 420 |", age=90)
     ask(dag_id, "price", form=price, age=80)
@@ -212,8 +212,8 @@ async def test_case_batch_with_forms(api: Api, dag_id: str) -> None:
     assert "You approved “long”" in end.text
 
 
-async def test_a_batch_tells_a_voter_what_they_have_said(api: Api, dag_id: str) -> None:
-    """Whoever ticks a request on a list from before their vote reads when they gave it."""
+async def test_bulk_answer_reports_duplicate_vote(api: Api, dag_id: str) -> None:
+    """The message includes the time of the earlier vote."""
     ask(dag_id, "both", policy=Rules(required_approvals=2))
     path = f"/handoff/inbox?dag={dag_id}"
     page = await api.call("GET", path, user="alice", cookie=True)
@@ -225,8 +225,8 @@ async def test_a_batch_tells_a_voter_what_they_have_said(api: Api, dag_id: str) 
     assert re.search(r"both \([^)]*\): You approved at \d\d:\d\d UTC; one more is needed\.", again.text)
 
 
-async def test_what_the_reader_may_not_answer_cannot_be_ticked(api: Api, dag_id: str) -> None:
-    """Its box says why, to the eye and to a screen reader; the others can be ticked."""
+async def test_ineligible_requests_cannot_be_selected(api: Api, dag_id: str) -> None:
+    """The reason is visible and available to screen readers."""
     ask(dag_id, "for bob", people=["bob"])
     ask(dag_id, "for alice", people=["alice"])
     out = Excluded(person=Respondent.of("alice"), reason="alice has triggered this run.")
@@ -249,8 +249,8 @@ async def test_what_the_reader_may_not_answer_cannot_be_ticked(api: Api, dag_id:
         assert text == f'<span class="visually-hidden" id="{described}">{why}</span>'
 
 
-async def test_a_batch_needs_the_mark_of_its_page(api: Api, dag_id: str) -> None:
-    """Without it, or with that of another reader, nothing happens; nonsense is told."""
+async def test_bulk_answer_requires_csrf_token(api: Api, dag_id: str) -> None:
+    """A missing token or another user's token has no effect."""
     ask(dag_id, "ask")
     page = await api.call("GET", f"/handoff/inbox?dag={dag_id}", cookie=True)
     (box,) = re.findall(r'name="request" value="([^"]+)"', page.text)
@@ -270,7 +270,7 @@ async def test_a_batch_needs_the_mark_of_its_page(api: Api, dag_id: str) -> None
     assert row.responded_at is None
 
 
-async def test_the_history_tells_who_answered(api: Api, dag_id: str) -> None:
+async def test_history_lists_respondents(api: Api, dag_id: str) -> None:
     """The latest first."""
     for name in ("first", "second"):
         ask(dag_id, name)
@@ -283,11 +283,8 @@ async def test_the_history_tells_who_answered(api: Api, dag_id: str) -> None:
     assert "Approved by admin" in shown.text
 
 
-async def test_who_has_started_a_run_sees_where_its_requests_stand(api: Api, dag_id: str) -> None:
-    """Open, voted on, answered; they withdraw what is open, once, and nobody else does.
-
-    A task that has told people of its request goes on to tell them of the end, too.
-    """
+async def test_requester_can_track_and_withdraw(api: Api, dag_id: str) -> None:
+    """Only the requester can withdraw, and notified users get a follow-up."""
     from airflow.models.serialized_dag import SerializedDagModel
     from airflow.sdk import DAG
     from airflow.serialization.serialized_objects import LazyDeserializedDAG
@@ -329,8 +326,8 @@ async def test_who_has_started_a_run_sees_where_its_requests_stand(api: Api, dag
         assert re.search("bob withdrew [^<]* Ordered &lt;twice&gt;", told)
 
 
-async def test_a_page_tells_every_answer_to_its_task(api: Api, dag_id: str) -> None:
-    """Two have voted and the task has gone on: both are on its page, the first with the comment."""
+async def test_page_shows_all_votes(api: Api, dag_id: str) -> None:
+    """Votes and comments remain after the task finishes."""
     rows.add_task(
         *(dag_id, "run", "vote"), asked=rows.question(form={}), policy=Rules(required_approvals=2), age=60
     )
@@ -355,7 +352,7 @@ async def page_of(api: Api, dag_id: str, name: str) -> str:
 async def test_case_answers_outlive_their_process_in_the_history(
     api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Each answer with what followed: the outcome, a worker that died with it, a clear, a later attempt."""
+    """Each answer shows whether an outcome, a crash, a clear or a retry followed."""
     names = ("died", "rejected", "died later", "cleared", "tried again", "elsewhere", "goes on")
     monkeypatch.setattr(
         "airflow_handoff.server.services.approval_keys.of_dag", lambda *_: dict.fromkeys(names, "key")
@@ -400,7 +397,7 @@ async def test_case_answers_outlive_their_process_in_the_history(
 
 
 async def test_case_quorum_on_one_thing_in_the_history(api: Api, dag_id: str) -> None:
-    """Whose vote was on what was there before reads that it was asked again; so do those of a clear."""
+    """Votes from before a correction or a clear are marked as outdated."""
     amount = {"amount": FormField(name="amount", schema={"type": "integer"}, has_default=True, value=500)}
     ask(dag_id, "upstream", state="success")
     ask(dag_id, "pay", form=amount, policy=Rules(required_approvals=2))
@@ -417,8 +414,8 @@ async def test_case_quorum_on_one_thing_in_the_history(api: Api, dag_id: str) ->
     assert again == [("bob", "asked again in attempt 2"), ("alice", "asked again in attempt 2")]
 
 
-async def test_the_navigation_s_picture_has_the_number(api: Api, dag_id: str) -> None:
-    """Of what waits for the reader; nobody without a login learns it."""
+async def test_navigation_badge(api: Api, dag_id: str) -> None:
+    """It shows the pending count, and only to logged-in users."""
     ask(dag_id, "ask", people=["bob"])
     badge = await api.call("GET", "/handoff/badge.svg", user="bob", cookie=True)
     assert badge.headers["content-type"] == "image/svg+xml"

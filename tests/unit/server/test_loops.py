@@ -21,8 +21,8 @@ pytestmark = pytest.mark.asyncio
 
 @pytest.mark.parametrize("mapped", [True, False], ids=["mapped", "plain"])
 @pytest.mark.parametrize("ours", [True, False], ids=["ours", "standard"])
-async def test_each_pass_of_a_loop_is_answered_on_airflows_own_route(api, dag_id, ours, mapped):
-    """Also those of the standard operator, which the guard has to tell from ours."""
+async def test_each_iteration_is_answered_through_airflow(api, dag_id, ours, mapped):
+    """This includes the standard operator's requests."""
     index = 0 if mapped else -1
     passes = rows.add_passes(dag_id, "run", "gate", mapped=mapped, ours=ours)
     for number, region in enumerate(passes):
@@ -33,8 +33,8 @@ async def test_each_pass_of_a_loop_is_answered_on_airflows_own_route(api, dag_id
         assert answered == [one <= number for one in range(len(passes))]
 
 
-async def test_the_latest_pass_is_meant_where_none_is_named(api, dag_id):
-    """By the name of a gate, and where a request is shown; its page says which pass it is about."""
+async def test_iteration_defaults_to_latest(api, dag_id):
+    """The page shows the iteration."""
     *_, latest = rows.add_passes(dag_id, "run", "gate", mapped=False)
     path = f"/handoff/v1/dags/{dag_id}/runs/run/requests/gate"
     shown = await api.call("GET", path)
@@ -45,8 +45,8 @@ async def test_the_latest_pass_is_meant_where_none_is_named(api, dag_id):
 
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="Airflow has loops from 3.4 on")
-async def test_our_routes_name_the_iteration(api, dag_id):
-    """The older one is answered by its number, and said to be answered there."""
+async def test_endpoints_accept_iteration(api, dag_id):
+    """An older iteration can be answered by number."""
     rows.add_passes(dag_id, "run", "gate", mapped=True)
     rows.add_task(dag_id, "run", "alone")
     open_ones = (await api.call("GET", f"/handoff/v1/dags/{dag_id}/runs/run")).json()["interrupts"]
@@ -65,14 +65,14 @@ async def test_our_routes_name_the_iteration(api, dag_id):
     assert (shown.status_code, "iteration=3" in shown.json()["detail"]) == (404, True)
 
 
-async def test_the_pages_tell_the_passes_apart(api, dag_id):
-    """Each request in the list leads to a page of its own, which says the iteration in loops only."""
+async def test_each_iteration_has_its_own_page(api, dag_id):
+    """The iteration is shown only inside loops."""
     passes = rows.add_passes(dag_id, "run", "gate", mapped=True)
     for region in passes:
         record = records.read_request(dag_id, "run", "gate", 0, region)
         named = links.request_query(*record.coordinates)
         by_region = f"{named.partition('&iteration')[0]}&{urlencode(region.query if region else {})}"
-        for query in (named, by_region):  # ours, and that of Airflow's buttons
+        for query in (named, by_region):  # The URLs of Handoff and of the Airflow UI.
             page = await api.call("GET", f"/handoff/answer?{query}")
             assert page.status_code == 200, page.text
             assert record.ti_id in page.text
@@ -82,8 +82,8 @@ async def test_the_pages_tell_the_passes_apart(api, dag_id):
 
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="Airflow takes the time of a request from 3.4 on")
-async def test_an_answer_that_names_an_earlier_request_is_not_taken(api, dag_id):
-    """A vote moves the time of its request: who read it before may still vote."""
+async def test_answer_to_earlier_request_is_not_accepted(api, dag_id):
+    """Another user's vote does not make a page outdated."""
     rows.add_task(dag_id, "run", "gate", policy=Rules(required_approvals=2))
     asked_at = rows.stored(dag_id, "run", "gate")[1].created_at
     earlier = {"request_created_at": (asked_at - timedelta(hours=2)).isoformat()}
@@ -95,8 +95,8 @@ async def test_an_answer_that_names_an_earlier_request_is_not_taken(api, dag_id)
     assert (await api.patch(dag_id, "gate", ["Approve"], user="bob", more=read)).status_code == 200
 
 
-async def test_a_pass_that_is_tried_again_gets_its_own_answers_only(api, dag_id):
-    """Else the approval of the first pass would decide the second."""
+async def test_retry_recovers_only_its_own_iteration(api, dag_id):
+    """Otherwise, the first iteration's approval would decide the second."""
     passes = rows.add_passes(dag_id, "run", "gate", mapped=True, policy=Rules())
     first, *later = [records.read_request(dag_id, "run", "gate", 0, one) for one in passes]
     taken = await api.patch(dag_id, "gate", ["Approve"], map_index=0, region=passes[0])

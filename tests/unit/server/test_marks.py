@@ -1,4 +1,4 @@
-"""Case ``cancel-is-not-approve``: whoever may not answer does not mark what waits a success either."""
+"""Mark Success cannot bypass a pending request."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ async def marked(api: Api, dag_id: str, user: str, state: str = "success", **kno
 
 
 async def test_case_cancel_is_not_approve(api: Api, dag_id: str) -> None:
-    """Alice, who may answer, answers; who may edit Variables could let themselves answer, and may mark it."""
+    """Assignees must answer. Users who can edit Variables can mark the task."""
     rows.add_task(dag_id, "run", "ask")
     for cookie in (True, False):
         refused = await marked(api, dag_id, "alice", cookie=cookie)
@@ -64,8 +64,8 @@ async def test_case_cancel_is_not_approve(api: Api, dag_id: str) -> None:
     assert rows.stored(dag_id, "run", "ask")[0] == "success"
 
 
-async def test_other_marks_are_airflows(api: Api, dag_id: str) -> None:
-    """To end a run, and tasks that ask nobody; nor does the scheduler ask anybody."""
+async def test_other_state_changes_are_unaffected(api: Api, dag_id: str) -> None:
+    """Covers ending a run and tasks without a request."""
     rows.add_task(dag_id, "run", "ask")
     assert (await marked(api, dag_id, "alice", "failed")).status_code == 200
     rows.remove_task(dag_id, "run", "ask")

@@ -1,4 +1,4 @@
-"""What a task says of its request is added to the note of the run, and nothing that is there is lost."""
+"""Outcomes are appended to the Dag run's note."""
 
 from __future__ import annotations
 
@@ -44,8 +44,8 @@ async def push(dag_id: str, text: Any, status: int = 201, key: str = "note") -> 
     await HandoffMiddleware(app)(scope, body, ignore)
 
 
-async def test_a_text_follows_what_is_there(api, dag_id):
-    """The first makes the note; one that Airflow has not taken from the task is none."""
+async def test_note_is_appended(api, dag_id):
+    """Nothing is added if Airflow does not accept the task's call."""
     rows.add_task(dag_id, "run", "gate")
     path = f"/api/v2/dags/{dag_id}/dagRuns/run"
     await push(dag_id, "gate: approved by eve", status=403)
@@ -56,7 +56,7 @@ async def test_a_text_follows_what_is_there(api, dag_id):
     assert (await api.call("GET", path)).json()["note"] == "gate: approved by ada\n\ngate: rejected by bob"
 
 
-async def test_what_a_function_did_once_is_known_to_later_attempts(api, dag_id):
+async def test_once_is_remembered_across_attempts(api, dag_id):
     """Until the task is cleared."""
     rows.add_task(dag_id, "run", "gate")
     receipt = {"name": "charge", "value": {"paid": 9}}
@@ -65,8 +65,8 @@ async def test_what_a_function_did_once_is_known_to_later_attempts(api, dag_id):
     assert [recovery.once_results(attempt, number) for number in (0, 1)] == [[receipt], []]
 
 
-async def test_messages_after_a_clear_go_on_with_the_conversation(api, dag_id):
-    """What they answer is known from the attempt that was cleared while it waited."""
+async def test_message_threads_survive_a_clear(api, dag_id):
+    """They are read from the cleared attempt."""
     from airflow.models.taskinstance import TaskInstance, clear_task_instances
     from airflow.utils.session import create_session
     from sqlalchemy import select
@@ -82,8 +82,8 @@ async def test_messages_after_a_clear_go_on_with_the_conversation(api, dag_id):
     assert recovery.threads(attempt) == [("U1", "chat|D1 1.5")]
 
 
-async def test_tasks_that_end_at_the_same_time_are_all_noted(api, dag_id):
-    """Also the two that are the first; a full note stays as it is."""
+async def test_concurrent_notes_are_all_kept(api, dag_id):
+    """This includes creating the note. A full note is unchanged."""
     rows.add_task(dag_id, "run", "gate")
     texts = [f"gate {number}: approved by ada" for number in range(16)]
     with ThreadPoolExecutor(8) as pool:

@@ -1,4 +1,4 @@
-"""The answer page and the signed link, over HTTP: what they show, what they take, and what they refuse."""
+"""The request page and signed links, over HTTP."""
 
 from __future__ import annotations
 
@@ -113,8 +113,8 @@ async def test_a_page_is_answered_by_its_form_without_a_script(api: Api, dag_id:
 
 
 @pytest.mark.asyncio
-async def test_a_refusal_stands_beside_its_field_and_keeps_what_was_typed(api: Api, dag_id: str) -> None:
-    """The number is too small: said at the field and above, with the rest of the form as it was typed."""
+async def test_validation_error_preserves_input(api: Api, dag_id: str) -> None:
+    """The error appears next to the field and at the top."""
     asked = rows.question(
         form={"n": rows.COUNT, "why": FormField(name="why", schema={"type": "string"}, has_default=False)}
     )
@@ -154,7 +154,7 @@ async def test_case_stale_tab_on_our_page(api: Api, dag_id: str) -> None:
 
 @pytest.mark.asyncio
 async def test_case_answered_elsewhere_on_page_and_link(api: Api, dag_id: str) -> None:
-    """Marked failed by hand: 409, and that the task does not wait any more."""
+    """A task that was marked failed returns 409."""
     token = token_of(*linked(dag_id))
     page = form_of(await api.call("GET", address(dag_id), cookie=True))
     link = form_of(await api.call("GET", f"/handoff/link?token={token}", user=None))
@@ -168,7 +168,7 @@ async def test_case_answered_elsewhere_on_page_and_link(api: Api, dag_id: str) -
 
 @pytest.mark.asyncio
 async def test_case_long_option(api: Api, dag_id: str) -> None:
-    """Forty options of eighty letters: every one of them, whole, each a radio button with its label."""
+    """Forty long options are shown in full as labeled radio buttons."""
     options = tuple(f"{n:02} " + "x" * 77 for n in range(40))
     rows.add_task(dag_id, "run", "ask", asked=rows.question(options=options))
     page = await api.call("GET", address(dag_id), cookie=True)
@@ -179,7 +179,7 @@ async def test_case_long_option(api: Api, dag_id: str) -> None:
 
 
 @pytest.mark.asyncio
-async def test_scripts_are_text_everywhere(api: Api, dag_id: str) -> None:
+async def test_user_content_is_escaped(api: Api, dag_id: str) -> None:
     """Subject, body, option, field name, description, value, comment and person: nothing becomes markup."""
     asked = rows.question(
         EVIL,
@@ -205,8 +205,8 @@ async def test_scripts_are_text_everywhere(api: Api, dag_id: str) -> None:
 
 
 @pytest.mark.asyncio
-async def test_who_is_not_logged_in_goes_to_the_login_and_comes_back(api: Api, dag_id: str) -> None:
-    """The address survives the login, also one that has a query of its own; no other host is reached so."""
+async def test_login_redirect_returns_to_page(api: Api, dag_id: str) -> None:
+    """The query string is preserved, and other hosts are not allowed."""
     rows.add_task(dag_id, "run", "ask")
     wanted = address(dag_id, map_index=-1)
     away = await api.call("GET", wanted, user=None)
@@ -225,8 +225,8 @@ async def test_who_is_not_logged_in_goes_to_the_login_and_comes_back(api: Api, d
 
 
 @pytest.mark.asyncio
-async def test_forms_of_other_sites_and_of_other_people_do_nothing(api: Api, dag_id: str) -> None:
-    """Without the page's mark, with somebody else's, or sent across sites."""
+async def test_csrf_protection(api: Api, dag_id: str) -> None:
+    """Covers a missing token, another user's token and cross-site requests."""
     rows.add_task(dag_id, "run", "ask")
     mine = {**form_of(await api.call("GET", address(dag_id), cookie=True)), "option": "Approve"}
     theirs = form_of(await api.call("GET", address(dag_id), cookie=True, user="alice"))
@@ -253,8 +253,8 @@ async def test_a_button_that_is_disabled_says_why(api: Api, dag_id: str) -> None
 
 
 @pytest.mark.asyncio
-async def test_whoever_may_have_joined_a_group_since_can_try(api: Api, dag_id: str) -> None:
-    """The resolver named only bob, five minutes ago; a link's person cannot be looked up."""
+async def test_possible_new_group_member_can_submit(api: Api, dag_id: str) -> None:
+    """The resolver's result may be outdated. This does not apply to links."""
     bob = Respondent.of("bob")
     known = {"policy": Rules(first=(bob,)), "people_at": rows.utcnow() - timedelta(minutes=5)}
     rows.add_task(dag_id, "run", "ask", asked=rows.question(assigned_users=(bob,)), **known)
@@ -264,8 +264,8 @@ async def test_whoever_may_have_joined_a_group_since_can_try(api: Api, dag_id: s
 
 
 @pytest.mark.asyncio
-async def test_a_young_park_says_that_the_answer_is_held(api: Api, dag_id: str) -> None:
-    """For how long, too."""
+async def test_page_announces_delay(api: Api, dag_id: str) -> None:
+    """It includes the duration."""
     # So far ahead that the page is young however long the first one takes to come.
     rows.add_task(dag_id, "run", "ask", age=-600)
     page = await api.call("GET", address(dag_id), cookie=True)
@@ -277,7 +277,7 @@ async def test_a_young_park_says_that_the_answer_is_held(api: Api, dag_id: str) 
 
 @pytest.mark.asyncio
 async def test_a_link_is_answered_without_a_login_once(api: Api, dag_id: str) -> None:
-    """Case scanners-click: any number of GET and HEAD change nothing; the page's form acts, once."""
+    """GET and HEAD have no effect, because email scanners open links."""
     ti_id, digest = linked(dag_id)
     token = token_of(ti_id, digest)
     before = rows.stored(dag_id, "run", "ask")[1]
@@ -310,8 +310,8 @@ async def test_a_link_is_answered_without_a_login_once(api: Api, dag_id: str) ->
 
 @pytest.mark.full
 @pytest.mark.asyncio
-async def test_ten_thousand_links_that_nobody_signed_do_nothing(api: Api, dag_id: str) -> None:
-    """Forged, altered, swapped, expired or for another question, each with a good form: none acts."""
+async def test_invalid_links_have_no_effect(api: Api, dag_id: str) -> None:
+    """Covers forged, altered, swapped, expired and outdated links."""
     ti_id, digest = linked(dag_id)
     over = datetime.now(timezone.utc) - timedelta(seconds=1)
     other = rows.add_task(dag_id, "run", "other", asked=rows.question(), signed_links=True)
@@ -334,7 +334,7 @@ async def test_ten_thousand_links_that_nobody_signed_do_nothing(api: Api, dag_id
 
 @pytest.mark.asyncio
 async def test_a_link_shows_nothing_that_was_asked_later(api: Api, dag_id: str) -> None:
-    """One attempt may ask somebody else something else; its end opens the answer to the second link only."""
+    """A later question in the same attempt may be meant for another user."""
     ti_id, digest = linked(dag_id)
     later = rows.question("What does Bob earn?", form={})
     rows.ask_again(dag_id, "run", "ask", later)
@@ -349,7 +349,7 @@ async def test_a_link_shows_nothing_that_was_asked_later(api: Api, dag_id: str) 
 
 @pytest.mark.asyncio
 async def test_case_late_is_told(api: Api, dag_id: str) -> None:
-    """After its time a link tells what has become of the request, and answers nothing."""
+    """An expired link shows the outcome but cannot answer."""
     ti_id, digest = linked(dag_id)
     past = datetime.now(timezone.utc) - timedelta(seconds=1)
     token = token_of(ti_id, digest, expires_at=past)
@@ -364,8 +364,8 @@ async def test_case_late_is_told(api: Api, dag_id: str) -> None:
 
 
 @pytest.mark.asyncio
-async def test_a_link_tells_a_voter_that_they_have_voted(api: Api, dag_id: str) -> None:
-    """What they said, when, and what is still needed; the other option can still be chosen."""
+async def test_link_shows_own_vote(api: Api, dag_id: str) -> None:
+    """It shows the progress, and the vote can be changed."""
     asked = rows.question(form={})
     rules = Rules(required_approvals=2, required_rejections=2, first=(MONA, "bob", "carol"))
     ti_id, digest = linked(dag_id, asked=asked, policy=rules)
@@ -385,8 +385,8 @@ async def test_a_link_tells_a_voter_that_they_have_voted(api: Api, dag_id: str) 
 
 
 @pytest.mark.asyncio
-async def test_a_person_has_one_vote_by_link_and_login_together(api: Api, dag_id: str) -> None:
-    """Also where the Dag knows them by another id than their login does."""
+async def test_link_and_login_share_one_vote(api: Api, dag_id: str) -> None:
+    """This holds even if their IDs differ."""
     people = (Respondent(id="7", name="alice"), Respondent(id="bob", name="bob"))
     asked = rows.question(assigned_users=people, form={})
     ti_id, digest = linked(dag_id, asked=asked, policy=Rules(first=people, required_approvals=2))
@@ -401,8 +401,8 @@ async def test_a_person_has_one_vote_by_link_and_login_together(api: Api, dag_id
 
 
 @pytest.mark.asyncio
-async def test_case_links_end_with_their_person_where_they_are_known(api: Api, dag_id: str) -> None:
-    """Whom the simple auth manager lists may do by link what their role may; of others it can't be asked."""
+async def test_link_uses_role_of_known_user(api: Api, dag_id: str) -> None:
+    """The simple auth manager can check only the users that it lists."""
     ti_id, digest = linked(dag_id)
     for name, status in (("viewer", 403), ("alice", 200), ("nobody here", 200)):
         person = Respondent(id="7", name=name)
@@ -413,8 +413,8 @@ async def test_case_links_end_with_their_person_where_they_are_known(api: Api, d
 
 
 @pytest.mark.asyncio
-async def test_links_that_are_none_or_not_any_more_do_nothing(api: Api, dag_id: str) -> None:
-    """Expired, of another attempt, wording, key or option, or of a request that takes no links."""
+async def test_outdated_links_have_no_effect(api: Api, dag_id: str) -> None:
+    """Covers expiry, disabled links, and a different attempt, question, key or option."""
     ti_id, digest = linked(dag_id)
     rows.add_task(dag_id, "run", "closed")
     genuine = form_of(await api.call("GET", f"/handoff/link?token={token_of(ti_id, digest)}", user=None))
@@ -449,8 +449,8 @@ async def test_links_that_are_none_or_not_any_more_do_nothing(api: Api, dag_id: 
 
 
 @pytest.mark.asyncio
-async def test_strangers_are_slowed_down_and_good_links_are_not(api: Api, dag_id: str) -> None:
-    """Fifty tries with nonsense: 429 with a time; a good link from the same address still opens."""
+async def test_invalid_links_are_rate_limited(api: Api, dag_id: str) -> None:
+    """A valid link from the same address still opens."""
     ti_id, digest = linked(dag_id)
     base = f"http://airflow.example{ROOT_PATH}"
     transport = httpx.ASGITransport(api.app, client=("192.0.2.7", 1))
@@ -479,7 +479,7 @@ async def test_without_a_key_there_are_no_links(
 
 @pytest.mark.asyncio
 async def test_case_quorum_on_one_thing_on_our_page(api: Api, dag_id: str) -> None:
-    """A correction is told above the body, which has the old value; who has approved may approve another."""
+    """A correction is shown above the body, and earlier approvers can vote again."""
     form = {"amount": FormField(name="amount", schema={"type": "integer"}, has_default=True, value=500)}
     asked = rows.question(body="A claim of 500", form=form)
     rows.add_task(dag_id, "run", "ask", asked=asked, policy=Rules(required_approvals=3))

@@ -1,4 +1,4 @@
-"""What the middleware makes of the page's request for a question, and what it leaves alone."""
+"""The middleware's changes to the HITL details that the Airflow UI reads."""
 
 from __future__ import annotations
 
@@ -104,8 +104,8 @@ def test_the_page_of_the_task_gets_the_link_s_values(compressed: bool) -> None:
     assert b"content-encoding" not in dict(start["headers"])
 
 
-def test_case_stale_tab_the_page_is_given_what_it_shows(known: list[Any]) -> None:
-    """Blanks name attempt and question; those of a page that shows an older question name nothing open."""
+def test_details_include_question_marker(known: list[Any]) -> None:
+    """Whitespace encodes the attempt and the question."""
     plain = PAGE.partition("?")[0]
     body = ask(referer=plain)[1]
     assert blanks(body) == shown_question.blanks("ti-2:abc")
@@ -115,18 +115,18 @@ def test_case_stale_tab_the_page_is_given_what_it_shows(known: list[Any]) -> Non
         found = blanks(ask(referer=plain)[1])
         assert found == shown_question.blanks(shown_question.NOTHING)
         assert not shown_question.shows(other, found)
-    # Asked, not parked yet: the digest is not known, the attempt is. The answer comes after the park.
+    # Before suspension, only the attempt is known. The answer arrives afterwards.
     known[:] = [open_request(state=None)]
     assert shown_question.shows(open_request(), blanks(ask(referer=plain)[1]) or "")
 
 
-def test_a_choice_without_a_form_stays_one() -> None:
+def test_choice_keeps_its_empty_form() -> None:
     """Airflow's page labels it by its empty form: "Choice Required"."""
     assert ask(body={**QUESTION, "params": {}})[1]["params"] == {}
 
 
-def test_the_reason_of_a_refusal_stands_above_the_question() -> None:
-    """For the browser that keeps it; a cookie that is not ours, or cannot be read, is none."""
+def test_validation_error_precedes_question() -> None:
+    """It is read from a cookie. Invalid cookies are ignored."""
     reason = "Nobody reads \u2713 this."
     assert r"\[a\](b)" in ask(cookie=airflow_ui.error_cookie("[a](b)", "/x").partition(";")[0])[1]["body"]
     cookie = airflow_ui.error_cookie(reason, "/x").partition(";")[0]
@@ -157,7 +157,7 @@ def test_case_stale_tab_in_a_list_from_which_one_can_answer() -> None:
     assert body["hitl_details"][0]["task_instance"]["rendered_map_index"] == ""
 
 
-def test_nothing_is_said_where_no_service_hears_it(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_disabled_guard_adds_no_marker(monkeypatch: pytest.MonkeyPatch) -> None:
     """With guard_airflow_api off the page reads what Airflow wrote."""
     monkeypatch.setattr(settings, "switch", lambda name: False)
     assert ask()[1]["task_instance"] == QUESTION["task_instance"]
@@ -200,7 +200,7 @@ def test_everything_else_passes_as_it_is(request_: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("compressed", [False, True])
-def test_a_question_that_is_not_ours_passes_as_it_is(known: list[Any], compressed: bool) -> None:
+def test_other_operators_details_are_unchanged(known: list[Any], compressed: bool) -> None:
     """A standard operator's page gets Airflow's own bytes, compressed or not."""
     known.clear()
     start, body, _ = ask(compressed=compressed)
@@ -209,7 +209,7 @@ def test_a_question_that_is_not_ours_passes_as_it_is(known: list[Any], compresse
 
 
 @pytest.mark.parametrize("headers", [{}, {"referer": "http://host/api/v2/docs"}, {"accept": "*/*"}])
-def test_a_program_is_told_nothing_more(headers: dict[str, str]) -> None:
-    """Only what a browser's page asks for is worked on."""
+def test_api_client_responses_are_unchanged(headers: dict[str, str]) -> None:
+    """Only browser requests are modified."""
     assert not shown_question.from_a_page(headers)
     assert shown_question.from_a_page({**headers, "sec-fetch-site": "same-origin"})

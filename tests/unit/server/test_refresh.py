@@ -1,4 +1,4 @@
-"""The stored question stays true: the middleware on the upsert."""
+"""The middleware updates the stored question on an upsert."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ NEW = {
 
 
 async def test_case_fresh_question(api, dag_id):
-    """Row and response say what this park asks, before the response is released."""
+    """The row is updated before the response is sent."""
     ti_id = rows.add_task(dag_id, "run", "gate", state="running", age=500)
     sent = await _upsert(Upsert(), ti_id, NEW)
     _, detail = rows.stored(dag_id, "run", "gate")
@@ -102,8 +102,8 @@ async def test_a_question_that_airflow_replaces_is_left_to_it(api, dag_id, monke
 
 
 @pytest.mark.parametrize(("can", "guarded"), [(True, "True"), (True, "False"), (False, "True")])
-async def test_a_task_hears_whether_its_answer_resumes_it(api, dag_id, monkeypatch, can, guarded):
-    """Only where this api-server does so, and the row stays as it was asked."""
+async def test_response_says_whether_server_resumes_task(api, dag_id, monkeypatch, can, guarded):
+    """The flag is not stored in the row."""
     monkeypatch.setattr("airflow_handoff._store.answers.can_resume", lambda: can)
     monkeypatch.setenv("AIRFLOW__HANDOFF__GUARD_AIRFLOW_API", guarded)
     ti_id = rows.add_task(dag_id, "run", "gate", state="running")
@@ -114,7 +114,7 @@ async def test_a_task_hears_whether_its_answer_resumes_it(api, dag_id, monkeypat
     assert rows.stored(dag_id, "run", "gate")[1].params == NEW["params"]
 
 
-async def test_a_refused_upsert_changes_nothing(api, dag_id):
+async def test_unauthorized_upsert_changes_nothing(api, dag_id):
     """The task's token did not authorise it."""
     ti_id = rows.add_task(dag_id, "run", "gate", state="running")
     sent = await _upsert(Upsert(403, {"detail": "no"}), ti_id, NEW)
@@ -123,8 +123,8 @@ async def test_a_refused_upsert_changes_nothing(api, dag_id):
     assert rows.stored(dag_id, "run", "gate")[1].subject == "Buy it?"
 
 
-async def test_a_fault_here_never_fails_the_task(api, dag_id, monkeypatch):
-    """The request is open; its reader may see an older wording, and the log says so."""
+async def test_refresh_error_does_not_fail_task(api, dag_id, monkeypatch):
+    """The error is logged, and the request stays open."""
 
     def broken(*_):
         raise RuntimeError("no database")
@@ -135,8 +135,8 @@ async def test_a_fault_here_never_fails_the_task(api, dag_id, monkeypatch):
     assert json.loads(sent[1]["body"]) == {"ti_id": "x", "subject": "old"}
 
 
-async def test_a_row_that_this_upsert_has_made_keeps_its_age(api, dag_id):
-    """An answer that has seen it is not told that it was asked again."""
+async def test_new_row_keeps_creation_time(api, dag_id):
+    """Otherwise, an early answer would appear outdated."""
     ti_id = rows.add_task(dag_id, "run", "gate", state="running", row_age=-5)
     before = rows.stored(dag_id, "run", "gate")[1].created_at
     await _upsert(Upsert(), ti_id, NEW)
@@ -149,8 +149,8 @@ def _noted(dag_id):
     return [json.loads(line.extra)["detail"] for line in lines]
 
 
-async def test_case_respondent_ids_an_unmatched_name_is_noted_as_it_is_asked(api, dag_id):
-    """Once for an attempt, in the audit log beside the task; names and ids of users are no doubt."""
+async def test_unknown_assignee_is_audited(api, dag_id):
+    """There is one entry per attempt."""
     ti_id = rows.add_task(dag_id, "run", "gate", state="running")
     people = [{"id": "4711", "name": "alice"}, {"id": "bob", "name": "B"}]
     await _upsert(Upsert(), ti_id, {**NEW, "assigned_users": people})
@@ -166,10 +166,8 @@ async def test_case_respondent_ids_an_unmatched_name_is_noted_as_it_is_asked(api
 
 
 @pytest.mark.parametrize("kind", ["another auth manager", "all are admins"])
-async def test_case_respondent_ids_nothing_is_guessed_where_users_are_not_listed(
-    api, dag_id, monkeypatch, kind
-):
-    """No doubt is noted, and the request says that nobody was looked up."""
+async def test_assignees_are_unchecked_without_user_list(api, dag_id, monkeypatch, kind):
+    """No warning is recorded."""
     from airflow.api_fastapi import app as airflow_app
 
     if kind == "all are admins":

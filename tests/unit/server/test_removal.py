@@ -1,4 +1,4 @@
-"""Requests that go on without this package, as the standard provider's operators would have parked them."""
+"""Migrating pending requests to the standard provider."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.asyncio
 
 
 async def test_case_back_to_the_standard_provider(api, dag_id, capfd):
-    """What several people decide stays; the rest is listed, then handed over and answered as theirs."""
+    """Requests with multiple approvers are not migrated."""
     rows.end_all_tasks()
     ends = rows.utcnow() + timedelta(days=1)
     rows.add_task(dag_id, "run", "plain", asked=rows.question(form={}), deadline=ends)

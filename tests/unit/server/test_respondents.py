@@ -1,4 +1,4 @@
-"""Who may answer is asked of the auth manager, in every channel."""
+"""Every channel authorizes respondents through the auth manager."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def manager(monkeypatch):
 
 @pytest.mark.parametrize("channel", CHANNELS)
 async def test_case_auth_manager_decides_for_everybody(api, dag_id, channel, monkeypatch):
-    """``simple_auth_manager_all_admins``: who is not assigned may answer, in every channel."""
+    """With ``simple_auth_manager_all_admins``, unassigned users can answer."""
     monkeypatch.setenv("AIRFLOW__CORE__SIMPLE_AUTH_MANAGER_ALL_ADMINS", "True")
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(BOB,)))
     page = (await api.call("GET", f"/handoff/v1/requests?dag_id={dag_id}", user="alice")).json()
@@ -47,7 +47,7 @@ async def test_case_auth_manager_decides_for_everybody(api, dag_id, channel, mon
 
 @pytest.mark.parametrize("channel", CHANNELS)
 async def test_case_auth_manager_decides_whom_ids_mean(api, dag_id, channel, manager):
-    """An override may take the ids for groups; who is in none of them still gets 403."""
+    """A custom auth manager can treat IDs as groups. Non-members get 403."""
     groups = {"alice": {"finance"}}
 
     def decide(*, assigned_users, user):
@@ -61,16 +61,16 @@ async def test_case_auth_manager_decides_whom_ids_mean(api, dag_id, channel, man
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_an_auth_manager_that_is_stricter_is_heard(api, dag_id, channel, manager):
-    """Being named is not enough where the auth manager says no: nothing of ours goes around it."""
+async def test_auth_manager_can_deny_assignee(api, dag_id, channel, manager):
+    """Being assigned does not override it."""
     manager(lambda *, assigned_users, user: user.get_id() == "alice" and "bob" in assigned_users)
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(BOB,)))
     assert (await give(api, channel, dag_id, "gate", user="bob")).status_code == 403
     assert (await give(api, channel, dag_id, "gate", user="alice")).status_code == 200
 
 
-async def test_a_request_for_everybody_is_not_asked_about(api, dag_id, manager):
-    """Airflow does not ask either."""
+async def test_unassigned_request_skips_assignee_check(api, dag_id, manager):
+    """This matches Airflow."""
 
     def decide(**asked):
         raise AssertionError("asked about nobody")
@@ -93,15 +93,15 @@ class User:
 
 
 @pytest.mark.parametrize(("person", "found"), [("7", True), ("ada", True), ("8", False)])
-async def test_case_respondent_ids_are_asked_about_as_the_auth_manager_has_them(api, person, found):
-    """Named by text or name, a user is asked about under their own id."""
+async def test_auth_manager_receives_native_user_id(api, person, found):
+    """This applies whether the user was assigned by ID or by name."""
     people = [Respondent.of(person)]
     assert may_answer(User(), people) is found
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
 async def test_case_auth_manager_decides_where_the_row_names_others(api, dag_id, channel, manager):
-    """The task cannot ask: it is told whom the auth manager admitted, and the park stays as old as it is."""
+    """The decision is passed to the task without changing its suspension time."""
     manager(lambda *, assigned_users, user: user.get_id() == "alice" and "bob" in assigned_users)
     asked = rows.question(assigned_users=(BOB,))
     rows.add_task(dag_id, "run", "gate", asked=asked, row_people=({"id": "carol", "name": "Carol"},))
@@ -117,7 +117,7 @@ async def test_case_auth_manager_decides_where_the_row_names_others(api, dag_id,
 
 
 async def test_a_question_that_changes_meanwhile_is_not_answered(api, dag_id, manager, monkeypatch):
-    """Neither the mark nor the answer is written once other people are asked."""
+    """Nothing is written if the assignees have changed."""
     manager(lambda *, assigned_users, user: "bob" in assigned_users)
     asked = rows.question(assigned_users=(BOB,))
     rows.add_task(dag_id, "run", "gate", asked=asked, row_people=({"id": "carol", "name": "Carol"},))
@@ -137,8 +137,8 @@ async def test_a_question_that_changes_meanwhile_is_not_answered(api, dag_id, ma
     assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
 
 
-async def test_whoever_has_started_the_run_is_known_by_their_full_name(api, dag_id, monkeypatch):
-    """FAB shows it, and Airflow 3.4 remembers it: four eyes hold all the same."""
+async def test_requester_is_matched_by_full_name(api, dag_id, monkeypatch):
+    """Airflow 3.4 records the full name under FAB."""
     from airflow.api_fastapi.auth.managers.simple.user import SimpleAuthManagerUser
 
     full = {"alice": "Alice Example"}

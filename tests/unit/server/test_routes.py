@@ -1,4 +1,4 @@
-"""Run status, lists and the audit log of a real api-server application."""
+"""The endpoints for run status, lists and the audit log."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ async def test_a_waiting_run_is_interrupted(api, dag_id):
     assert "secret" not in json.dumps(status)
 
 
-async def test_a_run_without_an_open_gate_is_running(api, dag_id):
-    """Also between the row and the park."""
+async def test_run_without_open_request_is_running(api, dag_id):
+    """This includes the time between writing the row and suspending."""
     rows.add_task(dag_id, "run", "gate", state="running")
     assert (await _status(api, dag_id))["status"] == "Running"
 
@@ -37,7 +37,7 @@ async def test_a_run_without_an_open_gate_is_running(api, dag_id):
 @pytest.mark.parametrize("elsewhere", [None, "s3://bucket/xcom", {"encrypted": "gAAAA"}])
 @pytest.mark.parametrize(("code", "outcome"), [("HumanRejected", "rejected"), ("HumanTimeout", "timed_out")])
 async def test_a_failed_run_says_why(api, dag_id, code, outcome, elsewhere):
-    """The gate's own outcome is the error, also where an XCom backend has put it where only tasks read."""
+    """The error is the request's outcome, even with a custom XCom backend."""
     rows.add_task(dag_id, "run", "gate", state="failed")
     record = {"approval_key": "gate", "outcome": outcome, "code": code}
     rows.add_xcom(dag_id, "gate", "handoff", elsewhere or record)
@@ -50,7 +50,7 @@ async def test_a_failed_run_says_why(api, dag_id, code, outcome, elsewhere):
 
 
 async def test_a_run_that_failed_otherwise_is_task_failed(api, dag_id):
-    """No gate is to blame."""
+    """No request caused the failure."""
     rows.set_run(dag_id, "run", "failed")
     assert (await _status(api, dag_id))["error"]["code"] == "TaskFailed"
 
@@ -62,7 +62,7 @@ def _none_of(name: str, given: dict[str, object]) -> dict[object, object]:
 
 
 async def test_a_completed_run_gives_the_values_of_its_leaves(api, dag_id, monkeypatch):
-    """Only to who may read XComs."""
+    """This requires permission to read XComs."""
     tasks = {"gate": {"downstream_task_ids": ["post"]}, "post": {}}
     monkeypatch.setattr("airflow_handoff._store.dags.read_dag", lambda *_: tasks)
     rows.add_task(dag_id, "run", "gate", state="success")
@@ -103,8 +103,8 @@ async def test_a_run_id_that_several_dags_share_is_409_and_lists_them(api, dag_i
     assert (response.status_code, response.json()["dags"]) == (409, sorted([dag_id, other]))
 
 
-async def test_what_does_not_exist_is_404(api, dag_id):
-    """Run, Dag and gate; the gates that exist are named."""
+async def test_unknown_resources_return_404(api, dag_id):
+    """The error lists the existing requests."""
     assert (await api.call("GET", "/handoff/v1/runs/none")).status_code == 404
     rows.add_task(dag_id, "run", "gate")
     response = await api.approve(dag_id, "other")
@@ -112,8 +112,8 @@ async def test_what_does_not_exist_is_404(api, dag_id):
     assert "gate" in response.json()["detail"]
 
 
-async def test_a_gate_with_other_options_lists_them(api, dag_id):
-    """The answer route takes what approve does not."""
+async def test_approve_error_lists_other_options(api, dag_id):
+    """The answer endpoint accepts them."""
     rows.add_task(dag_id, "run", "gate", asked=rows.question(options=("a", "b")))
     response = await api.approve(dag_id, "gate")
     assert response.status_code == 400
@@ -124,7 +124,7 @@ async def test_a_gate_with_other_options_lists_them(api, dag_id):
     assert response.json()["chosen_options"] == ["b"]
 
 
-async def test_a_mapped_gate_needs_a_map_index(api, dag_id):
+async def test_mapped_request_needs_map_index(api, dag_id):
     """Several instances share the key."""
     for index in (0, 1):
         rows.add_task(dag_id, "run", "gate", map_index=index)
@@ -139,14 +139,14 @@ async def test_a_mapped_gate_needs_a_map_index(api, dag_id):
     "body",
     [{}, {"approved": "yes"}, {"approved": True, "extra": 1}, {"approved": True, "comment": "x" * 5000}, []],
 )
-async def test_a_body_that_is_no_approval_is_422(api, dag_id, body):
-    """Unknown members are no typing errors that pass."""
+async def test_invalid_approval_body_returns_422(api, dag_id, body):
+    """Unknown keys are errors."""
     rows.add_task(dag_id, "run", "gate")
     path = f"/handoff/v1/dags/{dag_id}/runs/run/approve/gate"
     assert (await api.call("POST", path, json=body)).status_code == 422
 
 
-async def test_the_list_is_airflows_with_what_we_know(api, dag_id):
+async def test_list_extends_airflows_list(api, dag_id):
     """Filters, pages and permissions are Airflow's; each item says whether it is the caller's."""
     asked = rows.question(assigned_users=({"id": "alice", "name": "alice"},))
     rows.add_task(dag_id, "run", "gate", asked=asked, approval_key="manager")
@@ -163,8 +163,8 @@ async def test_the_list_is_airflows_with_what_we_know(api, dag_id):
     assert bad.status_code == 422
 
 
-async def test_one_request_is_shown_whole(api, dag_id):
-    """Airflow's fields and ours."""
+async def test_show_request(api, dag_id):
+    """The response has Airflow's and Handoff's fields."""
     rows.add_task(dag_id, "run", "gate", asked=rows.question("Really?"))
     shown = (await api.call("GET", f"/handoff/v1/dags/{dag_id}/runs/run/requests/gate")).json()
     assert shown["subject"] == "Really?"
@@ -173,8 +173,8 @@ async def test_one_request_is_shown_whole(api, dag_id):
     assert missing.status_code == 404
 
 
-async def test_the_audit_log_reads_on(api, dag_id):
-    """Pages by offset, oldest first, since a moment."""
+async def test_audit_pagination(api, dag_id):
+    """Entries are sorted oldest first and can be filtered by time."""
     for name in ("one", "two", "three"):
         rows.add_task(dag_id, "run", name)
         assert (await api.patch(dag_id, name, ["Approve"])).status_code == 200
@@ -199,7 +199,7 @@ async def test_the_audit_log_reads_on(api, dag_id):
         ("/handoff/v1/dags/d/runs/r/requests/t?map_index=99999999999", 422),
     ],
 )
-async def test_odd_addresses_are_the_callers_fault(api, path, status):
+async def test_malformed_paths_are_client_errors(api, path, status):
     """Never a 500."""
     assert (await api.call("GET", path)).status_code == status
 
@@ -225,8 +225,8 @@ async def test_the_documentation_names_every_route(api):
             assert f"`{method.upper()} {named}`" in page, path
 
 
-async def test_case_respondent_ids_a_request_names_whom_nobody_is_called(api, dag_id):
-    """Before anybody waits for them: in the list and in the one request."""
+async def test_unknown_assignee_warning(api, dag_id):
+    """It appears in the list and in the single request."""
     people = ({"id": "alice", "name": "A"}, {"id": "17", "name": "nobody@example.org"})
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=people))
     page = (await api.call("GET", f"/handoff/v1/requests?dag_id={dag_id}")).json()
@@ -236,8 +236,8 @@ async def test_case_respondent_ids_a_request_names_whom_nobody_is_called(api, da
     assert "17 or nobody@example.org" in warning
 
 
-async def test_who_may_not_answer_has_no_request_of_their_own(api, dag_id):
-    """A viewer reads the list and answers nothing."""
+async def test_viewer_has_no_own_requests(api, dag_id):
+    """A viewer can still read the list."""
     rows.add_task(dag_id, "run", "gate")
     for user, mine in (("viewer", False), ("bob", True)):
         page = (await api.call("GET", f"/handoff/v1/requests?dag_id={dag_id}", user=user)).json()
@@ -245,7 +245,7 @@ async def test_who_may_not_answer_has_no_request_of_their_own(api, dag_id):
 
 
 async def test_case_audit_without_permission(api, dag_id, monkeypatch):
-    """Who may answer but not read audit logs sees their own answers, and that there may be more."""
+    """Users without audit log permission see their own answers and a note."""
     from airflow.api_fastapi.auth.managers.models.resource_details import DagAccessEntity
     from airflow.api_fastapi.auth.managers.simple.simple_auth_manager import SimpleAuthManager
 
@@ -285,8 +285,8 @@ async def test_case_mine_by_name(api, dag_id):
         assert {d["task_instance"]["task_id"] for d in page["hitl_details"] if d["mine"]} == names
 
 
-async def test_gates_whose_keys_are_rendered_alike_are_told_apart(api, dag_id):
-    """409 names the tasks, and a task id in the key's place is enough."""
+async def test_duplicate_keys_return_409(api, dag_id):
+    """The error lists task IDs that can replace the key."""
     for task_id in ("north", "south"):
         rows.add_task(dag_id, "run", task_id, approval_key="region")
     response = await api.approve(dag_id, "region")
@@ -297,8 +297,8 @@ async def test_gates_whose_keys_are_rendered_alike_are_told_apart(api, dag_id):
     assert (response.status_code, response.json()["task_id"]) == (200, "south")
 
 
-async def test_an_instance_that_is_not_there_is_told_from_a_gate_that_has_not_asked(api, dag_id):
-    """An unmapped gate has no index; a mapped one lists its own."""
+async def test_unknown_map_index_error(api, dag_id):
+    """For a mapped task, it lists the valid indexes."""
     rows.add_task(dag_id, "run", "gate")
     response = await api.approve(dag_id, "gate", query="?map_index=0")
     assert response.status_code == 404
@@ -316,8 +316,8 @@ MALFORMED = [
 
 
 @pytest.mark.parametrize("body", [*MALFORMED, '{"approved": true, "digest": "\\ud800"}', "{", "NaN"])
-async def test_a_body_that_cannot_even_be_repeated_is_422(api, dag_id, body):
-    """What came is not sent back: no JSON has it."""
+async def test_unserializable_body_returns_422(api, dag_id, body):
+    """The input is not echoed."""
     rows.add_task(dag_id, "run", "gate")
     path = f"/handoff/v1/dags/{dag_id}/runs/run/approve/gate"
     headers = {"content-type": "application/json"}
@@ -332,16 +332,16 @@ async def test_a_body_that_cannot_even_be_repeated_is_422(api, dag_id, body):
     "body",
     ['{"chosen_options": NaN}', '{"chosen_options": ["Approve"], "params_input": "\\ud800"}'],
 )
-async def test_neither_does_airflows_own_route_fail_for_it(api, dag_id, body):
-    """The service in front of it has the same manners."""
+async def test_unserializable_body_on_airflows_endpoint(api, dag_id, body):
+    """The middleware handles it the same way."""
     rows.add_task(dag_id, "run", "gate")
     path = f"/api/v2/dags/{dag_id}/dagRuns/run/taskInstances/gate/-1/hitlDetails"
     response = await api.call("PATCH", path, content=body, headers={"content-type": "application/json"})
     assert response.status_code == 422, response.text
 
 
-async def test_a_costly_form_does_not_stop_the_others(api, dag_id, monkeypatch):
-    """An answer is judged beside the event loop, not on it."""
+async def test_slow_validation_does_not_block(api, dag_id, monkeypatch):
+    """It runs outside the event loop."""
     import threading
 
     from airflow_handoff.server.services import answer
@@ -359,7 +359,7 @@ async def test_a_costly_form_does_not_stop_the_others(api, dag_id, monkeypatch):
 
 
 async def test_the_leaves_are_those_of_the_version_that_ran(api, dag_id, monkeypatch):
-    """The Dag has changed since: what this run has left is still its result."""
+    """Later changes to the Dag do not affect the run's result."""
     rows.add_task(dag_id, "run", "post", state="success", ours=False, row=False)
     rows.add_xcom(dag_id, "post", "return_value", 1)
     rows.set_run(dag_id, "run", "success")
@@ -370,15 +370,15 @@ async def test_the_leaves_are_those_of_the_version_that_ran(api, dag_id, monkeyp
 
 
 async def test_the_version_that_ran_is_read_from_the_tasks(api, dag_id):
-    """None is recorded: the latest is taken."""
+    """It defaults to the latest version."""
     from airflow_handoff._store import records
 
     rows.add_task(dag_id, "run", "post", state="success", ours=False, row=False)
     assert records.read_run_version(dag_id, "run") is None
 
 
-async def test_a_try_of_which_nothing_is_kept_is_404(api, dag_id):
-    """The open one is shown by its number on all versions, also where Airflow has no route for tries."""
+async def test_unknown_try_returns_404(api, dag_id):
+    """The current try is available by number on every Airflow version."""
     rows.add_task(dag_id, "run", "gate")
     path = f"/handoff/v1/dags/{dag_id}/runs/run/requests/gate"
     shown = await api.call("GET", f"{path}?try=1")

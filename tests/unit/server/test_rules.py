@@ -1,4 +1,4 @@
-"""The rules of ``tests/rules``, played through the answer service: each answer is taken or refused alike."""
+"""Run the cases in ``tests/rules`` through the answer service."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ SERVICE = AnswerService(timedelta())
 @pytest.mark.asyncio
 @pytest.mark.parametrize("case", [one for one in play.cases() if "then" in one.values[0]])
 async def test_rule(api: Any, dag_id: str, monkeypatch: Any, case: dict[str, Any]) -> None:
-    """What the judge refuses gets its status and stays open; all else gets a 200."""
+    """Invalid answers get an error and leave the request open. All others get 200."""
     with supervised() as driver:
         state = play.parked_with(play.start(driver, case, play.operator(case)))
     for number, turn in enumerate(play.turns(case, state)):

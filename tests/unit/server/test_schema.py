@@ -1,4 +1,4 @@
-"""Our OpenAPI description, fuzzed: no request makes the api-server answer 500."""
+"""Fuzz the API from its OpenAPI description."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def _described(address: str, dag_id: str) -> dict:
 
 @pytest.mark.slow
 @pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="once is enough: with the newest Airflow")
-def test_no_request_of_the_description_makes_a_500(api, dag_id, address, tmp_path):
+def test_no_request_causes_500(api, dag_id, address, tmp_path):
     """Schemathesis sends valid and broken requests to every route, with a login."""
     if not SCHEMATHESIS.exists():
         absent = pytest.fail if os.environ.get("CI") == "true" else pytest.skip

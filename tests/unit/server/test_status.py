@@ -1,4 +1,4 @@
-"""Where a request stands, read from its rows."""
+"""Deriving a request's status from its rows."""
 
 from __future__ import annotations
 
@@ -37,15 +37,15 @@ ANSWERED = replace(ROW, responded_at=ago(1))
 
 
 @pytest.mark.parametrize("state", ["deferred", "awaiting_input"])
-def test_a_parked_request_is_open_until_it_is_answered(state):
-    """Both names of the parked state count."""
+def test_suspended_request_is_open(state):
+    """Covers both suspended states."""
     assert OpenRequest.of(replace(PARKED, state=state)).status is RequestStatus.OPEN
     assert OpenRequest.of(replace(PARKED, state=state, row=ANSWERED)).status is RequestStatus.ANSWERED
 
 
 @pytest.mark.parametrize("state", ["scheduled", "queued", "running"])
-def test_a_resuming_task_may_park_again(state):
-    """A timer is being worked on: the answer waits; once answered it is answered, also in a program."""
+def test_resuming_task_may_suspend_again(state):
+    """An answer waits while a timer is processed."""
     assert OpenRequest.of(replace(PARKED, state=state)).status is RequestStatus.BUSY
     for kwargs in (PARKED.next_kwargs, {"handoff_sdk_subject": "s"}):
         answered = replace(PARKED, state=state, row=ANSWERED, next_kwargs=kwargs, queued_at=ago(0))
@@ -60,14 +60,14 @@ def test_a_row_of_an_earlier_attempt_is_not_asked_yet(state):
 
 
 def test_a_row_of_this_attempt_is_there_and_the_task_still_runs():
-    """The moment between the upsert and the park."""
+    """This is the time between the upsert and the suspension."""
     running = replace(PARKED, state="running", next_kwargs=None, queued_at=ago(61))
     assert OpenRequest.of(running).status is RequestStatus.BUSY
     assert OpenRequest.of(replace(running, row=ANSWERED)).status is RequestStatus.ANSWERED
 
 
 @pytest.mark.parametrize("state", ["success", "failed", "skipped", "upstream_failed", "removed"])
-def test_a_finished_task_waits_for_nobody(state):
+def test_finished_task_is_closed(state):
     """Marked by hand, timed out or decided."""
     assert OpenRequest.of(replace(PARKED, state=state)).status is RequestStatus.OVER
 
@@ -77,14 +77,14 @@ def test_without_a_row_nothing_was_asked():
     assert OpenRequest.of(replace(PARKED, state="running", row=None)).status is RequestStatus.NOT_ASKED
 
 
-def test_a_park_settles_with_age():
-    """A young park is answered when it is old enough."""
+def test_resume_delay_elapses():
+    """An answer is accepted once the delay has passed."""
     assert OpenRequest.of(replace(PARKED, updated_at=ago(3))).settled_in(NOW, SETTLE) == 5.0
     assert OpenRequest.of(PARKED).settled_in(NOW, SETTLE) == 0.0
 
 
-def test_a_park_settles_only_after_the_scheduler_came_by():
-    """A scheduler that lags has not read the end of the first process yet, however old the park."""
+def test_resume_delay_waits_for_scheduler():
+    """A lagging scheduler has not handled the process exit yet."""
     old = replace(PARKED, updated_at=ago(20))
     assert OpenRequest.of(replace(old, scheduler_seen_at=ago(15))).settled_in(NOW, SETTLE) == HEARTBEAT_POLL
     assert OpenRequest.of(replace(old, scheduler_seen_at=ago(12))).settled_in(NOW, SETTLE) == 0.0
@@ -99,13 +99,13 @@ def test_a_scheduler_that_is_gone_is_not_waited_for(seen):
     assert OpenRequest.of(old).settled_in(NOW, SETTLE) == 0.0
 
 
-def test_a_settle_time_of_zero_holds_nothing():
-    """For who knows what they do."""
+def test_zero_disables_resume_delay():
+    """Answers are delivered immediately."""
     assert OpenRequest.of(replace(PARKED, updated_at=NOW)).settled_in(NOW, timedelta(0)) == 0.0
 
 
 def test_a_later_round_is_another_question():
-    """A new attempt or a new upsert is; a park that only moves a timer is not."""
+    """A new attempt or upsert changes the question. A timer does not."""
     first = OpenRequest.of(PARKED)
     assert first.same_question_as(OpenRequest.of(replace(PARKED, updated_at=NOW)))
     assert not first.same_question_as(OpenRequest.of(replace(PARKED, ti_id="id-2")))
@@ -114,7 +114,7 @@ def test_a_later_round_is_another_question():
 
 
 def test_the_question_of_another_operator_is_read_from_its_row():
-    """Its form's rules are Airflow's business."""
+    """Airflow validates its form."""
     row = replace(ROW, params={"n": {"value": 5, "schema": {"type": "integer"}}}, assignees=({"id": "1"},))
     request = OpenRequest.of(replace(PARKED, next_kwargs=None, row=row))
     assert request.state is None
@@ -122,16 +122,16 @@ def test_the_question_of_another_operator_is_read_from_its_row():
     assert request.question.assigned_users[0].id == "1"
 
 
-def test_a_state_that_is_no_state_is_said_to_be_unreadable():
-    """Not a fault of the api-server; a list shows the request without it."""
+def test_invalid_state_is_unreadable():
+    """Lists still show the request."""
     broken = replace(PARKED, next_kwargs={"handoff": {"version": 1, "question": 7}})
     with pytest.raises(UnreadableState, match="Clear the task"):
         OpenRequest.of(broken)
     assert OpenRequest.leniently(broken).state is None
 
 
-def test_an_unreadable_state_is_told_without_what_it_asks():
-    """The message goes to logs and to callers: it names the place, not the words of the question."""
+def test_unreadable_state_error_omits_question():
+    """The message reaches logs and callers."""
     secret = {"version": 1, "approval_key": "k", "kind": "hitl", "question": {"subject": ["top secret"]}}
     with pytest.raises(UnreadableState, match=r"question\.subject") as caught:
         OpenRequest.of(replace(PARKED, next_kwargs={"handoff": secret}))
@@ -139,8 +139,8 @@ def test_an_unreadable_state_is_told_without_what_it_asks():
     assert caught.value.__cause__ is None
 
 
-def test_a_changed_question_whose_task_has_not_parked_yet_is_the_one_that_was_read():
-    """Its row is there already, the resume kwargs are still those of the round before: no later question."""
+def test_changed_question_before_suspension():
+    """The row is new, but the resume kwargs are from the previous round."""
     rules = Rules()
     first = STATE.model_copy(update={"policy": rules})
     changed = first.model_copy(update={"round": 2, "digest": "another"})

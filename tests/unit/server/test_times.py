@@ -1,4 +1,4 @@
-"""How far away a moment is, in words."""
+"""Relative time formatting."""
 
 from __future__ import annotations
 
@@ -23,6 +23,6 @@ NOW = datetime(2026, 1, 1, tzinfo=timezone.utc)
         (-2 * 3_600, "2 hours ago"),
     ],
 )
-def test_a_moment_is_away_in_whole_units(seconds: int, words: str) -> None:
-    """At least two of a unit, never more time than there is."""
+def test_relative_time_uses_whole_units(seconds: int, words: str) -> None:
+    """It rounds down and uses at least two of a unit."""
     assert relative(NOW + timedelta(seconds=seconds), NOW) == words

@@ -1,4 +1,4 @@
-"""Votes in a real api-server application: who may, what is told, and that none is lost."""
+"""Voting through the API server: eligibility, messages and recovery."""
 
 from __future__ import annotations
 
@@ -52,8 +52,8 @@ async def facts(api: Any, dag_id: str, user: str) -> dict[str, Any]:
     return response.json()["hitl_details"][0]["handoff"]
 
 
-async def test_a_voter_who_voted_is_told_so_in_every_channel(api, dag_id):
-    """What they said, when, and what is still needed; the request stays open for the others."""
+async def test_duplicate_vote_error(api, dag_id):
+    """It includes the earlier vote and the progress."""
     ask(dag_id, ALICE, BOB, required_approvals=2)
     taken = await api.approve(dag_id, "gate", user="alice", comment="fine")
     assert taken.status_code == 200, taken.text
@@ -78,7 +78,7 @@ async def test_a_voter_who_voted_is_told_so_in_every_channel(api, dag_id):
 
 
 async def test_case_vote_that_ends_it(api, dag_id):
-    """Whoever ends it reads how, not what was missing."""
+    """The last voter sees the outcome."""
     ask(dag_id, ALICE, BOB, required_approvals=2)
     path = f"/handoff/v1/dags/{dag_id}/runs/run/approve/gate"
     taken = await api.call("POST", path, json={"approved": False}, user="alice")
@@ -86,7 +86,7 @@ async def test_case_vote_that_ends_it(api, dag_id):
 
 
 async def test_a_page_shows_a_vote_that_is_being_counted(api, dag_id):
-    """It is no answer of the request: the voter reads what is missing, and the next one finds the form."""
+    """The voter sees the progress, and the next user sees the form."""
     ask(dag_id, ALICE, BOB, required_approvals=2, form={})
     assert (await api.approve(dag_id, "gate", user="alice", comment="fine")).status_code == 200
     address = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=gate"
@@ -109,8 +109,8 @@ async def test_a_page_shows_a_vote_that_is_being_counted(api, dag_id):
     assert "status approved" in (await api.call("GET", address, user="bob", cookie=True)).text
 
 
-async def test_an_excluded_person_is_told_why(api, dag_id):
-    """403 with the reason, not that somebody else is assigned; not in their list of what they may answer."""
+async def test_excluded_user_sees_reason(api, dag_id):
+    """They get 403, and the request is not in their list."""
     out = (Excluded(person=ALICE, reason="alice has triggered this run: somebody else has to decide."),)
     ask(dag_id, ALICE, BOB, excluded=out)
     for response in (
@@ -122,8 +122,8 @@ async def test_an_excluded_person_is_told_why(api, dag_id):
     assert (await api.approve(dag_id, "gate", user="bob")).status_code == 200
 
 
-async def test_whose_turn_it_is(api, dag_id):
-    """A person of a later level is told from when on; from then on they may."""
+async def test_escalation_assignee_must_wait(api, dag_id):
+    """The error says when they can answer."""
     ask(dag_id, ALICE, levels=(Level(after=timedelta(hours=1), people=(BOB,)),))
     address = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=gate"
     page = (await api.call("GET", address, user="bob", cookie=True)).text
@@ -149,7 +149,7 @@ async def test_a_comment_may_be_required(api, dag_id):
 
 
 async def test_a_second_vote_waits_until_the_first_is_counted(api, dag_id):
-    """Airflow has room for one answer at a time: the second is held, not refused."""
+    """Airflow stores one answer at a time, so the second is delayed."""
     ask(dag_id, ALICE, BOB, required_approvals=2)
     assert (await api.approve(dag_id, "gate", user="alice")).status_code == 200
     second = asyncio.create_task(api.approve(dag_id, "gate", user="bob"))
@@ -162,7 +162,7 @@ async def test_a_second_vote_waits_until_the_first_is_counted(api, dag_id):
 
 
 async def test_two_votes_at_the_same_moment_both_count(api, dag_id):
-    """Whichever Airflow takes first, the other one is taken after it was counted."""
+    """The second is accepted after the first is counted."""
     ask(dag_id, ALICE, BOB, required_approvals=2)
     both = [asyncio.create_task(api.approve(dag_id, "gate", user=user)) for user in ("alice", "bob")]
     done, _ = await asyncio.wait(both, return_when=asyncio.FIRST_COMPLETED)
@@ -194,8 +194,8 @@ async def test_votes_can_be_read_back_from_the_audit_log(api, dag_id):
     assert handed_back(dag_id, after_try=1) == []
 
 
-async def test_an_answer_stands_until_the_request_is_open_again(api, dag_id):
-    """What was counted or refused by the task does not; what the audit log lacks is read from the request."""
+async def test_unprocessed_answer_is_recovered(api, dag_id):
+    """If the audit log lacks it, it is read from the row."""
     ask(dag_id, ALICE, BOB, required_approvals=2)
     await api.approve(dag_id, "gate", user="alice", comment="fine")
     (answer,) = handed_back(dag_id)
@@ -207,8 +207,8 @@ async def test_an_answer_stands_until_the_request_is_open_again(api, dag_id):
     assert "stands" not in answer
 
 
-async def test_a_task_that_was_put_off_takes_the_answer_that_the_plugin_hands_back(api, dag_id):
-    """From Airflow's own route to the result, with the operator that asked."""
+async def test_restarted_task_uses_recovered_answer(api, dag_id):
+    """This runs from Airflow's endpoint to the operator's result."""
     with DAG("d"):
         gate = HITLOperator(task_id="gate", subject="Go?", options=["a", "b"], params={"n": 3}, comment=True)
     with supervised() as driver:
@@ -228,7 +228,7 @@ async def test_a_task_that_was_put_off_takes_the_answer_that_the_plugin_hands_ba
 
 
 async def test_case_answered_while_the_package_was_away(api, dag_id):
-    """Airflow's row has the answer, and no line of ours; one from before a clear does not count."""
+    """The answer is only in Airflow's row. One from before a clear does not count."""
     rows.add_task(dag_id, "run", "gate")
     rows.answer_directly(dag_id, "run", "gate", ["Approve"], {"n": 4, "comment": "fine"})
     (answer,) = handed_back(dag_id)
@@ -241,8 +241,8 @@ async def test_case_answered_while_the_package_was_away(api, dag_id):
     assert [one["chosen_options"] for one in handed_back(dag_id, after_try=1)] == [["Reject"]]
 
 
-async def test_votes_on_other_map_indexes_leave_room(api, dag_id, monkeypatch):
-    """So many answers are read of one task instance, not of all that were mapped beside it."""
+async def test_recovery_limit_is_per_map_index(api, dag_id, monkeypatch):
+    """Votes on other instances do not count toward it."""
     monkeypatch.setattr(recovery, "MAX_ENTRIES", 1)
     for index in (0, 1):
         rows.add_task(dag_id, "run", "gate", map_index=index, asked=rows.question(), policy=Rules())
@@ -253,8 +253,8 @@ async def test_votes_on_other_map_indexes_leave_room(api, dag_id, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("version", [None, "2000-01-01"], ids=["latest", "before the first"])
-async def test_answers_are_told_to_their_own_task_only(api, dag_id, version):
-    """Airflow's own execution API asks for a token, and for an unknown version of it there is no route."""
+async def test_recovery_requires_task_token(api, dag_id, version):
+    """Airflow's execution API authenticates the call."""
     from airflow.api_fastapi.execution_api import app as execution
 
     ask(dag_id, ALICE, BOB, required_approvals=2)
@@ -282,8 +282,8 @@ async def test_answers_are_told_to_their_own_task_only(api, dag_id, version):
     ("status", "found", "expected"),
     [(404, [{"a": 1}], 200), (404, [], 404), (403, [{}], 403), (200, [{"a": 1}], 200), (200, [], 200)],
 )
-async def test_votes_are_told_only_where_airflow_finds_no_xcom(monkeypatch, status, found, expected):
-    """The task's token was checked then; what somebody has put there says nothing."""
+async def test_recovery_requires_missing_xcom(monkeypatch, status, found, expected):
+    """That response proves that the token was checked. Stored values are not trusted."""
     monkeypatch.setattr(recovery, "answers", lambda record, after_try: found)
     monkeypatch.setattr(
         records, "read_attempt", {"ti": SimpleNamespace(dag_id="d", run_id="run", task_id="gate")}.get
@@ -309,8 +309,8 @@ async def test_votes_are_told_only_where_airflow_finds_no_xcom(monkeypatch, stat
 
 
 @pytest.mark.parametrize("grown", [True, False])
-async def test_whom_a_resolver_names_since_may_answer_what_is_open(api, dag_id, grown, locks_in_turn):
-    """The task looks it up, once a minute at most; the answer is held meanwhile, and judged afterwards."""
+async def test_new_resolver_member_can_answer(api, dag_id, grown, locks_in_turn):
+    """The answer waits while the task resolves again, at most once a minute."""
     rules, then = Rules(first=(ALICE,)), rows.utcnow() - timedelta(minutes=5)
     asked = rows.question(assigned_users=rules.everyone)
     rows.add_task(dag_id, "run", "gate", policy=rules, asked=asked, people_at=then)
@@ -344,8 +344,8 @@ async def test_whom_a_resolver_names_since_may_answer_what_is_open(api, dag_id, 
         assert rows.stored(dag_id, "run", "gate")[0] == rows.PARKED
 
 
-async def test_a_resolver_is_left_alone_where_it_cannot_help(api, dag_id):
-    """It was asked just now, a timer is about to ask it, the person is excluded, or nobody was looked up."""
+async def test_unnecessary_resolver_calls_are_skipped(api, dag_id):
+    """Covers a recent call, a due timer, an excluded user and no resolver."""
     long_ago, soon = rows.utcnow() - timedelta(minutes=5), rows.utcnow() + timedelta(seconds=30)
     out = Excluded(person=BOB, reason="bob has triggered this run: somebody else has to decide.")
     cases = {
