@@ -1,4 +1,4 @@
-"""A Chromium without a window, driven over the WebDriver protocol with nothing but an HTTP client."""
+"""A minimal WebDriver client for headless Chromium."""
 
 from __future__ import annotations
 

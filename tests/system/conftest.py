@@ -1,4 +1,4 @@
-"""The campaign: one Airflow per version, all requests parked together, one wait, then the answers.
+"""Share one Airflow per version, and trigger the runs of all selected tests together.
 
 A system test names the run it wants; the runs of all selected tests of a version are triggered before the
 first of them, so that the waiting is paid once::

@@ -1,4 +1,4 @@
-"""How the campaign's Airflow reaches other languages: its coordinators and their queues."""
+"""Coordinator and queue settings for the shared Airflow."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every page of ours on requests that lie in a database as tasks leave them; no scheduler, no task.
+"""Serve every page from prepared database rows, without a scheduler.
 
 Started as a program of its own: it prints one line of JSON with the addresses of all scenes, and serves them
 until its standard input ends.

@@ -1,3 +1,3 @@
-"""The key with which the campaign's Airflow and its tests sign links."""
+"""The link signing key of the shared Airflow."""
 
 LINK_KEY = "campaign-link-key-campaign-link-key"

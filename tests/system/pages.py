@@ -1,4 +1,4 @@
-"""What the tests of the pages share: logins, addresses, pictures, the accessibility checker, a race."""
+"""Helpers for page tests: logins, URLs, screenshots and accessibility checks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Databases in which requests wait as an earlier version left them (``tests/parked``)."""
+"""Databases with pending requests from earlier versions (``tests/parked``)."""
 
 from __future__ import annotations
 

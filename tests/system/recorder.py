@@ -1,4 +1,4 @@
-"""Writes the ticks of docs/features.yaml: ``--record-features`` on a run of the system tests.
+"""Record system test results in docs/features.yaml with ``--record-features``.
 
 A test says which feature it proves, on each version that it runs on::
 

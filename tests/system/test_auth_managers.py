@@ -1,4 +1,4 @@
-"""A real Airflow under FAB, with a rule of its own about who may answer: what only its processes can show.
+"""A real Airflow with FAB and a custom rule for respondents.
 
 Who may do what with which role is in tests/unit/fab, in one process.
 """
@@ -108,7 +108,7 @@ ANSWERS: dict[str, tuple[str, Any, str]] = {
 
 
 def test_case_auth_manager_decides(fab: Stack, collector: Collector) -> None:
-    """Its users answer in each channel, their tasks go on, and traces and metrics tell it."""
+    """Answers through each channel resume the task and appear in traces and metrics."""
     sent_before = len(collector.metrics)
     fab.trigger(DAG, run_id="run")
     fab.wait_settled(DAG, "run")
@@ -134,7 +134,7 @@ def let_in(fab: Stack, name: str, active: bool) -> None:
 
 
 def test_case_links_end_with_their_person(fab: Stack) -> None:
-    """Carol's account is deactivated: her link opens nothing, and the next request is not mailed to her."""
+    """A deactivated user's link stops working, and they receive no further emails."""
     for run_id in ("before", "after"):
         fab.trigger("auth_mailed", run_id=run_id)
         fab.wait_settled("auth_mailed", run_id)

@@ -1,4 +1,4 @@
-"""Callbacks on a running Airflow, posted by curl as the page about them shows it."""
+"""Callbacks on a running Airflow, sent with the documented curl commands."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def kinds(run: Any) -> dict[str, str]:
 
 @pytest.mark.run(DAG)
 def test_callbacks(run: Any) -> None:
-    """Start, progress, success; fatal and a person's decision; an early one; what a system may not."""
+    """Covers progress, success, escalated fatal results, early callbacks and invalid ones."""
     run.stack.until("the first task", lambda: run.states().get("start") == "success")
     started = run.xcom("start")
     assert urlsplit(started["url"]).path.endswith(f"/runs/{run.run_id}/callbacks/early")

@@ -211,7 +211,7 @@ def test_a_run_executes_the_program_of_its_own_version(changing: Stack, reposito
 
 
 def test_case_one_run_one_commit(changing: Stack, repository: Path, tmp_path: Path) -> None:
-    """A commit that arrives while a program reads files is the next program's."""
+    """A new commit does not affect a running program."""
     manifest = {**MANIFEST, "dags": {"reading": {"tasks": ["stub", "inside"]}}}
     program = READER.format(manifest=json.dumps(manifest), told=str(tmp_path))
     (repository / "programs" / "reader.py").write_text(program)
@@ -235,7 +235,7 @@ def test_case_one_run_one_commit(changing: Stack, repository: Path, tmp_path: Pa
 
 
 def test_case_arguments_lost(changing: Stack) -> None:
-    """Arguments that no program would see are an error of the Dag."""
+    """Arguments that cannot reach the program are a Dag error."""
     (changing.dags_folders[0] / "pricing.py").write_text(PRICING)
     told = "but got rows, limit"
 

@@ -39,7 +39,7 @@ def handoff(stack: Stack, *arguments: str) -> subprocess.CompletedProcess[str]:
 
 @pytest.mark.run("client_form")
 def test_a_form_is_answered_from_the_terminal(run: Any) -> None:
-    """Listed, shown, refused with the reason and still open, answered, and then answered already."""
+    """List, show, then submit an invalid, a valid and a duplicate answer."""
     name = f"client_form/{run.run_id}/fill"
     listed = json.loads(handoff(run.stack, "pending", "--dag-id", "client_form", "--json").stdout)
     assert [entry["request"] for entry in listed] == [name]
@@ -63,7 +63,7 @@ def test_a_form_is_answered_from_the_terminal(run: Any) -> None:
 
 @pytest.mark.run("client_gate")
 def test_a_gate_is_rejected_by_key_and_audited(run: Any) -> None:
-    """The key is enough; the trail says who, what, why, through which service."""
+    """The audit log has the user, option, comment and channel."""
     done = handoff(run.stack, "reject", run.run_id, "gate", "--comment", "no receipt")
     assert done.returncode == 0, done.stderr
     assert run.wait_run() == "failed"

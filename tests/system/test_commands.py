@@ -1,4 +1,4 @@
-"""The commands that run a Dag without a scheduler, with people and with programs of other languages."""
+"""Commands that run HITL and non-Python tasks without a scheduler."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def test_airflow_dags_test(deployment: Stack) -> None:
 @pytest.mark.full
 @pytest.mark.since("3.3")  # 3.2 runs no Python task in these commands
 def test_airflow_tasks_test(deployment: Stack) -> None:
-    """One task of a Dag that is known to Airflow; the command ends well whatever the task does."""
+    """The command exits with 0 regardless of the task's result."""
     text = deployment.airflow("tasks", "test", "runtime_values", "pair", "2026-01-01")
     assert "pairing in python" in text
     assert "Task failed" not in text
@@ -101,7 +101,7 @@ def test_an_agent_answers_a_run_of_dags_test(deployment: Stack, tmp_path: Path) 
 
 
 def test_a_run_is_served(airflow_version: str, tmp_path: Path) -> None:
-    """``handoff test --serve``: the run waits until somebody answers through the api-server beside it."""
+    """``handoff test --serve`` waits for an answer through its API server."""
     program = ROOT / f".venv-{airflow_version}" / "bin" / "handoff"
     kept = {name: value for name, value in os.environ.items() if not name.startswith("AIRFLOW__")}
     log = tmp_path / "log"

@@ -1,4 +1,4 @@
-"""Foreign tasks on a running Airflow, through our coordinators."""
+"""Non-Python tasks on a running Airflow, through Handoff's coordinators."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def mark_failed(run: Any, task_id: str) -> None:
 @pytest.mark.proves("coordinators")
 @pytest.mark.run("coordinators_states", until={"question": "awaiting_input"})
 def test_every_way_to_end(run: Any) -> None:
-    """All eight terminal states arrive; what parks comes back in a new process with what it kept."""
+    """All eight states are reported, and suspended tasks resume with their kwargs."""
     assert run.answer("question", "yes").status_code == 200
     run.wait_tasks(
         {
@@ -87,7 +87,7 @@ def test_every_way_to_end(run: Any) -> None:
 
 @pytest.mark.run("coordinators_linger", until={"linger": "running"})
 def test_clearing_and_marking_failed_end_the_tree(run: Any) -> None:
-    """A running task that is cleared is ended with its tree, and starts again; so is one that is marked."""
+    """Clearing a task or marking it failed kills its process tree."""
     first = children(run)
     run.clear(["linger"])
     wait_until_gone(run, first)

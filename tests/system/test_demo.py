@@ -1,4 +1,4 @@
-"""``make demo`` as a person runs it: with no terminal, and with one on which answers and Ctrl-C are typed."""
+"""``make demo``, with and without a terminal."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ def test_without_a_terminal_it_approves_and_ends_well():
 @pytest.mark.full
 @on_linux
 def test_a_link_answers_and_airflow_stays_up_until_ctrl_c():
-    """``make demo KEEP=1``: what is no answer is asked again; its link and its login work."""
+    """``make demo KEEP=1`` prompts again after invalid input, and its link and login work."""
     with terminal("make", "demo", "KEEP=1") as demo:
         demo.type("maybe\n")
         demo.until("y or n?")

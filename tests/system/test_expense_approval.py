@@ -1,4 +1,4 @@
-"""The expense example: a person holds up a run, and answers as the documentation and its script show it."""
+"""The expense example, answered as its documentation and script describe."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from dev.stack import ROOT, Stack
 @pytest.mark.proves("waiting", "resume")
 @pytest.mark.run("expense_approval")
 def test_a_person_holds_up_a_run(run: Any) -> None:
-    """Our own approval parks, takes an answer with its form over REST, and accounting posts it."""
+    """The approval is answered over REST, and the downstream task receives the form."""
     assert run.task_instance("manager_approval")["state"] == run.stack.parked_state
     (request,) = run.hitl()
     assert request["subject"] == "Mira Holm claims 128.5 EUR"

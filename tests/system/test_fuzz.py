@@ -1,4 +1,4 @@
-"""Whatever a program sends: the supervisor side raises nothing, answers or ends it, and leaves nobody."""
+"""The supervisor handles arbitrary input without exceptions or orphaned processes."""
 
 from __future__ import annotations
 
@@ -214,7 +214,7 @@ def orphans(before: set[int]) -> list[psutil.Process]:
 
 
 def test_no_program_outlives_its_input(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Real programs send the same, with a child beside them: every task ends in a state, with its tree."""
+    """With real programs, every task reaches a state and its process tree is killed."""
     inputs = Inputs(SEED + 1)
     before = {child.pid for child in psutil.Process().children(recursive=True)}
     for _ in range(max(1, INPUTS // 1000)):

@@ -1,4 +1,4 @@
-"""Every page of ours in a browser: as a desk, a phone and a dark screen show it, to anybody, anywhere.
+"""Every page in a browser, on desktop, on a phone and in dark mode.
 
 The pictures are kept in ``.shots`` (or ``HANDOFF_SHOTS``), to be looked at.
 """
@@ -89,7 +89,7 @@ def press(browser: Browser, label: str, **typed: str) -> None:
 
 
 def test_every_page_is_fit_to_be_seen(gallery: dict[str, Any], browser: Browser, axe: str) -> None:
-    """No page is too wide for a phone, and none has a serious fault for a screen reader or a weak eye."""
+    """No page overflows on a phone or has a serious accessibility violation."""
     found = {}
 
     def look(name: str, address: str = "", shown: str = "") -> None:
@@ -148,7 +148,7 @@ def test_link_page_survives_a_reload(gallery: dict[str, Any], browser: Browser) 
 
 
 def test_times_are_those_of_the_reader(gallery: dict[str, Any], browser: Browser) -> None:
-    """A deadline, and a field with a time: shown, and read back, as a clock in Tokyo says it."""
+    """Deadlines and time fields use the browser's time zone."""
     browser.open(gallery["yearly"])
     assert browser.run("return document.querySelector('.facts time').innerText").endswith("JST")
     assert browser.run("return document.querySelector('[name=field-4]').value") == "2026-07-02T19:00"
@@ -160,7 +160,7 @@ def test_times_are_those_of_the_reader(gallery: dict[str, Any], browser: Browser
 
 
 def test_keys_alone_answer_without_any_script(gallery: dict[str, Any], browser: Browser) -> None:
-    """On the answer page, then in the inbox: no mouse, no JavaScript, and every stop is seen."""
+    """The request page and inbox work by keyboard without JavaScript, with visible focus."""
     browser.scripts(run=False)
     try:
         browser.open(gallery["quarterly"])

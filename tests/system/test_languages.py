@@ -1,4 +1,4 @@
-"""The same tasks in several languages: each leaves the same behind, as a stub or inside a Python task."""
+"""The same tasks give the same results in each language, as stubs or inside a Python task."""
 
 from __future__ import annotations
 

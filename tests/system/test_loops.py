@@ -1,4 +1,4 @@
-"""Requests in a loop: each iteration asks anew, and is answered for itself."""
+"""Each loop iteration has a separate request."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.system.test_client import handoff
 @pytest.mark.since("3.4")
 @pytest.mark.run("loops_letters")
 def test_each_iteration_is_answered_for_itself(run: Any) -> None:
-    """From the terminal, and by our routes; the votes on the first version do not count for the second."""
+    """Votes on the first iteration do not count for the second."""
     gate = f"loops_letters/{run.run_id}/revise"
 
     def waiting(*wanted: str) -> list[str]:

@@ -1,4 +1,4 @@
-"""The operators on a real Airflow: park all, wait once, answer, look at what became of it."""
+"""The operators on a real Airflow."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def ok(response: httpx.Response) -> None:
 
 @pytest.mark.run("operators_forms")
 def test_a_form_with_dynamic_options_and_a_broken_notifier(run: Any) -> None:
-    """The form shows the task's own fields; options come from upstream; a broken notifier stops nobody."""
+    """The form has the task's fields and upstream options, despite a failing notifier."""
     rows = {row["task_instance"]["task_id"]: row for row in run.hitl()}
     assert (rows["choose"]["subject"], rows["choose"]["options"]) == (
         "Param a is 1",
@@ -41,7 +41,7 @@ def test_a_form_with_dynamic_options_and_a_broken_notifier(run: Any) -> None:
 @pytest.mark.compat
 @pytest.mark.run("operators_timeouts", until={})
 def test_timeouts_with_and_without_defaults(run: Any) -> None:
-    """Nobody answers: a default is taken, a Reject skips, and what fails is not tried again."""
+    """A timeout applies the defaults, or fails the task without a retry."""
     assert run.wait_run() == "failed"
     assert run.states() == {
         "default": "success",
@@ -63,7 +63,7 @@ def test_timeouts_with_and_without_defaults(run: Any) -> None:
 @pytest.mark.compat
 @pytest.mark.run("operators_decisions")
 def test_decisions_are_not_retried_and_a_branch_finds_its_tasks(run: Any) -> None:
-    """Approve goes on, Reject skips or fails at once, a branch in a group finds its tasks."""
+    """Approve continues, Reject skips or fails, and branching works inside a group."""
     for task_id, option in [("yes", "Approve"), ("no", "Reject"), ("all_off", "Reject"), ("final", "Reject")]:
         ok(run.answer(task_id, option))
     ok(run.answer("g.branch", "one"))
@@ -99,7 +99,7 @@ def test_decisions_are_not_retried_and_a_branch_finds_its_tasks(run: Any) -> Non
 @pytest.mark.compat
 @pytest.mark.run("operators_mapped")
 def test_decisions_in_mapped_groups(run: Any) -> None:
-    """An index of a group decides for itself; what all indexes share follows the policy."""
+    """Each map index is decided separately. Shared downstream tasks follow the policy."""
     ok(run.answer("gate.ask", "Reject", map_index=0))
     ok(run.answer("gate.ask", "Approve", map_index=1))
     ok(run.answer("fork.ask", "left", map_index=0))

@@ -1,4 +1,4 @@
-"""Airflow's own pages and ours in a browser, below the path of a ``base_url``; links that are sent."""
+"""The Airflow UI, Handoff's pages and links in a browser, under a URL prefix."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def test_a_link_opens_airflows_page_with_its_values(stack: Stack, browser: Brows
 @pytest.mark.needs("chromium", "chromedriver")
 @pytest.mark.run("pages_tries")
 def test_a_stale_tab_of_airflows_page_answers_nothing(run: Any, browser: Browser) -> None:
-    """Two tabs: the older one gets the 409, whatever the newer one saw, which answers."""
+    """The outdated tab gets 409, and the current tab can answer."""
 
     def refused() -> bool:
         named = {"event": "handoff_refused", "dag_id": run.dag_id, "run_id": run.run_id}
@@ -146,7 +146,7 @@ def test_our_pages_lead_from_one_to_the_other(runs: list[Any], browser: Browser)
 @pytest.mark.alone  # fifty callers leave the others no api-server
 @pytest.mark.run("pages_approval")
 def test_fifty_answers_through_page_link_api_and_cli_are_one(run: Any) -> None:
-    """One is taken, whichever worker they meet; all others say who answered."""
+    """Exactly one answer is accepted, and the other responses name the respondent."""
     race(run)
 
 

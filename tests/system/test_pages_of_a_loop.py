@@ -1,4 +1,4 @@
-"""What Airflow 3.4 shows of a request: a button that leads to our page, and a note on the run."""
+"""The Answer button and the Dag run note on Airflow 3.4."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def buttons(browser: Browser, run: Any, wanted: str) -> list[str]:
 @pytest.mark.needs("chromium", "chromedriver")
 @pytest.mark.run("revise_until_accepted")
 def test_a_draft_is_revised_until_it_is_accepted(run: Any, browser: Browser) -> None:
-    """Only the task that waits has a button, for this very iteration; the note keeps what people wrote."""
+    """Only the waiting iteration has a button, and existing notes are preserved."""
     assert run.stack.client().patch(run.api, json={"note": "For *Mona*"}).status_code == 200
     log_in(browser, run.stack)
     for number, (option, changed) in enumerate([("Revise", "nothing yet"), ("Accept", "shorter")], 1):

@@ -1,4 +1,4 @@
-"""Stored data opens: requests that an earlier version parked are answered, and leave what they should."""
+"""Requests created by an earlier version can be completed."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ USERS = {"admin": "admin", "ada": "user", "grace": "user", "mira": "user"}
     ],
 )
 def test_requests_of_an_earlier_version_are_finished(parked: str, version: str, tmp_path: Path) -> None:
-    """Each as ``answers.json`` says, by the people that it names; also after an upgrade of Airflow."""
+    """The answers come from ``answers.json``. This also covers an Airflow upgrade."""
     env = {"AIRFLOW__HANDOFF__SECRET_KEY": KEY}
     with (
         database(parked, tmp_path) as url,

@@ -1,4 +1,4 @@
-"""Approvals under a policy on a real Airflow: several votes, timers, and a death in between."""
+"""Approval policies on a real Airflow: votes, timers and crashes."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def until_body(run: Any, words: str, task_id: str = "ask") -> None:
 
 @pytest.mark.run("policies_quorum")
 def test_two_of_three(run: Any) -> None:
-    """Self-approval and an outsider are refused, a voter is told, the progress is everywhere."""
+    """Self-approval, unassigned users and duplicate votes get errors, and progress is shown."""
     until_body(run, "0 of 2: no votes yet. Needs two more.")
     own = say(run, "ask", "admin")
     assert (own.status_code, "admin has triggered this run" in own.json()["detail"]) == (403, True)
@@ -98,7 +98,7 @@ def test_a_worker_that_dies_while_it_counts_loses_no_vote(run: Any) -> None:
 
 @pytest.mark.run("policy_clock")
 def test_an_answer_in_the_second_of_a_reminder_or_before_a_deadline(run: Any) -> None:
-    """What was taken then is what counts; what came too late was told so, and the timeout counts."""
+    """An accepted answer counts. A late one gets an error, and the timeout applies."""
     taken(run, "begin", "alice")
     names = [f"deadline_{seconds}" for seconds in (60, 80, 100)]
     run.wait_tasks(dict.fromkeys(("ask", *names), run.stack.parked_state))
@@ -135,7 +135,7 @@ def test_an_answer_in_the_second_of_a_reminder_or_before_a_deadline(run: Any) ->
 
 @pytest.mark.run("policy_people")
 def test_who_people_are(run: Any) -> None:
-    """A resolver out of a Variable, a delegation made after the park, and a count of mapped approvals."""
+    """Covers a Variable resolver, a delegation for a pending request, and mapped approvals."""
     client = run.stack.client()
     client.post("/api/v2/variables", json={"key": "policy_crew", "value": "alice carol"}).raise_for_status()
     assert [user["id"] for user in row(run, "joined")["assigned_users"]] == ["alice"]

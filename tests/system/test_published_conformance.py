@@ -1,4 +1,4 @@
-"""The conformance kit against the published npm SDK; what it shows is what the page says."""
+"""The documented conformance results of the published npm SDK are accurate."""
 
 from __future__ import annotations
 

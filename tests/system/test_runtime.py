@@ -17,7 +17,7 @@ from tests.system.test_coordinators import children, mark_failed, wait_until_gon
 @pytest.mark.proves("external-runtimes")
 @pytest.mark.run("runtime_states", until={"question": {"awaiting_input", "deferred"}})
 def test_every_way_to_end(run: Any) -> None:
-    """All states arrive that the Airflow version has; what parks comes back with what it kept."""
+    """All supported states are reported, and suspended tasks resume with their kwargs."""
     assert run.answer("question", "yes").status_code == 200
     run.wait_tasks(
         {

@@ -1,4 +1,4 @@
-"""Go on the real Airflow: trigger, wait, all success, one XCom, and what the log says."""
+"""A Go task on a real Airflow."""
 
 from __future__ import annotations
 

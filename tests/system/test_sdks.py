@@ -1,4 +1,4 @@
-"""Our own SDKs on a running Airflow, through our coordinators."""
+"""Handoff's SDKs on a running Airflow."""
 
 from __future__ import annotations
 
@@ -126,7 +126,7 @@ def build_readme_rust() -> None:
     ],
 )
 def test_everything_a_task_can_do(run: Any, language: str) -> None:
-    """All eight states, questions in a row, resumes, retries by the task's word, and what Airflow keeps."""
+    """Covers all eight states, consecutive questions, resumes, requested retries and stored data."""
     question = next(q for q in run.hitl() if q["task_instance"]["task_id"] == "ask")
     assert (question["subject"], question["options"]) == ("Publish?", ["yes", "no"])
     for task_id, option, data in (

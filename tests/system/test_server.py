@@ -1,4 +1,4 @@
-"""The answer service of a real api-server, by curl, and with answers that come too soon."""
+"""The answer service on a real API server, including early answers."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_rejected_by_curl_is_failed_with_human_rejected(run: Any) -> None:
 @pytest.mark.proves("judged-answers")
 @pytest.mark.run("server_entry")
 def test_a_bad_answer_is_refused_and_the_request_stays_open(run: Any) -> None:
-    """In both channels; so is one without a login, or of a viewer; the good one is taken."""
+    """Invalid, anonymous and unauthorized answers get errors on both endpoints."""
     bare = ["-H", "X-Nobody: 1"]
     route, patch = f"{run.route}/answer/fill", f"{run.api}/taskInstances/fill/-1/hitlDetails"
     good = {"options": ["OK"], "data": {"count": 4}}
@@ -77,7 +77,7 @@ def test_a_bad_answer_is_refused_and_the_request_stays_open(run: Any) -> None:
 
 @pytest.mark.run("server_many", until={})
 def test_no_answer_is_lost_that_comes_the_moment_the_row_appears(run: Any) -> None:
-    """Each is sent again and again through Airflow's own API: held until the task has parked."""
+    """Answers through Airflow's API are delayed until the task is suspended."""
 
     def one(index: int) -> int:
         found: list[int] = []
@@ -99,7 +99,7 @@ def test_no_answer_is_lost_that_comes_the_moment_the_row_appears(run: Any) -> No
 @pytest.mark.proves("history")
 @pytest.mark.run("server_rounds")
 def test_what_is_asked_now_is_shown_and_only_that_is_answered(run: Any) -> None:
-    """In a second round, a retry, and after a clear; what was said in each try can be read back."""
+    """Covers a second round, a retry and a clear. Each try's answer stays readable."""
 
     def asks(subject: str, options: list[str]) -> dict[str, Any]:
         def shows() -> dict[str, Any] | None:
@@ -139,7 +139,7 @@ def test_what_is_asked_now_is_shown_and_only_that_is_answered(run: Any) -> None:
 @pytest.mark.alone
 @pytest.mark.run("server_choice")
 def test_an_answered_task_resumes_without_the_triggerer(run: Any) -> None:
-    """The api-server resumes it itself, and once."""
+    """The API server resumes the task exactly once."""
     run.stack.stop("triggerer")
     try:
         assert choose(run, "a").status_code == 200
@@ -154,7 +154,7 @@ def test_an_answered_task_resumes_without_the_triggerer(run: Any) -> None:
 @pytest.mark.alone
 @pytest.mark.run("server_many")
 def test_two_schedulers_resume_each_answer_once(run: Any) -> None:
-    """Whichever queues a task, and whichever had parked it."""
+    """It does not matter which scheduler queued the task."""
     stack = run.stack
     stack.start("second-scheduler")
     try:

@@ -12,7 +12,7 @@ COUNT = 16
 
 @pytest.mark.full
 def test_case_sqlite_answer_while_a_task_starts(airflow_version: str) -> None:
-    """Answers, 8 at once, while the tasks they resume start: all are taken, all resume, nothing dies."""
+    """Eight concurrent answers are accepted while their tasks start."""
     dags = Path(__file__).parent / "dags"
     env = {"HANDOFF_TEST_MANY": str(COUNT)}
     with Standalone(airflow_version, dags, env=env, dag_files=("server_requests.py",)) as stack:

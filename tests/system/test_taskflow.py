@@ -9,7 +9,7 @@ import pytest
 
 @pytest.mark.run("taskflow_claim")
 def test_a_model_form_then_a_correction(run: Any) -> None:
-    """The form is made of the model; a bad answer is refused; the corrected model reaches the next task."""
+    """The model validates the form, and the corrected instance reaches the next task."""
     (row,) = run.hitl()
     assert row["subject"] == "Hand in a claim"
     assert set(row["params"]) == {"amount", "purpose"}

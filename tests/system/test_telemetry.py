@@ -1,4 +1,4 @@
-"""What a deployment gets to see of a run: its traces, its metrics, its logs."""
+"""Traces, metrics and logs of a run."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ DOCUMENTED = {
 
 @pytest.mark.run("telemetry_events")
 def test_what_a_deployment_sees_of_a_run(run: Any, collector: Collector) -> None:
-    """Every event in its traces, its numbers as StatsD lines, and no word that somebody wrote."""
+    """Traces and StatsD receive every event, but no user input."""
     play(run)
     wait_for_spans(run, collector)
     check_spans(run, collector)

@@ -1,4 +1,4 @@
-"""Requests while the component that looks after them is away: the triggerer, on 3.3 the scheduler."""
+"""Requests during an outage of the triggerer or, on Airflow 3.3+, the scheduler."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ TASKS = ("answered", "both", "late")
 @pytest.mark.alone
 @pytest.mark.database("sqlite")  # on PostgreSQL the api-server resumes what is answered, and no trigger
 def test_case_deadline_race_and_default_replayed_while_nobody_looks(stack):
-    """Answers given meanwhile come out, a human answer wins over the deadline, a default is nobody's.
+    """Answers are delivered and take precedence over the deadline. Defaults have no respondent.
 
     What looks after the deadline comes back when it has long passed and finds one row answered, one not.
     """

@@ -1,4 +1,4 @@
-"""The same whole Dag in three languages: no Python file, a person in it, on a real Airflow."""
+"""The same native Dag with human input, in three languages."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ def whole(name: str, build: Callable[[], None]) -> Any:
     "name", [whole("rust", build_rust), whole("go", build_go), whole("python", build_python)]
 )
 def test_a_dag_without_a_python_file_asks_a_person(run: Any, name: str) -> None:
-    """It is parsed, runs to its question with its param, and goes on with the answer."""
+    """The Dag is parsed, asks its question and resumes with the answer."""
     asked = run.hitl()
     assert [request["subject"] for request in asked] == ["Pay 37?"]
     assert run.answer("approve", "Approve").status_code == 200

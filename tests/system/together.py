@@ -1,4 +1,4 @@
-"""Run the tests of a campaign at the same time: each has Dag runs of its own, and mostly waits for them.
+"""Run system tests concurrently, because they mostly wait for their own Dag runs.
 
 A test takes part that asks for ``run`` or ``runs`` and nothing of its own, unless it is marked ``alone``. The
 first of them that pytest calls starts all of them on a few threads; pytest then collects the outcomes one by
