@@ -1,4 +1,4 @@
-"""The decorators, run by ``DAG.test`` of each version with scripted people."""
+"""The decorators, run by ``DAG.test`` with scripted answers."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Expense(BaseModel):
 
 
 class Stay(BaseModel):
-    """A form with a rule that no schema of a field can say."""
+    """A form with cross-field validation."""
 
     first: int = 1
     last: int = 5
@@ -72,7 +72,7 @@ def test_an_approved_result_is_released(human: Human) -> None:
 
 
 def test_a_rejected_result_is_not_released(human: Human) -> None:
-    """What comes next is skipped, and the task has no value."""
+    """Downstream tasks are skipped, and there is no return value."""
 
     @dag(schedule=None)
     def flow():
@@ -204,8 +204,8 @@ def test_a_computed_question(human: Human) -> None:
     assert value["responded_by_user"] == {"id": "grace", "name": "grace"}
 
 
-def test_the_dags_own_params_are_no_form(human: Human) -> None:
-    """Each decorator works in a Dag with params, which its function can read as any other."""
+def test_dag_params_are_not_form_fields(human: Human) -> None:
+    """The function can still read them."""
 
     @dag(schedule=None, params={"team": "data"})
     def flow():
@@ -233,7 +233,7 @@ def test_the_dags_own_params_are_no_form(human: Human) -> None:
     assert run.xcom("talk") == [{"n": 1}, "sales"]
 
 
-def test_no_options_is_an_error_before_anybody_is_asked(human: Human) -> None:
+def test_missing_options_fail_before_the_request_opens(human: Human) -> None:
     """Neither the decorator nor the function names any."""
 
     @dag(schedule=None)
@@ -307,8 +307,10 @@ def test_mapped_and_in_a_group(human: Human) -> None:
     assert [run.xcom("single", map_index=index) for index in (0, 1)] == [10, 20]
 
 
-def test_case_model_after_a_move(human: Human, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What was filled in is read as the model by a later process, wherever the Dag file lies then."""
+def test_model_is_restored_after_the_dag_file_moves(
+    human: Human, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A later process can still deserialize it."""
     text = (
         "from airflow.sdk import DAG, task\n"
         "from pydantic import BaseModel\n\n"
@@ -331,7 +333,7 @@ def test_case_model_after_a_move(human: Human, tmp_path: Path, monkeypatch: pyte
 
 
 def test_asking_two_questions(human: Human) -> None:
-    """The function runs again from its top, with the answers it has had; what must not be repeated is not."""
+    """The function replays its answers, and ``once()`` calls are not repeated."""
     TIMES.clear()
 
     def charge() -> datetime:
@@ -363,8 +365,8 @@ def test_asking_two_questions(human: Human) -> None:
     assert run.asked[1].body == "b"
 
 
-def test_an_answer_that_only_the_model_refuses_asks_again(human: Human) -> None:
-    """The question is open again, with the reason, and the answers before it stay; it is answered once."""
+def test_model_validation_error_reopens_the_request(human: Human) -> None:
+    """The reason is shown, and earlier answers are kept."""
     told: list[str] = []
 
     @dag(schedule=None)
@@ -387,7 +389,7 @@ def test_an_answer_that_only_the_model_refuses_asks_again(human: Human) -> None:
 
 
 def test_a_changed_sequence_says_what_differs(human: Human) -> None:
-    """The answer of another question is never taken."""
+    """An answer is never used for a different question."""
     TIMES.clear()
 
     @dag(schedule=None)
@@ -454,8 +456,8 @@ def test_a_timeout_is_raised_where_it_was_asked(human: Human) -> None:
     assert run.xcom("talk") == "here"
 
 
-def test_defaults_that_the_model_refuses_are_a_timeout(human: Human) -> None:
-    """Nobody can be asked for better ones; the function may catch it and go on, each time it runs."""
+def test_invalid_defaults_raise_a_timeout(human: Human) -> None:
+    """The function can catch it on every replay."""
 
     class Late(Stay):
         first: int = 7
@@ -479,7 +481,7 @@ def test_defaults_that_the_model_refuses_are_a_timeout(human: Human) -> None:
     assert run.xcom("talk") == "here"
 
 
-def test_a_swallowed_park_is_told(human: Human) -> None:
+def test_swallowed_suspension_is_reported(human: Human) -> None:
     """A bare except around ask() would lose the question."""
 
     @dag(schedule=None)
@@ -498,7 +500,7 @@ def test_a_swallowed_park_is_told(human: Human) -> None:
 
 
 def test_ask_elsewhere_is_one_clear_error() -> None:
-    """Outside of a function that asks."""
+    """It requires ``@task.asking``."""
     with pytest.raises(NotAsking, match=r"@task\.asking"):
         ask("Anybody?")
 

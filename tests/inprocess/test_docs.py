@@ -1,4 +1,4 @@
-"""The pages about tests and decorators are the tests: their Dags run on every version."""
+"""Run the documentation's examples on every Airflow version."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ FENCE = re.compile(r"^```(\w+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
 def files_of(page: str) -> dict[str, str]:
-    """The blocks of a page that say which file they are."""
+    """Return a page's code blocks that start with a file name."""
     found = {}
     for _, text in FENCE.findall((ROOT / "docs" / page).read_text()):
         named = re.match(r"# (\S+\.(?:py|yaml))\n", text)
@@ -59,7 +59,7 @@ def run(project: Path, *command: str, typed: str = "") -> subprocess.CompletedPr
 
 
 @pytest.mark.slow
-def test_the_tests_of_the_page_pass(project: Path) -> None:
+def test_documented_tests_pass(project: Path) -> None:
     """As a user would run them: the plugin is found by its entry point."""
     done = run(project, "pytest", "-q", "-p", "no:cacheprovider")
     assert done.returncode == 0, done.stdout + done.stderr
@@ -68,8 +68,8 @@ def test_the_tests_of_the_page_pass(project: Path) -> None:
 
 
 @pytest.mark.slow
-def test_the_commands_of_the_page(project: Path) -> None:
-    """With a file of answers, one that lacks the answer, and typed; --serve has a system test."""
+def test_documented_commands(project: Path) -> None:
+    """Answers are scripted, missing or interactive. --serve has a system test."""
     page = (ROOT / "docs" / "getting-started/testing.md").read_text()
     commands = [line for line in page.splitlines() if line.startswith("handoff test ")]
     assert [command.split()[-1] for command in commands] == ["answers.yaml", "--interactive", "--serve"]
@@ -89,8 +89,8 @@ def test_the_commands_of_the_page(project: Path) -> None:
     assert "expense: success" in typed.stdout
 
 
-def test_both_sides_do_the_same(human: Human) -> None:
-    """The standard provider's operators and our decorators: the same states and the same payment."""
+def test_decorators_match_the_standard_operators(human: Human) -> None:
+    """The task states and the payment are the same."""
     paid = []
     for name in ("classic", "taskflow"):
         human.will("hand_in", "OK", form={"amount": 700})
@@ -104,8 +104,8 @@ def test_both_sides_do_the_same(human: Human) -> None:
     assert paid == [500, 500]
 
 
-def test_the_dags_of_the_page_run(human: Human, tmp_path: Path) -> None:
-    """Each of them to its end."""
+def test_documented_dags_run(human: Human, tmp_path: Path) -> None:
+    """Each one completes."""
     human.will("choose", "stew", form={"people": 2})
     human.will("draft", "Approve", form={"amount": 400})
     human.will("plan", "sea")
@@ -120,8 +120,8 @@ def test_the_dags_of_the_page_run(human: Human, tmp_path: Path) -> None:
     assert values == ["400 EUR, 420 proposed", "2 nights at the sea"]
 
 
-def test_the_page_about_callbacks(human: Human, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its Dag runs with its test, and the address and the secret are there before anybody waits."""
+def test_callback_example(human: Human, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its test passes, and the URL and secret are available before the task waits."""
     monkeypatch.setenv("AIRFLOW__API__BASE_URL", "https://airflow.example/base")
     monkeypatch.setenv("AIRFLOW__HANDOFF__SECRET_KEY", "a key that only this test knows")
     (tmp_path / "dags").mkdir()

@@ -1,4 +1,4 @@
-"""Every example Dag about people, tested the way its users would."""
+"""Tests of the HITL example Dags, written as users would write them."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ import pytest
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.testing.human import Human
 
-pytestmark = pytest.mark.slow  # the parts of `make test` that stay show the same rules
+pytestmark = pytest.mark.slow  # `make test` covers these rules elsewhere.
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "example_dags"
 
 
 def test_expenses_taskflow(human: Human) -> None:
-    """Handed in, sorted, corrected and approved, paid later, closed without a receipt."""
+    """The expense is submitted, categorized, corrected, approved, paid later and closed."""
     human.will_answer_in_order(
         [
             ("hand_in", "OK", {"amount": 800}),
@@ -46,7 +46,7 @@ def test_expense_approval(human: Human) -> None:
 
 
 def test_expense_receipt(human: Human) -> None:
-    """The program in another language is stood in for."""
+    """The non-Python task is mocked."""
     human.will("manager_approval", "Approve")
     run = human.run(EXAMPLES / "expense_receipt.py", instead={"receipt": "No. 7", "copy": "No. 7"})
     assert run.xcom("accounting_post") == "posted: No. 7"
@@ -60,7 +60,7 @@ def test_handoff_sdks(human: Human) -> None:
 
 
 def test_content_moderation(human: Human) -> None:
-    """Each doubtful post is decided on by itself; nobody decides on the second, which stays hidden."""
+    """Each flagged post has its own request. The second times out and stays hidden."""
     human.will("moderate.decision", "Publish", map_index=0)
     human.will_time_out("moderate.decision", map_index=1)
     run = human.run(EXAMPLES / "content_moderation.py")
@@ -82,7 +82,7 @@ def test_draft_review(human: Human) -> None:
 
 
 def test_hitl_all_forms(human: Human) -> None:
-    """Every way to ask."""
+    """This covers every kind of request."""
     human.will("trip", "OK", form={"city": "Oslo"})
     human.will("hotel", "By the sea")
     human.will("extras", "Breakfast", "Bicycle")
@@ -150,7 +150,7 @@ def test_policy_by_rule(human: Human) -> None:
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="task groups loop from Airflow 3.4 on")
 def test_revise_until_accepted(human: Human) -> None:
-    """Each iteration shows what the one before was told to change."""
+    """Each iteration shows the changes requested in the previous one."""
     human.will("revise.review", "Revise", comment="Shorter.")
     human.will("revise.review", "Accept")
     run = human.run(EXAMPLES / "revise_until_accepted.py")
@@ -163,14 +163,14 @@ def test_revise_until_accepted(human: Human) -> None:
     assert human.run(EXAMPLES / "revise_until_accepted.py").state == "failed"
 
 
-def test_no_example_is_forgotten() -> None:
-    """Each example Dag has a test of its name here."""
+def test_every_example_has_a_test() -> None:
+    """The test is named after the Dag."""
     tests = {name.removeprefix("test_") for name in globals() if name.startswith("test_")}
     assert {path.stem for path in EXAMPLES.glob("*.py")} <= tests
 
 
 def test_payment_callback(human: Human) -> None:
-    """Paid; a payload that breaks the schema is refused; a fatal one is a person's to decide."""
+    """This covers success, an invalid payload, and a fatal result that a user decides."""
     human.will_call_back("paid", {"id": "seven"}, refused=True)
     human.will_call_back("paid", {"id": 7})
     run = human.run(EXAMPLES / "payment_callback.py")

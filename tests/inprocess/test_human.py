@@ -1,4 +1,4 @@
-"""The fixture ``human``: what it can play, and what it says when a test is wrong."""
+"""The ``human`` fixture and its error messages."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def test_a_missing_answer_fails_the_test_with_the_question(human: Human) -> None
         assert part in message
 
 
-def test_an_answer_that_nobody_asked_for_is_told(human: Human) -> None:
+def test_unused_answer_fails_the_test(human: Human) -> None:
     """A step that was removed from the Dag does not go unnoticed."""
     human.will("ask", "a")
     human.will("gone", "Approve")
@@ -75,15 +75,15 @@ def test_an_answer_that_nobody_asked_for_is_told(human: Human) -> None:
 
 
 def test_an_answer_that_breaks_the_rules_fails_the_test(human: Human) -> None:
-    """As the answer service would have refused it, with its reasons."""
+    """The errors are the same as the answer service's."""
     human.will("ask", "c")
     with pytest.raises(AnswerNotAccepted, match=r"'c'.* human.will\('ask', 'a'\)"):
         human.run(one())
     human._script.answers.clear()
 
 
-def test_somebody_who_may_not_answer_is_refused(human: Human) -> None:
-    """The test says who answers; an outsider is refused, and the request stays open."""
+def test_unassigned_user_cannot_answer(human: Human) -> None:
+    """The request stays pending."""
     human.will("ask", "a", by="eve", refused=True)
     human.will("ask", "a", by="ada")
     run = human.run(one(assigned_users=[{"id": "ada", "name": "Ada"}]))
@@ -92,7 +92,7 @@ def test_somebody_who_may_not_answer_is_refused(human: Human) -> None:
 
 
 def test_an_order_is_kept(human: Human) -> None:
-    """Another question than the next one of the order fails the test."""
+    """A request that opens out of order fails the test."""
 
     @dag(schedule=None)
     def flow():
@@ -109,8 +109,8 @@ def test_an_order_is_kept(human: Human) -> None:
     human._script.in_order.clear()
 
 
-def test_a_timeout_is_played_at_once(human: Human) -> None:
-    """Days pass in no time, by the tasks' own clock, and the real time is back afterwards."""
+def test_timeouts_need_no_waiting(human: Human) -> None:
+    """The clock advances for the tasks and is restored afterwards."""
     before = datetime.now(timezone.utc)
     human.will_time_out("ask")
     run = human.run(one(response_timeout=timedelta(days=3), retries=2))
@@ -120,8 +120,8 @@ def test_a_timeout_is_played_at_once(human: Human) -> None:
     assert datetime.now(timezone.utc) - before < timedelta(hours=1)
 
 
-def test_defaults_are_taken_when_the_time_is_up(human: Human) -> None:
-    """By nobody, and marked so."""
+def test_defaults_apply_on_timeout(human: Human) -> None:
+    """The answer has no respondent and is marked as timed out."""
     human.will_time_out("ask")
     run = human.run(one(response_timeout=timedelta(days=3), defaults=["b"]))
     value = run.xcom("ask")
@@ -140,16 +140,16 @@ def test_an_answer_in_time_wins_over_one_that_comes_too_late(human: Human) -> No
     human._script.answers.clear()
 
 
-def test_nobody_answers_a_request_that_waits_for_ever(human: Human) -> None:
-    """A mistake of the test, and told as one."""
+def test_request_without_a_deadline_cannot_time_out(human: Human) -> None:
+    """This is reported as an error in the test."""
     human.will_time_out("ask")
     with pytest.raises(AnswerNotAccepted, match="response_timeout"):
         human.run(one())
     human._script.answers.clear()
 
 
-def test_case_who_started_the_run_in_tests(human: Human) -> None:
-    """Who starts the run may not approve it; nobody else does until the deadline, whatever comes before."""
+def test_triggering_user_cannot_approve(human: Human) -> None:
+    """Without another answer, the request times out."""
 
     @dag(schedule=None)
     def flow():
@@ -190,7 +190,7 @@ def test_retries_need_no_waiting(human: Human) -> None:
 
 
 def test_a_rejection_that_fails(human: Human) -> None:
-    """What the task raised is there to look at."""
+    """The test can inspect the task's exception."""
 
     @dag(schedule=None)
     def flow():
@@ -251,7 +251,7 @@ def test_the_configuration_of_the_run(human: Human) -> None:
 
 
 def test_a_quorum_with_a_reminder_and_an_escalation(human: Human) -> None:
-    """Votes are given one after the other; timers that come before an answer take place."""
+    """Votes are cast in order, and timers that are due fire first."""
     told: list[str] = []
 
     def note(name: str) -> Any:
@@ -292,7 +292,7 @@ class OnceTrigger(BaseTrigger):
 
 
 class DeferringOperator(BaseOperator):
-    """Waits for something else than a person."""
+    """Defers to a non-HITL trigger."""
 
     def execute(self, context: Any) -> None:
         """Defer."""
@@ -317,7 +317,7 @@ def test_other_triggers_are_run_in_line(human: Human) -> None:
 
 
 def test_a_dag_file(human: Human, tmp_path: Any) -> None:
-    """It may be named by its path; mistakes are told in a sentence."""
+    """A Dag can be given by path, and errors are reported in one sentence."""
     path = tmp_path / "flows.py"
     path.write_text(
         "from airflow.sdk import DAG\n"
@@ -337,8 +337,8 @@ def test_a_dag_file(human: Human, tmp_path: Any) -> None:
         human.run(path)
 
 
-def test_a_request_that_was_refused_in_the_task_is_asked_again(human: Human) -> None:
-    """A rule of the operator's own, which the answer service does not know."""
+def test_task_side_validation_reopens_the_request(human: Human) -> None:
+    """The answer service does not know the operator's custom rule."""
 
     class Picky(HITLOperator):
         def validate_chosen_options(self, chosen_options: list[str]) -> None:
@@ -356,8 +356,8 @@ def test_a_request_that_was_refused_in_the_task_is_asked_again(human: Human) -> 
     assert run.xcom("ask")["chosen_options"] == ["b"]
 
 
-def test_a_run_that_cannot_go_on_is_given_up(human: Human) -> None:
-    """Instead of looping for ever: here a task waits for its last run, which has failed."""
+def test_stuck_run_is_aborted(human: Human) -> None:
+    """Here a task depends on its failed previous run."""
 
     @dag(schedule=None, dag_id="stuck", start_date=datetime(2026, 1, 1, tzinfo=timezone.utc))
     def flow():
@@ -373,8 +373,8 @@ def test_a_run_that_cannot_go_on_is_given_up(human: Human) -> None:
 
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="Airflow has loops from 3.4 on")
-def test_each_iteration_of_a_loop_is_answered_for_itself(human: Human) -> None:
-    """Mapped or not; what the run tells is of the latest, unless another one is asked for."""
+def test_each_loop_iteration_has_its_own_answer(human: Human) -> None:
+    """Results default to the latest iteration, whether or not the task is mapped."""
 
     def twice(loop: Any, **context: Any) -> bool:
         return bool(loop.index == 2)
@@ -408,8 +408,8 @@ def test_each_iteration_of_a_loop_is_answered_for_itself(human: Human) -> None:
 
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="Airflow has loops from 3.4 on")
-def test_the_address_of_a_callback_names_the_iteration(human: Human, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Where the task that waits is in the same loop as the one that hands it on."""
+def test_callback_url_includes_the_iteration(human: Human, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The sending and waiting tasks are in the same loop."""
     monkeypatch.setenv("AIRFLOW__API__BASE_URL", "http://airflow.example")
     with DAG("paying", schedule=None) as flow:
         booked = ExternalCallbackOperator(task_id="booked")
@@ -432,7 +432,7 @@ def test_the_address_of_a_callback_names_the_iteration(human: Human, monkeypatch
 
 
 def test_a_dag_may_change_between_two_runs(human: Human) -> None:
-    """Also where both have one id and the second one has another mapped task."""
+    """Both versions have the same ID but different mapped tasks."""
     for name in ("first", "second"):
         with DAG("changing", schedule=None) as flow:
             HITLOperator.partial(task_id=name, options=["a"]).expand(subject=["One?", "Two?"])
@@ -443,7 +443,7 @@ def test_a_dag_may_change_between_two_runs(human: Human) -> None:
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="Airflow has loops from 3.4 on")
 def test_approvals_are_counted_in_their_iteration_or_after_the_loop(human: Human) -> None:
-    """Inside those of one iteration, behind the loop those of all."""
+    """A summary counts one iteration inside the loop, and all of them after it."""
     with DAG("counting", schedule=None) as flow:
 
         @task_group  # type: ignore[misc]

@@ -1,4 +1,4 @@
-"""Programs in other languages in a test: the Python task hosts them, and scripted people answer them."""
+"""Non-Python programs in Dag tests, with scripted answers."""
 
 from __future__ import annotations
 
@@ -60,8 +60,8 @@ def flow(folder: Path) -> Any:
     return made()
 
 
-def test_a_program_asks_and_goes_on(human: Human, tmp_path: Path) -> None:
-    """Arguments, the question, the answer and the value cross the language border."""
+def test_program_asks_and_resumes(human: Human, tmp_path: Path) -> None:
+    """Arguments, the question, the answer and the result are passed between languages."""
     human.will("price", "fine", by="ada")
     run = human.run(flow(tmp_path))
     assert run.states == {"rows": "success", "price": "success", "total": "success"}
@@ -70,7 +70,7 @@ def test_a_program_asks_and_goes_on(human: Human, tmp_path: Path) -> None:
 
 
 def test_a_program_that_skips(human: Human, tmp_path: Path) -> None:
-    """It ends as it says."""
+    """The task gets the reported state."""
     human.will("price", "stop")
     run = human.run(flow(tmp_path))
     assert run.states == {"rows": "success", "price": "skipped", "total": "skipped"}
@@ -102,8 +102,8 @@ def test_the_decorator_runs_a_program(human: Human, tmp_path: Path) -> None:
 @pytest.mark.skipif(
     newest_schema_version() < SCHEMA_WITH_ARGUMENTS, reason="before 3.4 Airflow hands programs no arguments"
 )
-def test_case_stub_dags_at_the_desk(human: Human, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The program of a stub runs as on a worker; a queue that leads nowhere is named."""
+def test_stub_tasks_run_locally(human: Human, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The program runs as on a worker, and an unmapped queue is reported."""
     program = tmp_path / "pricing.py"
     program.write_text(PROGRAM)
     where = {"module": str(program), "python_executable": sys.executable}
@@ -137,10 +137,10 @@ def test_case_stub_dags_at_the_desk(human: Human, tmp_path: Path, monkeypatch: p
     assert "did you mean 'prices'?" in str(run.errors["other"])
 
 
-def test_the_guard_boots_before_the_run(
+def test_watchdog_starts_before_execution(
     human: Human, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Each attempt takes up the guard that was started as its arguments were rendered, and none is left."""
+    """Each attempt uses the watchdog started during rendering, and none is leaked."""
     taken: list[Any] = []
     real = ahead.take_waiting
 
@@ -151,6 +151,6 @@ def test_the_guard_boots_before_the_run(
     monkeypatch.setattr(ahead, "take_waiting", take)
     human.will("price", "fine", by="ada")
     human.run(flow(tmp_path))
-    assert len(taken) == 2  # to the question, and on from its answer
+    assert len(taken) == 2  # Before and after the answer.
     assert all(boot is not None and boot.process.returncode is not None for boot in taken)
     assert ahead._ready is None

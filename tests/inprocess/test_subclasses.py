@@ -28,7 +28,7 @@ def flow(operator: Callable[..., Any], **arguments: Any) -> DAG:
 
 
 def test_the_value_is_what_the_subclass_returns(human):
-    """Not the whole answer."""
+    """It replaces the full answer."""
     human.will("ask", "b")
     run = human.run(flow(mine.JustTheChoice, subject="Which?", options=["a", "b"]))
     assert run.xcom("ask") == "b"
@@ -37,15 +37,15 @@ def test_the_value_is_what_the_subclass_returns(human):
 @pytest.mark.parametrize(
     ("option", "receipt", "after"), [("Approve", "ada", "success"), ("Reject", None, "skipped")]
 )
-def test_code_after_the_operators_own_runs_on_an_approval(human, option, receipt, after):
+def test_subclass_code_runs_after_an_approval(human, option, receipt, after):
     """A Reject skips by raising."""
     human.will("ask", option, by="ada")
     run = human.run(flow(mine.Receipt, subject="Pay?"))
     assert (run.xcom("ask", "receipt"), run.states["after"]) == (receipt, after)
 
 
-def test_a_branch_tells_what_it_followed(human):
-    """In the summary, whatever the operator raises."""
+def test_branch_reports_the_followed_tasks(human):
+    """They are in the summary even though the operator raises."""
     with DAG("flow", schedule=None) as dag:
 
         @task
@@ -70,7 +70,7 @@ def test_a_rule_for_options_holds_when_the_dag_is_parsed():
 
 
 def test_a_rule_for_choices_opens_the_request_again(human):
-    """The question stays as it was, and notifiers see who was refused and why."""
+    """The question is unchanged, and notifiers see the user and the error."""
     human.will("ask", "fish", "meat", by="ada")
     human.will("ask", "fish", by="ada")
     options = {"options": ["fish", "meat"], "multiple": True}
@@ -82,7 +82,7 @@ def test_a_rule_for_choices_opens_the_request_again(human):
     assert refused.startswith("ada")
 
 
-def test_a_rule_for_the_form_opens_the_request_again_and_again(human):
+def test_form_validation_can_reopen_the_request_repeatedly(human):
     """Within one attempt."""
     for shares in ((50, 40), (60, 50), (60, 40)):
         human.will("ask", "OK", form=dict(zip(("mine", "yours"), shares, strict=True)))
@@ -144,15 +144,15 @@ def test_a_link_leads_to_the_request(human):
         assert part in link
 
 
-def test_the_end_is_told_with_the_answer(human):
-    """To ``answered_notifiers``."""
+def test_outcome_notification_includes_the_answer(human):
+    """It goes to ``answered_notifiers``."""
     human.will("ask", "Reject", by="grace")
     run = human.run(flow(ApprovalOperator, subject="Pay?", answered_notifiers=mine.TellEnd()))
     assert run.xcom("ask", "end") == ["answered", "grace", "Reject"]
 
 
 def second(context: Any, comment: str | None) -> Question:
-    """What is asked after a Reject."""
+    """Return the revised question."""
     return Question(subject="Second draft?", body=comment, options=("Approve", "Reject"))
 
 
@@ -180,6 +180,6 @@ def test_after_a_revision_the_current_request_is_the_second_one(human):
     ],
     ids=["summary", "attribute", "template"],
 )
-def test_case_notifiers_after_revise(human, notifier, key, seen):
-    """Each of the ways in which the docs show how to read the question."""
+def test_notifiers_see_the_revised_question(human, notifier, key, seen):
+    """This covers each documented way to read it."""
     assert seen(revised(human, notifier).xcom("ask", key)) == ("Second draft?", "Say less.")

@@ -33,7 +33,7 @@ ANSWERS = [
 
 
 def played(home: Path, extra: dict[str, str]) -> str:
-    """Run the Dag with people in it, in a process of its own, and return its log."""
+    """Run the HITL Dag in a subprocess and return its log."""
     answers = home / "answers.yaml"
     answers.write_text(yaml.safe_dump(ANSWERS), encoding="utf-16")  # as PowerShell's > does
     kept = {name: value for name, value in os.environ.items() if not name.startswith(("AIRFLOW__", "OTEL_"))}
@@ -51,7 +51,7 @@ def played(home: Path, extra: dict[str, str]) -> str:
 
 @pytest.fixture(scope="module")
 def run(tmp_path_factory: pytest.TempPathFactory) -> tuple[Collector, str]:
-    """What was sent of one run, and its log."""
+    """The telemetry and log of one run."""
     with collecting() as collector:
         sent_to = collector.environment(legacy=not HAS_GLOBAL_TRACER)
         log = played(tmp_path_factory.mktemp("seen"), sent_to)
@@ -60,19 +60,19 @@ def run(tmp_path_factory: pytest.TempPathFactory) -> tuple[Collector, str]:
 
 @pytest.fixture(scope="module")
 def seen(run: tuple[Collector, str]) -> Collector:
-    """What was sent of one run."""
+    """The telemetry of one run."""
     return run[0]
 
 
 def test_a_request_is_one_span(seen: Collector) -> None:
-    """From asked to resumed, with everything that happened to it, in the trace of its task."""
+    """It lasts from creation to resume, has all events, and is in the task's trace."""
     gate, late, paid = sorted(seen.named("handoff.request"), key=lambda span: span.start)
     assert gate.names() == [
         "notified",
         "asked",
         "reminded",
         "voted",
-        "notified",  # ada has corrected a value: the others are told
+        "notified",  # ada's correction notifies the others.
         "asked",
         "escalated",
         "voted",
@@ -92,7 +92,7 @@ def test_a_request_is_one_span(seen: Collector) -> None:
 
 
 def test_a_program_is_one_span(seen: Collector) -> None:
-    """With its launch, its end and what crossed the wire; the program knows in which span it runs."""
+    """It covers the launch, messages and exit, and its context is passed to the program."""
     (span,) = seen.named("handoff.program")
     assert span.names() == ["launched", "connected", "exited"]
     assert span.event("exited") == {"process.exit.code": 0}
@@ -116,7 +116,7 @@ def test_without_a_collector_nothing_is_kept(tmp_path: Path) -> None:
 
 
 def test_the_metrics_of_a_run(seen: Collector) -> None:
-    """How requests and programs end, as plain StatsD lines: totals, and parts by their values."""
+    """Outcomes are sent as plain StatsD lines, in total and by tag value."""
     assert "airflow.handoff.requests:1|c" in seen.metrics
     assert seen.metrics.count("airflow.handoff.requests.approval.approved:1|c") == 1
     assert seen.metrics.count("airflow.handoff.requests.hitl.answered:1|c") == 1
@@ -124,7 +124,7 @@ def test_the_metrics_of_a_run(seen: Collector) -> None:
     assert any(line.startswith("airflow.handoff.foreign_launch.PythonCoordinator:") for line in seen.metrics)
 
 
-def test_nothing_that_somebody_wrote_is_sent(seen: Collector) -> None:
+def test_user_content_is_not_exported(seen: Collector) -> None:
     """No subject, body, option, field, default, value, comment or argument is in any span or metric."""
     assert seen.raw
     assert not [sent for sent in seen.raw if b"MARKER" in sent]

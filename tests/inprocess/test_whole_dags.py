@@ -1,4 +1,4 @@
-"""A whole Dag of a program, run at the desk: the example of the Python SDK."""
+"""The Python SDK's native Dag example, run locally."""
 
 from __future__ import annotations
 
@@ -32,8 +32,8 @@ cluster()
 
 
 @pytest.mark.parametrize(("choice", "paid"), [("Approve", "success"), ("Reject", "skipped")])
-def test_a_person_decides_what_becomes_of_the_run(human: Human, choice: str, paid: str) -> None:
-    """Results, items and params reach the functions, and what was not chosen is skipped."""
+def test_answer_selects_the_branch(human: Human, choice: str, paid: str) -> None:
+    """Results, items and params reach the functions, and other branches are skipped."""
     human.will("approve", choice)
     run = human.run(EXAMPLE, {"limit": 2})
     assert run.state == "success"
@@ -43,15 +43,15 @@ def test_a_person_decides_what_becomes_of_the_run(human: Human, choice: str, pai
 
 
 def test_a_teardown_cleans_up_after_a_failure(human: Human, tmp_path: Path) -> None:
-    """And the failure stays that of the run."""
+    """The run still fails."""
     program = tmp_path / "cluster.py"
     program.write_text(CLUSTER)
     run = human.run(program)
     assert (run.state, run.states) == ("failed", {"start": "success", "work": "failed", "stop": "success"})
 
 
-def test_a_program_without_dags_is_told(human: Human, tmp_path: Path) -> None:
-    """Not run as a Dag file of Airflow's, which would hold nothing."""
+def test_program_without_dags_is_reported(human: Human, tmp_path: Path) -> None:
+    """It is not parsed as an ordinary Dag file."""
     program = tmp_path / "tasks.py"
     program.write_text('from airflow_handoff_sdk import task\n\n@task("sales", "load")\ndef load(): ...\n')
     with pytest.raises(DagFileUnreadable, match="defines no Dag"):

@@ -82,17 +82,17 @@ class Browser:
         self._call("POST", f"{self._session}/url", url=url)
 
     def tab(self) -> str:
-        """Return the handle of the tab that is looked at."""
+        """Return the handle of the active tab."""
         return str(self._call("GET", f"{self._session}/window"))
 
     def new_tab(self) -> str:
-        """Open another tab, look at it, and return its handle."""
+        """Open and activate a tab, and return its handle."""
         handle = str(self._call("POST", f"{self._session}/window/new", type="tab")["handle"])
         self.switch(handle)
         return handle
 
     def switch(self, handle: str) -> None:
-        """Look at another tab."""
+        """Activate another tab."""
         self._call("POST", f"{self._session}/window", handle=handle)
 
     def cookie(self, name: str, value: str) -> None:
@@ -104,11 +104,11 @@ class Browser:
         return self._call("POST", f"{self._session}/execute/sync", script=script, args=list(arguments))
 
     def run_async(self, script: str, *arguments: Any) -> Any:
-        """Run JavaScript that calls its last argument when it is done, and return what that is given."""
+        """Run JavaScript and return the value that it passes to its callback, the last argument."""
         return self._call("POST", f"{self._session}/execute/async", script=script, args=list(arguments))
 
     def resize(self, width: int, height: int) -> None:
-        """Show the page as a screen of this size would, phones included."""
+        """Emulate a screen size."""
         metrics = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
         self._devtools("Emulation.setDeviceMetricsOverride", metrics)
 
@@ -118,7 +118,7 @@ class Browser:
         self._devtools("Emulation.setEmulatedMedia", {"features": [feature]})
 
     def live_in(self, zone: str) -> None:
-        """Show the next pages as in a time zone, by its IANA name."""
+        """Emulate an IANA time zone."""
         self._devtools("Emulation.setTimezoneOverride", {"timezoneId": zone})
 
     def use_language(self, tag: str) -> None:
@@ -131,18 +131,18 @@ class Browser:
         self._call("POST", f"{self._session}/refresh")
 
     def picture(self) -> str:
-        """Return a picture of the page as base64."""
+        """Return a base64 screenshot."""
         return str(self._devtools("Page.captureScreenshot", {"format": "png"})["data"])
 
     def press(self, *keys: str) -> None:
-        """Press keys one after the other, letters as they are; the focus gets them, as from a keyboard."""
+        """Send key presses to the focused element."""
         strokes = [{"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]
         self._call(
             "POST", f"{self._session}/actions", actions=[{"type": "key", "id": "keys", "actions": strokes}]
         )
 
     def scripts(self, *, run: bool) -> None:
-        """Say whether pages run their scripts; what a test itself runs still does."""
+        """Enable or disable page scripts. The test's own scripts still run."""
         self._devtools("Emulation.setScriptExecutionDisabled", {"value": not run})
 
     def forget(self) -> None:
@@ -150,7 +150,7 @@ class Browser:
         self._call("DELETE", f"{self._session}/cookie")
 
     def ignore_policies(self) -> None:
-        """Let pages that are opened from now on do what their Content-Security-Policy forbids."""
+        """Bypass the Content-Security-Policy of subsequent pages."""
         self._devtools("Page.setBypassCSP", {"enabled": True})
 
     def _devtools(self, command: str, parameters: dict[str, Any]) -> Any:
@@ -159,11 +159,11 @@ class Browser:
 
     @property
     def url(self) -> str:
-        """The address of the page that is open."""
+        """The current URL."""
         return str(self._call("GET", f"{self._session}/url"))
 
     def text(self) -> str:
-        """Return what a person can read on the page."""
+        """Return the visible text."""
         return str(self.run("return document.body?.innerText ?? ''"))
 
     def until(self, what: str, probe: Callable[[], T | None], timeout: float = 60.0) -> T:
@@ -191,7 +191,7 @@ def fields(browser: Browser) -> dict[str, Any]:
 
 
 def chosen(browser: Browser) -> str | None:
-    """Return the option that the page's list of options shows as chosen."""
+    """Return the selected option."""
     script = """
       const named = document.querySelector('[name="element_chosen_options"]');
       if (named && named.value) return named.value;

@@ -47,31 +47,31 @@ from tests.system.languages import available
 from tests.system.together import Together, takes_part
 from tests.unit.notifications.slack_workspace import SIGNING_SECRET
 
-#: Runs programs and waits for people as 3.1 does; what else differs there the unit tests show.
+#: Behaves like 3.1 for programs and requests. Unit tests cover the differences.
 LIKE_THE_ONE_BEFORE = "3.2"
-#: Seconds after a park before an answer is safe. The api-server holds answers that come sooner.
+#: The resume delay in seconds. The API server delays earlier answers.
 SETTLE = 9.0
 #: How many tests of a campaign run at the same time, by its database.
 AT_ONCE = {"sqlite": 1, "postgresql": 6}
 DAGS = (ROOT / "tests" / "system" / "dags", ROOT / "example_dags")
-#: A Variable in the environment: who a group and a role are, for a resolver.
+#: Group and role members for a resolver, provided as a Variable.
 PEOPLE = {"group:finance": ["alice"], "role:auditor": [{"id": "bob", "name": "bob"}]}
-#: What a campaign's Airflow has beside the defaults: what production has, so that every test meets it.
+#: Production-like settings that apply to every test.
 SETTINGS: dict[str, str] = {
     **FOREIGN_ENV,
     "TZ": "Asia/Kolkata",
     "AIRFLOW__CORE__DEFAULT_TIMEZONE": "America/New_York",
     "AIRFLOW__CORE__COMPRESS_SERIALIZED_DAGS": "True",
-    # Values of more than a hundred bytes lie in files, where only tasks read them.
+    # Values over 100 bytes are stored in files that only tasks read.
     "AIRFLOW__CORE__XCOM_BACKEND": "airflow.providers.common.io.xcom.backend.XComObjectStorageBackend",
     "AIRFLOW__COMMON_IO__XCOM_OBJECTSTORAGE_THRESHOLD": "100",
     "AIRFLOW__HANDOFF__SECRET_KEY": LINK_KEY,
     "AIRFLOW__HANDOFF__SLACK_SIGNING_SECRET": SIGNING_SECRET,
-    # 1 s by default; each time it looks at a hundred runs, most of which wait for a person.
+    # The default is 1 s, and each loop examines about 100 mostly waiting runs.
     "AIRFLOW__SCHEDULER__SCHEDULER_IDLE_SLEEP_TIME": "2",
     "HANDOFF_TEST_MANY": "8",
     "AIRFLOW_VAR_POLICY_PEOPLE": json.dumps(PEOPLE),
-    # What programs ask for and say aloud: see test_runtime and test_sdks.
+    # Secrets that programs read and print in test_runtime and test_sdks.
     "AIRFLOW_CONN_SDKS_DB": json.dumps(
         {
             "conn_type": "postgres",
@@ -99,12 +99,12 @@ def database() -> str:
 
 
 def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
-    """Bring the option ``--record-features``."""
+    """Register ``--record-features``."""
     pluginmanager.import_plugin("tests.system.recorder")
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Let Ctrl-C and SIGTERM unwind, so that the stacks end."""
+    """Stop the stacks cleanly on Ctrl+C and SIGTERM."""
 
     def interrupt(number: int, frame: object) -> None:
         raise KeyboardInterrupt
@@ -133,7 +133,7 @@ def version_of(item: pytest.Item) -> str | None:
 
 
 def fits(item: pytest.Item) -> bool:
-    """Tell whether a test has anything to show on its Airflow version and database."""
+    """Return whether a test applies to its Airflow version and database."""
     version = version_of(item)
     since, only_on = item.get_closest_marker("since"), item.get_closest_marker("database")
     old = version and since and VERSIONS.index(version) < VERSIONS.index(since.args[0])
@@ -157,7 +157,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     def place(item: pytest.Item) -> tuple[Any, ...]:
         shared = "stack" in getattr(item, "fixturenames", ())
         version = (version_of(item) or "") if shared else ""
-        # Those of one module use up the requests of its own Airflow, in their order.
+        # Tests in a module consume its requests in source order.
         turn = () if shared else (item.path.name, item.location[1])
         return shared, version, not takes_part(item), item.get_closest_marker("alone") is not None, turn
 
@@ -175,7 +175,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @dataclass
 class Run:
-    """One Dag run; what a stack does with a run, this does with its own: ``run.answer("ask", "Approve")``."""
+    """A Dag run with the stack's methods bound to it: ``run.answer("ask", "Approve")``."""
 
     stack: Stack
     dag_id: str
@@ -189,16 +189,16 @@ class Run:
 
     @property
     def api(self) -> str:
-        """The address of the run in Airflow's REST API."""
+        """The run's path in Airflow's REST API."""
         return f"/api/v2/dags/{self.dag_id}/dagRuns/{self.run_id}"
 
     @property
     def route(self) -> str:
-        """The address of the run in ours."""
+        """The run's path in Handoff's REST API."""
         return f"/handoff/v1/dags/{self.dag_id}/runs/{self.run_id}"
 
     def stands(self) -> bool:
-        """Tell whether the run is where its test wants it."""
+        """Return whether the run has reached the state that its test needs."""
         if self.until == {}:
             return True
         instances = self.task_instances()
@@ -222,7 +222,7 @@ class Campaign:
     together: Together | None = None
 
     def add(self, item: pytest.Item) -> None:
-        """Trigger the runs of one test; what goes wrong is kept for that test."""
+        """Trigger a test's runs, and store any errors for that test."""
         wanted = self.runs.setdefault(item.nodeid, [])
         for number, mark in enumerate(reversed(list(item.iter_markers("run")))):
             name = re.sub(r"\W+", "_", item.name)[:60]
@@ -238,14 +238,14 @@ class Campaign:
                 run.trouble = error
 
     def wait(self, timeout: float = 600.0) -> None:
-        """Wait until every run stands where its test wants it; a run that does not fails its test only."""
+        """Wait until all runs are ready. A run that is not ready fails only its own test."""
         waiting = [run for runs in self.runs.values() for run in runs if run.trouble is None]
         deadline = time.monotonic() + timeout
         while waiting and time.monotonic() < deadline:
             self.stack.check()
             began = time.monotonic()
             waiting = [run for run in waiting if not run.stands()]
-            # The tasks need the api-server, too: looking at their runs may take a quarter of its time.
+            # Limit polling to a quarter of the API server's time.
             time.sleep(min(10.0, max(0.5, 3 * (time.monotonic() - began))))
         for run in waiting:
             run.trouble = StackError(
@@ -253,7 +253,7 @@ class Campaign:
             )
 
     def runs_of(self, item: pytest.Item) -> list[Run]:
-        """Return the runs that a test's marks name, parked."""
+        """Return the ready runs of a test's marks."""
         for run in self.runs[item.nodeid]:
             if run.trouble is not None:
                 raise run.trouble
@@ -311,27 +311,26 @@ def stack(
     PROGRAMS.mkdir(parents=True, exist_ok=True)
     with Stack(airflow_version, (*DAGS, PROGRAMS), env=env, dag_files=dag_files(mine), **place) as running:
         if "triggerer" not in running.pids and not all(item.get_closest_marker("smoke") for item in mine):
-            running.start("triggerer")  # for programs that defer; people are waited for without one
+            running.start("triggerer")  # Only deferring programs need it.
         yield running
 
 
 def written(mark: pytest.Mark) -> bool:
-    """Make the Dag of a run where it is not there; return whether there is one to wait for."""
+    """Generate a run's Dag if needed, and return whether it exists."""
     try:
         if write := mark.kwargs.get("writes"):
             available(write)
     except (pytest.skip.Exception, pytest.fail.Exception):
-        return False  # its test says so
+        return False  # Its test reports the error.
     return True
 
 
 @pytest.fixture(scope="session")
 def campaign(stack: Stack, collector: Collector, request: pytest.FixtureRequest) -> Campaign:
-    """The runs of all selected tests of this version, triggered together and parked."""
+    """The runs of all selected tests of this version, triggered together and ready."""
     campaign = Campaign(stack, collector)
     mine = [item for item in request.session.items if version_of(item) == stack.version]
-    # While tasks start, Airflow on SQLite keeps a trigger waiting, and the trigger the tasks: nothing runs
-    # before all is triggered.
+    # On SQLite, starting tasks and triggering runs block each other, so trigger everything first.
     marks = [mark for item in mine for mark in item.iter_markers("run")]
     stack.pause_all({mark.args[0] for mark in marks if written(mark)})
     for item in mine:
@@ -345,7 +344,7 @@ def campaign(stack: Stack, collector: Collector, request: pytest.FixtureRequest)
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
-    """Leave the body of a test to the threads of its campaign, where it takes part."""
+    """Delegate concurrent tests to the campaign's threads."""
     campaign = pyfuncitem.funcargs.get("campaign")
     if campaign is None or campaign.together is None or not takes_part(pyfuncitem):
         return None
@@ -355,7 +354,7 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
 
 @pytest.fixture
 def runs(campaign: Campaign, request: pytest.FixtureRequest) -> list[Run]:
-    """The runs that this test's marks name, parked."""
+    """The ready runs of this test's marks."""
     return campaign.runs_of(request.node)
 
 

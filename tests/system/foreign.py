@@ -38,7 +38,7 @@ def oldest_python() -> tuple[str, str]:
 
 
 def _interpreters(home: Path) -> list[Path]:
-    """Return what lies in a folder of interpreters; nothing where another user may not look into it."""
+    """List a directory of interpreters, or nothing if it is unreadable."""
     try:
         return list(home.glob("*3.*/bin/python3"))
     except OSError:
@@ -63,7 +63,7 @@ COORDINATORS = {
         "classpath": f"{_OURS}.JavaCoordinator",
         "kwargs": {"jars_root": [str(CACHE / "java" / "root")], "jvm_args": ["-Xmx64m"]},
     },
-    # What Maven Central and the Go module proxy serve, where they do.
+    # The SDKs from Maven Central and the Go module proxy, if available.
     "java_published": {
         "classpath": f"{_OURS}.JavaCoordinator",
         "kwargs": {"jars_root": [str(CACHE / "java_published" / "root")]},
@@ -125,12 +125,12 @@ for _test in Path(__file__).parent.glob("test_sdk_*.py"):
         "classpath": f"{_OURS}.ExecutableCoordinator",
         "kwargs": {"executables_root": [str(CACHE / _language / "root")]},
     }
-#: Where programs lie that are whole Dags, the third Dag bundle of a campaign, and who parses and runs them.
+#: The Dag bundle for native Dags, and their coordinators.
 PROGRAMS = CACHE / "dags"
 COORDINATORS["whole"] = {"classpath": f"{_OURS}.ExecutableCoordinator", "kwargs": {}}
 QUEUES = {name: name for name in COORDINATORS}
 
-#: Environment of an Airflow that runs foreign tasks; versions before 3.3 take no notice of it.
+#: Settings for non-Python tasks. Airflow ignores them before 3.3.
 FOREIGN_ENV = {
     "AIRFLOW__SDK__COORDINATORS": json.dumps(COORDINATORS),
     "AIRFLOW__SDK__QUEUE_TO_COORDINATOR": json.dumps(QUEUES),

@@ -80,14 +80,14 @@ def form() -> dict[str, FormField]:
 
 
 def ask(name: str, subject: str, dag_id: str = "monthly_report", **rest: Any) -> tuple[str, str]:
-    """Park a request; return its attempt and its digest."""
+    """Create a pending request, and return its attempt ID and digest."""
     fields = {key: rest.pop(key) for key in set(rest) & set(Question.model_fields)}
     asked = Question(**{"options": ("Approve", "Reject"), "subject": subject, **fields})
     return rows.add_task(dag_id, RUN, name, asked=asked, signed_links=True, **rest), asked.digest
 
 
 def scenes() -> tuple[str, str]:
-    """Write all requests; return what the link of one with a form is bound to."""
+    """Create all requests, and return the attempt ID and digest of one with a form."""
     for dag_id in ("monthly_report", "quarterly_report", "yearly_report", "evil"):
         rows.add_dag(dag_id)
         rows.add_run(dag_id, RUN)
@@ -99,7 +99,7 @@ def scenes() -> tuple[str, str]:
     invoice()
     scripts()
     ask("invoice", "Pay invoice 4711 of Example Ltd.?", body="120.50 EUR, due on Friday.", age=600)
-    # It has only just begun to wait, for as long as the test needs.
+    # Keep this request within its resume delay for the whole test.
     ask("just_parked", "Pay invoice 4712 of Example Ltd.?", age=-3600, row_age=0)
     roles = ("Creator", "Explorer", "ExplorerCanPublish", "Viewer")
     long = tuple(f"{number:02d} {'a very long option ' * 4}"[:80] for number in range(40))
@@ -159,7 +159,7 @@ def votes() -> None:
 
 
 def scripts() -> None:
-    """A script in everything that anybody could have written."""
+    """Put a script in every user-controlled string."""
     bad = FormField(name=EVIL, schema={"title": EVIL}, description=EVIL, has_default=True, value=EVIL)
     eve = Respondent(id="eve", name=EVIL)
     vote = Vote(respondent=eve, chosen_options=("Approve",), responded_at=rows.utcnow(), comment=EVIL)
@@ -176,11 +176,11 @@ def scripts() -> None:
 
 
 def main() -> None:
-    """Serve until nobody listens any more."""
+    """Serve until standard input closes."""
     folder = Path(tempfile.mkdtemp(prefix="handoff-gallery-"))
     os.environ |= conftest.environment(folder) | {
         "AIRFLOW__HANDOFF__SECRET_KEY": LINK_KEY,
-        # Not the default, which holds no answer on Airflow 3.4.
+        # Airflow 3.4 has no resume delay by default.
         "AIRFLOW__HANDOFF__SETTLE_SECONDS": "9",
         "AIRFLOW__API__SECRET_KEY": "the-secret-of-the-api-server",
     }

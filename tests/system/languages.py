@@ -22,11 +22,11 @@ GO_SDK = "github.com/apache/airflow/go-sdk"
 
 
 class Unavailable(Exception):
-    """A tool or a published package that cannot be had here; the message is the evidence."""
+    """Raised when a tool or package is unavailable."""
 
 
 class NotPublished(Exception):
-    """A package that its registry does not serve here; the message is the registry's own word."""
+    """Raised with the registry's message when it does not serve a package."""
 
 
 def tool(name: str) -> str:

@@ -56,7 +56,7 @@ def link_of(run: Any, task_id: str, **changed: Any) -> str:
 
 
 def keep(browser: Browser, name: str) -> None:
-    """Keep pictures of the page, on a phone and on a desk, light and dark; see that nothing sticks out."""
+    """Save phone and desktop screenshots in light and dark mode, and check for overflow."""
     SHOTS.mkdir(parents=True, exist_ok=True)
     for width, kind in ((PHONE, "phone"), (DESK, "desk")):
         browser.resize(width, 900)
@@ -72,7 +72,7 @@ def keep(browser: Browser, name: str) -> None:
 
 
 def faults(browser: Browser, axe: str) -> list[str]:
-    """What the accessibility checker finds that is serious, or worse, in light and dark."""
+    """Return serious and critical accessibility violations in light and dark mode."""
     browser.run(axe)
     script = """
       const done = arguments[arguments.length - 1];
@@ -97,7 +97,7 @@ def form_of(page: httpx.Response) -> dict[str, str]:
 
 
 def race(run: Any) -> None:
-    """Answer one request fifty times at once, on all channels: one is taken, the rest say who answered."""
+    """Send 50 concurrent answers on all channels. One succeeds, and the rest name the respondent."""
     stack = run.stack
     client = stack.client()
     page = client.get(page_of(run, "approve").removeprefix(stack.url))

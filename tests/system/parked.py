@@ -49,7 +49,7 @@ def database(name: str, folder: Path) -> Iterator[str]:
 
 
 def load(parked: dict[str, Any], url: str) -> None:
-    """Insert every row; the driver gets the values as they were read, so that nothing encodes them anew."""
+    """Insert all rows with their raw values, to avoid encoding them again."""
     engine = sqlalchemy.create_engine(url)
     mark = "?" if engine.dialect.name == "sqlite" else "%s"
     with engine.begin() as connection:

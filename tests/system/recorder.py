@@ -36,7 +36,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Record where the option asks for it."""
+    """Enable recording if requested."""
     evidence = config.getoption("--record-features")
     if evidence:
         config.pluginmanager.register(FeatureRecorder(evidence))
@@ -79,7 +79,7 @@ class FeatureRecorder:
             (self.failed if failed else self.passed).setdefault((feature, version), set()).add(test)
 
     def pytest_sessionfinish(self) -> None:
-        """Write what this session showed over what earlier ones did."""
+        """Merge this session's results into the file."""
         held = parse_runs(self.evidence.read_text(), str(self.evidence)) if self.evidence.exists() else {}
         for key in {*self.passed, *self.failed}:
             failed = self.failed.get(key, set())

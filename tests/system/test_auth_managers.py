@@ -74,7 +74,7 @@ def airflows_page(stack: Stack, task_id: str, user: str) -> int:
 
 
 def our_route(stack: Stack, task_id: str, user: str) -> int:
-    """Approve through our route."""
+    """Approve through Handoff's REST API."""
     path = f"/handoff/v1/dags/{DAG}/runs/run/approve/{task_id}"
     return stack.client(user).post(path, json={"approved": True}).status_code
 
@@ -98,7 +98,7 @@ def form(page: httpx.Response) -> dict[str, str]:
     return dict(re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)"', page.text))
 
 
-#: Who answers what and how; the channel's name in telemetry. The groups' own auth manager knows carol.
+#: The user, request and channel of each answer. The custom auth manager authorizes carol.
 ANSWERS: dict[str, tuple[str, Any, str]] = {
     "by_id": ("alice", airflows_page, "airflow"),
     "by_name": ("alice", our_route, "approve"),
@@ -128,7 +128,7 @@ def test_case_auth_manager_decides(fab: Stack, collector: Collector) -> None:
 
 
 def let_in(fab: Stack, name: str, active: bool) -> None:
-    """Activate an account or not, as the form of FAB's page does."""
+    """Activate or deactivate an account, as FAB's form does."""
     with closing(sqlite3.connect(fab.home / "airflow.db")) as database, database:
         database.execute("UPDATE ab_user SET active = ? WHERE username = ?", (active, name))
 
@@ -184,7 +184,7 @@ def test_a_login_leads_to_the_answer(fab: Stack) -> None:
 
 
 def _telemetry(fab: Stack, collector: Collector, sent_before: int) -> None:
-    """What production sees of all this: a span for each request, counters, gauges, and no word of anybody."""
+    """Check for request spans, counters and gauges, without user content."""
 
     def spans() -> dict[str, Span]:
         named = collector.named("handoff.request")

@@ -29,7 +29,7 @@ SCRIPT = next(
 
 
 def secret_of(run: Any, key: str) -> str:
-    """Return what the Dag would hand on."""
+    """Return the secret that the Dag would send."""
     keys = LinkKeys.parse(run.stack.env["AIRFLOW__HANDOFF__SECRET_KEY"])
     return callback.secret_of(keys, Address(DAG, run.run_id, key))
 
@@ -80,7 +80,7 @@ def test_callbacks(run: Any) -> None:
 
     assert run.answer("begin", "Approve").status_code == 200
     run.stack.until("the callback that is waited for next", lambda: kinds(run).get("paid"), timeout=240)
-    # Each progress post starts the 45 seconds anew.
+    # Each progress update restarts the 45-second timeout.
     assert post(run, "payment", "progress", message="ordered", once="p1")["status"] == "progress"
     everything = {"paid", "approved", "rejected", "skipped", "failed", "by_hand"}
     assert kinds(run) == {**dict.fromkeys(everything, "callback"), "hold": "approval"}
@@ -114,7 +114,7 @@ def test_callbacks(run: Any) -> None:
     assert row["options"] == ["Approve", "Reject"]
     assert "lost approved" in row["body"]
     assert [user["id"] for user in row["assigned_users"]] == ["alice"]
-    # The same from many at once, over several workers: one acts, all get the same response.
+    # Concurrent duplicates across workers apply once and get the same response.
     with ThreadPoolExecutor(20) as pool:
         found = list(pool.map(lambda _: post(run, "payment", "success", {"id": 7}, once="done"), range(20)))
     assert found == [found[0]] * 20
@@ -141,7 +141,7 @@ def test_callbacks(run: Any) -> None:
     assert run.task_instance("failed")["try_number"] == 1, "a fatal result is not tried again"
     assert "ordered" in run.task_log("paid")
     assert "arrived before" in run.task_log("early")
-    # Nothing that the system wrote is in the api-server's log or in the audit log.
+    # The payload appears in neither the API server log nor the audit log.
     assert "lost approved" not in (run.stack.home / "api-server.log").read_text()
     for event in ("handoff_answer", "handoff_callback"):
         found = run.stack.client().get("/api/v2/eventLogs", params={"event": event, "run_id": run.run_id})

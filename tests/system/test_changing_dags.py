@@ -53,7 +53,7 @@ def word():
 for name in ("stub", "inside", "named"):
     task(dag_id="committed", task_id=name)(word)
 """
-#: Dags of another bundle than their program, which reads the file beside it twice.
+#: These Dags and their program are in different bundles. The program reads a file twice.
 READING = """
 from airflow.sdk import dag, task
 from airflow_handoff.operators.runtime import ExternalRuntimeOperator
@@ -122,8 +122,8 @@ def commit(repository: Path, word: str) -> str:
 
 
 def write(folder: Path, name: str, *, schedule: str | None = None, past: bool = False) -> None:
-    """Write a Dag with one gate."""
-    # With an end that has passed the scheduler makes no run of its own.
+    """Write a Dag with one approval."""
+    # A past end date prevents scheduled runs.
     end = "datetime(2026, 3, 10, tzinfo=timezone.utc)" if schedule else None
     (folder / f"{name}.py").write_text(GATE.format(dag_id=name, schedule=schedule, past=past, end=end))
 
@@ -141,7 +141,7 @@ def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def changing(
     airflow_version: str, repository: Path, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Stack]:
-    """An Airflow that looks often whether its Dags have changed: in a folder, and in a repository."""
+    """An Airflow that frequently refreshes a local bundle and a Git bundle."""
     folder = tmp_path_factory.mktemp("moving")
     for name in ("moving_removed", "moving_paused"):
         write(folder, name)
@@ -246,7 +246,7 @@ def test_case_arguments_lost(changing: Stack) -> None:
 
 
 def approve(run: Run) -> httpx.Response:
-    """Approve a gate through our route."""
+    """Approve through Handoff's REST API."""
     return run.stack.client().post(f"{run.route}/approve/gate", json={"approved": True})
 
 
@@ -264,7 +264,7 @@ def test_no_answer_is_lost_whatever_becomes_of_the_dag(changing: Stack) -> None:
     changing.wait_dag("moving_back")
     span = {"from_date": "2026-03-02T00:00:00Z", "to_date": "2026-03-03T00:00:00Z"}
     asked = {"dag_id": "moving_back", "max_active_runs": 5, "dag_run_conf": {}, **span}
-    # On SQLite, Airflow says 503 while somebody else writes.
+    # On SQLite, Airflow returns 503 during another write.
     changing.until("Airflow to take it", lambda: client.post("/api/v2/backfills", json=asked).is_success)
     backfill = [Run(changing, "moving_back", f"backfill__2026-03-0{day}T00:00:00+00:00") for day in (2, 3)]
     changing.until("the backfill", lambda: all(client.get(run.api).status_code == 200 for run in backfill))
@@ -279,7 +279,7 @@ def test_no_answer_is_lost_whatever_becomes_of_the_dag(changing: Stack) -> None:
     (folder / "moving_removed.py").unlink()
     client.patch("/api/v2/dags/moving_paused", json={"is_paused": True}).raise_for_status()
     changing.until("the Dag to be gone", is_stale)
-    # Taken, it would be lost: Airflow starts such a task anew when the file is back.
+    # An accepted answer would be lost, because Airflow restarts the task when the file returns.
     refused = approve(removed)
     assert refused.status_code == 409, refused.text
     assert "moving_removed was not found" in refused.json()["detail"]
@@ -287,7 +287,7 @@ def test_no_answer_is_lost_whatever_becomes_of_the_dag(changing: Stack) -> None:
         assert approve(run).status_code == 200
     for run in (second, *backfill):
         assert run.wait_run() == "success"
-    # The second run starts when the first is through, and asks on its own account.
+    # The second run starts after the first and creates its own request.
     third.wait_tasks(parked)
 
     (folder / "moving_removed.py").write_text(kept)

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.since("3.3")
 
 
 def is_gone(pid: int) -> bool:
-    """Whether a process runs no more."""
+    """Return whether a process has exited."""
     try:
         return psutil.Process(pid).status() == psutil.STATUS_ZOMBIE
     except psutil.NoSuchProcess:
@@ -22,7 +22,7 @@ def is_gone(pid: int) -> bool:
 
 
 def children(run: Any, task_id: str = "linger", try_number: int = 1) -> list[int]:
-    """Wait until a task that stays has named its processes in its log: two children and itself."""
+    """Wait until a long-running task logs its PID and those of its two children."""
 
     def named() -> list[int]:
         found = re.search(r"children: ([\d ]+)\.", run.task_log(task_id, try_number))
@@ -34,7 +34,7 @@ def children(run: Any, task_id: str = "linger", try_number: int = 1) -> list[int
 
 
 def wait_until_gone(run: Any, pids: list[int]) -> None:
-    """All of these processes end."""
+    """Wait until these processes exit."""
     run.stack.until(f"{pids} to end", lambda: all(map(is_gone, pids)), timeout=60)
 
 
@@ -125,7 +125,7 @@ def test_the_doctor_of_a_deployment(stack: Any) -> None:
     assert "did you mean 'execution_timeout'" in keyword["said"]
     assert "JavaCordinator" in found["misspelt-class", "[handoff] runtimes 'misspelt-class'"]["said"]
     assert "outlets" in found["unheeded", "coordinators_states.silent"]["said"]
-    # What is well: a queue that a coordinator takes, and a program that was started and connected.
+    # Passing checks: a mapped queue, and a program that started and connected.
     assert found["queue", "queue 'fixture'"]["level"] == "ok"
     assert found["connects", "python"]["level"] == "ok"
     assert "doubling" not in done.stdout + done.stderr

@@ -31,11 +31,11 @@ class Terminal:
         self.pid, self.screen = pty.fork()
         if self.pid == 0:
             os.chdir(ROOT)
-            # Make says what went wrong in the language of whoever runs the tests.
+            # Make's error messages depend on the locale.
             os.execvpe(command[0], command, {**os.environ, "LANGUAGE": "en"})
 
     def read(self) -> None:
-        """Take what is shown within half a second."""
+        """Read output for up to half a second."""
         assert time.monotonic() < self.deadline, self.shown
         if not select.select([self.screen], [], [], 0.5)[0]:
             return
@@ -67,7 +67,7 @@ class Terminal:
 
 @contextmanager
 def terminal(*command: str) -> Iterator[Terminal]:
-    """Run a program on a terminal; whatever happens, nothing of it is left."""
+    """Run a program on a terminal, and always clean up its processes."""
     opened = Terminal(command)
     started: list[psutil.Process] = []
     try:
@@ -128,6 +128,6 @@ def test_a_link_answers_and_airflow_stays_up_until_ctrl_c():
             )
             assert [run["state"] for run in runs.json()["dag_runs"]] == ["success"]
         demo.type("\x03")
-        assert demo.exit_code() != 0  # make's own; what it ran says how it ended
+        assert demo.exit_code() != 0  # The exit code of make, not of the demo.
         assert "Stopped" in demo.shown
         assert "Error 130" in demo.shown

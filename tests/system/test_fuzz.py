@@ -124,7 +124,7 @@ class Inputs:
 
 
 class Babbler:
-    """A host whose program is this test: each step says something, until it is stopped or has reported."""
+    """A fake host that sends input at each step until it is stopped or reports a state."""
 
     pid = 4711
     exit_code = 0
@@ -151,10 +151,10 @@ class Babbler:
         Babbler.broken += 1
 
     def close(self) -> None:
-        """Let go of nothing."""
+        """Do nothing."""
 
     def step(self, timeout: float) -> None:
-        """Connect, and then say one thing."""
+        """Connect, then send one input."""
         if self.phase is Phase.BOOTING:
             self.phase = Phase.RUNNING
             self.run.connected()
@@ -179,7 +179,7 @@ class Babbler:
 
 
 def drop(*_: Any) -> Any:
-    """Drop what the worker's own log would say of every bad request."""
+    """Suppress the worker's logs of invalid requests."""
     raise structlog.DropEvent
 
 

@@ -24,7 +24,7 @@ pytestmark = pytest.mark.needs("chromium", "chromedriver")
 
 @pytest.fixture(scope="module")
 def gallery(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Any]]:
-    """The api-server's application on requests as tasks leave them."""
+    """The API server application with prepared requests."""
     home = tmp_path_factory.mktemp("gallery")
     environment = {**os.environ, "AIRFLOW_HOME": str(home), "PYTHONPATH": str(ROOT)}
     command = [sys.executable, "-m", "tests.system.gallery"]
@@ -49,7 +49,7 @@ def gallery(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Any]
 
 @pytest.fixture(scope="module")
 def axe(tmp_path_factory: pytest.TempPathFactory) -> str:
-    """The accessibility checker's source, as npm has it."""
+    """The source of axe-core, from npm."""
     folder = tmp_path_factory.mktemp("axe")
     install = [
         "npm",

@@ -41,4 +41,4 @@ def test_policy_is_enforced(tmp_path: Path) -> None:
 def test_human_fixture() -> None:
     """The fixture's own tests pass, except for self-approval, which needs the plugin on this version."""
     command = [ROOT / ".venv-3.1.0" / "bin" / "python", "-m", "pytest", "-q", "tests/inprocess/test_human.py"]
-    subprocess.run([*command, "-k", "not test_case_who_started_the_run_in_tests"], cwd=ROOT, check=True)
+    subprocess.run([*command, "-k", "not test_triggering_user_cannot_approve"], cwd=ROOT, check=True)

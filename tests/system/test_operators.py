@@ -10,7 +10,7 @@ import pytest
 
 
 def ok(response: httpx.Response) -> None:
-    """The answer was taken."""
+    """Assert that the answer was accepted."""
     assert response.status_code == 200, response.text
 
 
@@ -26,7 +26,7 @@ def test_a_form_with_dynamic_options_and_a_broken_notifier(run: Any) -> None:
     assert set(rows["entry"]["params"]) == {"count", "unit"}
     ok(run.answer("choose", ["blue", "red"], {"shade": "light", "comment": "both are fine"}))
     ok(run.answer("entry", "OK", {"count": 3}))
-    # A slow notifier outlasted execution_timeout before the task parked.
+    # A slow notifier exceeded execution_timeout before the task suspended.
     assert "Broken failed" in run.task_log("told")
     assert run.xcom("told", "told") is True
     ok(run.answer("told", "yes"))
@@ -124,7 +124,7 @@ def test_decisions_in_mapped_groups(run: Any) -> None:
 @pytest.mark.run("operators_cancelled")
 @pytest.mark.run("operators_cancelled")
 def test_what_was_cancelled_takes_no_answer(runs: list[Any]) -> None:
-    """A task or a run that was marked failed, or deleted, never goes on as if it had been approved."""
+    """A failed or deleted task or run never continues as approved."""
     task, run, deleted = runs
     client = run.stack.client()
     for path, state in (
@@ -134,9 +134,7 @@ def test_what_was_cancelled_takes_no_answer(runs: list[Any]) -> None:
     ):
         ok(client.patch(path, json={state: "failed"}))
     gone = {404, 409}
-    if (
-        run.stack.database == "postgresql"
-    ):  # on SQLite Airflow's scheduler dies of a run that is deleted under it
+    if run.stack.database == "postgresql":  # On SQLite, deleting an active run crashes the scheduler.
         assert client.delete(deleted.api).status_code == 204
         gone = {404}
     for one, expected in ((task, {409}), (run, {404, 409}), (deleted, gone)):
@@ -162,7 +160,7 @@ def test_a_pool_of_one_slot_that_counts_deferred_tasks(run: Any) -> None:
     if stack.parked_state == "awaiting_input":
         run.wait_tasks({"other": "success"})
     else:
-        # Nothing tells that a task is not started: the scheduler has to have come by several times.
+        # Wait for several scheduler loops to show that the task does not start.
         def seen() -> datetime:
             return datetime.fromisoformat(
                 stack.get("monitor/health")["scheduler"]["latest_scheduler_heartbeat"]

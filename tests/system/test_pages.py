@@ -20,7 +20,7 @@ from tests.unit.notifications.receivers import mail_server, web_server
 
 OPTION = '100 % "sure"'
 ASKED = {"city": "Ærø & Søn", "amount": 12, "code": "007", "urgent": True}
-#: A tab that was asleep: what it shows stays as it is, and only its answer goes out.
+#: Simulates an inactive tab, which does not refresh but can still submit.
 ASLEEP = """
   const send = XMLHttpRequest.prototype.send, open = XMLHttpRequest.prototype.open;
   XMLHttpRequest.prototype.open = function (method, ...rest) {
@@ -143,7 +143,7 @@ def test_our_pages_lead_from_one_to_the_other(runs: list[Any], browser: Browser)
     assert token not in (stack.home / "api-server.log").read_text(errors="replace")
 
 
-@pytest.mark.alone  # fifty callers leave the others no api-server
+@pytest.mark.alone  # Fifty clients saturate the API server.
 @pytest.mark.run("pages_approval")
 def test_fifty_answers_through_page_link_api_and_cli_are_one(run: Any) -> None:
     """Exactly one answer is accepted, and the other responses name the respondent."""
@@ -151,7 +151,7 @@ def test_fifty_answers_through_page_link_api_and_cli_are_one(run: Any) -> None:
 
 
 def test_a_mail_a_webhook_and_chats_bring_links_that_work(stack: Stack) -> None:
-    """Sent by a real task, caught on this machine: each link opens the page, the mail's button answers."""
+    """Links sent by a real task open the page, and the email's button can answer."""
     client = stack.client()
     with (
         mail_server() as (port, mails),
@@ -200,7 +200,7 @@ def test_a_mail_a_webhook_and_chats_bring_links_that_work(stack: Stack) -> None:
         assert ">Reject</button>" in page.text
     page = httpx.get(html.unescape(button[1]), trust_env=False)
     assert ">Reject</button>" not in page.text
-    # An answer this early is held until the park has settled.
+    # This answer waits for the resume delay.
     sent = httpx.post(
         f"{stack.url}/handoff/link",
         data={**form_of(page), "option": "Approve"},
@@ -211,7 +211,7 @@ def test_a_mail_a_webhook_and_chats_bring_links_that_work(stack: Stack) -> None:
     assert stack.wait_run("pages_notified", run_id) == "success"
     (row,) = stack.hitl("pages_notified", run_id)
     assert row["responded_by_user"]["name"] == "Mona"
-    # Neither the task's log nor the api-server's tells a link.
+    # Links appear in neither the task log nor the API server log.
     token = content["link"].partition("token=")[2]
     logs = stack.task_log("pages_notified", run_id, "approve") + (stack.home / "api-server.log").read_text()
     assert token not in logs

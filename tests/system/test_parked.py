@@ -63,7 +63,7 @@ def give(stack: Stack, dag_id: str, run_id: str, task: str, facts: dict[str, Any
     inputs = {**facts.get("data", {}), **({"comment": facts["comment"]} if "comment" in facts else {})}
     answer = stack.answer(dag_id, run_id, task_id, facts["options"], inputs, map_index, facts["who"])
     assert answer.status_code == 200, f"{task}: {answer.text}"
-    if "again" in facts:  # the answer has asked somebody a new question
+    if "again" in facts:  # The answer opened another request.
 
         def asked() -> bool:
             found = {one["task_instance"]["task_id"]: one for one in stack.hitl(dag_id, run_id)}
@@ -75,7 +75,7 @@ def give(stack: Stack, dag_id: str, run_id: str, task: str, facts: dict[str, Any
 
 
 def left(stack: Stack, dag_id: str, run_id: str, task: str, facts: dict[str, Any]) -> dict[str, Any]:
-    """What a request has left, as far as its facts say something about it."""
+    """Return the request's results for which there are expectations."""
     task_id, map_index = split(task)
     value = stack.xcom(dag_id, run_id, task_id, map_index=map_index)
     told = stack.xcom(dag_id, run_id, task_id, "handoff", map_index=map_index)
@@ -93,7 +93,7 @@ def left(stack: Stack, dag_id: str, run_id: str, task: str, facts: dict[str, Any
 
 
 def expected(facts: dict[str, Any]) -> dict[str, Any]:
-    """The facts that are about what is left."""
+    """Return the expected results."""
     return {
         name: facts[name]
         for name in ("outcome", "votes", "value", "params", "then", "states")

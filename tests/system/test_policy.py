@@ -12,7 +12,7 @@ import pytest
 
 
 def say(run: Any, key: str, user: str, query: str = "", **body: Any) -> Any:
-    """Approve, again where the answer service asks for it: another vote is being counted."""
+    """Approve, retrying while another vote is being counted."""
     client, path = run.stack.client(user), f"{run.route}/approve/{key}{query}"
 
     def answer() -> Any:
@@ -23,7 +23,7 @@ def say(run: Any, key: str, user: str, query: str = "", **body: Any) -> Any:
 
 
 def taken(run: Any, key: str, user: str, **body: Any) -> dict[str, Any]:
-    """Answer, and it has to be taken."""
+    """Answer and assert success."""
     answer = say(run, key, user, **body)
     assert answer.status_code == 200, answer.text
     return dict(answer.json())
@@ -35,7 +35,7 @@ def row(run: Any, task_id: str = "ask") -> dict[str, Any]:
 
 
 def until_body(run: Any, words: str, task_id: str = "ask") -> None:
-    """Wait until Airflow's own page would say so."""
+    """Wait until the HITL row's body contains the text."""
 
     def says() -> bool:  # from Airflow 3.4 on a next try has no row before it asks
         found = [one["body"] or "" for one in run.hitl() if one["task_instance"]["task_id"] == task_id]
@@ -104,7 +104,7 @@ def test_an_answer_in_the_second_of_a_reminder_or_before_a_deadline(run: Any) ->
     run.wait_tasks(dict.fromkeys(("ask", *names), run.stack.parked_state))
 
     def reminds() -> bool:
-        # It passes within a second or two: whoever has looked away sees that it was.
+        # This state lasts only a second or two, so polling may miss it.
         moves = run.task_instance("ask")["state"] != run.stack.parked_state
         return moves or "TOLD reminded" in run.task_log("ask")
 
@@ -129,7 +129,7 @@ def test_an_answer_in_the_second_of_a_reminder_or_before_a_deadline(run: Any) ->
         result = run.xcom(name)
         expected = ("approved", False) if answer.status_code == 200 else ("rejected", True)
         assert (result["outcome"], result["timedout"]) == expected, answer.text
-    # On a machine that stands still for two seconds one may come too late, but not each.
+    # A stalled machine may make some answers late, but not all.
     assert [seconds for seconds in left if -1 < seconds < 3], left
 
 
@@ -152,7 +152,7 @@ def test_who_people_are(run: Any) -> None:
     if run.stack.database == "sqlite" and run.stack.parked_state == "deferred":
         taken(run, "joined", "alice")
     else:
-        # Airflow's own page, too, asks the task to look up who has come since, at most once a minute.
+        # An answer in the Airflow UI also refreshes the assignees, at most once a minute.
         run.stack.until(
             "carol to be one of the crew",
             lambda: run.answer("joined", "Approve", user="carol").status_code == 200,

@@ -86,7 +86,7 @@ def test_values_of_a_program_are_values_of_a_task(run: Any) -> None:
 
 
 def build_sdks() -> None:
-    """Build the programs that are built."""
+    """Build the compiled programs."""
     test_sdks.build_rust()
     test_sdk_go.build()
 

@@ -16,7 +16,7 @@ from tests.system.languages import available, run, tool
 pytestmark = pytest.mark.since("3.3")
 
 
-@functools.cache  # its file must not go while tasks of another test run it
+@functools.cache  # Other tests may be running the binary.
 def build() -> None:
     """Put the bundle of the Dag `sdks_go` where the coordinator looks for it."""
     work, root = CACHE / "go_sdk", CACHE / "go" / "root"

@@ -51,7 +51,7 @@ VALUES = {
 ASKING = dict.fromkeys(("ask", "interview", "defer_then_ask"), "awaiting_input")
 
 
-@functools.cache  # its file must not go while tasks of another test run it
+@functools.cache  # Other tests may be running the binary.
 def build_rust() -> None:
     """Build the Rust SDK's example and pack it with the SDK's own packer."""
     root = fresh_root("sdk-rust")
@@ -136,7 +136,7 @@ def test_everything_a_task_can_do(run: Any, language: str) -> None:
     ):
         answer = run.answer(task_id, option, data)
         assert answer.status_code == 200, answer.text
-    # The second question of the interview; until it is there the first one is answered already.
+    # Until the second question opens, the first shows as already answered.
     run.stack.until("the second question", lambda: run.answer("interview", "yes").status_code == 200, every=2)
     run.wait_tasks(STATES, timeout=300)
     assert {name: run.xcom(name) for name in VALUES} == VALUES
@@ -181,5 +181,5 @@ def test_the_way_of_the_readmes(run: Any, form: str) -> None:
     assert run.xcom("double") == [2, 4, 6]
     assert "doubling" in run.task_log("double")
     if form == "static":
-        # An ELF file that asks for no dynamic loader.
+        # A statically linked ELF file.
         assert b"/ld-linux" not in (README_ROOT / "static" / "numbers").read_bytes()

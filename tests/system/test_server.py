@@ -67,7 +67,10 @@ def test_a_bad_answer_is_refused_and_the_request_stays_open(run: Any) -> None:
         ("OK", {"z": 1}),
         ("Maybe", {}),
     ):
-        assert run.answer("fill", options, data).status_code in (400, 422)  # Airflow 3.4 itself knows some
+        assert run.answer("fill", options, data).status_code in (
+            400,
+            422,
+        )  # Airflow 3.4 validates some itself.
         assert run.stack.client().post(route, json={"options": [options], "data": data}).status_code == 400
     assert run.answer("fill", "OK", {"count": 4, "comment": "four"}).status_code == 200
     assert run.wait_run() == "success"

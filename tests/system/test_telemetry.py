@@ -37,14 +37,14 @@ def test_what_a_deployment_sees_of_a_run(run: Any, collector: Collector) -> None
 
 
 def play(run: Any) -> None:
-    """Answer, be refused, post; every text has the marker."""
+    """Send valid answers, invalid answers and callbacks, each containing the marker."""
     for task_id, event in (("gate", "escalated"), ("slow", "reminded")):
         told = partial(_has_told, run, task_id, event)
         run.stack.until(f"{task_id} to be {event}", told, timeout=300)
     assert answer(run, "alice", {"field": f"{MARKER} that is too long" * 3}) == 400
     assert answer(run, "alice", {"field": f"{MARKER} value", "comment": f"{MARKER} comment"}) == 200
     assert post(run, "early", "success", {f"{MARKER} name": f"{MARKER} early"}) == 200
-    # Whom the escalation has named, and who agrees on the same.
+    # The escalation target approves the same values.
     assert answer(run, "bob", {"field": f"{MARKER} value"}) == 200
     assert answer(run, "alice", task_id="slow") == 200
     assert post(run, "paid", "success", {f"{MARKER} name": 1}) == 400
@@ -132,7 +132,7 @@ def check_metrics(run: Any, collector: Collector) -> None:
 
 
 def check_nothing_is_told(run: Any, collector: Collector) -> None:
-    """No word of anybody is in spans, metrics or logs; in the audit log only where the docs say so."""
+    """Check that user content appears only in the documented audit log fields."""
     assert collector.raw
     assert not [sent for sent in collector.raw if MARKER.encode() in sent]
     assert MARKER not in (run.stack.home / "api-server.log").read_text(errors="replace")

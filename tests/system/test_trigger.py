@@ -7,7 +7,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-#: Seconds that people have, as the Dag says.
+#: The Dag's response timeout in seconds.
 DEADLINE = 60
 SETTLED = timedelta(seconds=8)
 RUN_ID = "while_nobody_looks"
@@ -26,10 +26,10 @@ def test_case_deadline_race_and_default_replayed_while_nobody_looks(stack):
     stack.trigger("trigger_restart", run_id=RUN_ID)
     stack.wait_tasks("trigger_restart", RUN_ID, dict.fromkeys(TASKS, parked_state))
     parked = datetime.now(timezone.utc)
-    if keeper == "scheduler":  # answers are let through once it has come by after the park has settled
+    if keeper == "scheduler":  # Answers pass after its first poll following the resume delay.
         stack.until("the scheduler to come by", lambda: _scheduler_seen_at(stack) > parked + SETTLED)
     else:
-        time.sleep(3)  # the triggers are being read for
+        time.sleep(3)  # The triggers are polling.
     stack.stop(keeper)
     assert stack.answer("trigger_restart", RUN_ID, "both", "yes", user="alice").status_code == 200
     late = (datetime.now(timezone.utc) - parked).total_seconds()
@@ -53,7 +53,7 @@ def test_case_deadline_race_and_default_replayed_while_nobody_looks(stack):
     assert results["late"]["responded_by_user"] is None
     if keeper == "scheduler":
         return
-    # What the trigger says is told to the task it waits for.
+    # The trigger's messages reach its task.
     assert "Answered by alice with ['yes']" in stack.task_log("trigger_restart", RUN_ID, "answered")
     assert "default ['no']" in stack.task_log("trigger_restart", RUN_ID, "late")
 

@@ -68,7 +68,7 @@ def packed(*command: Any, name: str) -> None:
 
 
 def whole(name: str, build: Callable[[], None]) -> Any:
-    """One Dag, parked where it asks."""
+    """One Dag run, waiting for its answer."""
     return pytest.param(name, marks=pytest.mark.run(f"sales_{name}", conf={"limit": 2}, writes=build))
 
 

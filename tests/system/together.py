@@ -22,7 +22,7 @@ _SHARED = frozenset({"campaign", "stack", "collector", "tmp_path_factory", "requ
 
 
 def takes_part(item: pytest.Item) -> bool:
-    """Tell whether a test may run beside others."""
+    """Return whether a test can run concurrently."""
     parameters = item.callspec.params if hasattr(item, "callspec") else ()
     names = {name for name in getattr(item, "fixturenames", ()) if name not in parameters}
     return bool(names & _GIVEN) and names <= _GIVEN | _SHARED and item.get_closest_marker("alone") is None
@@ -58,7 +58,7 @@ class Together:
             outcome = self._outcomes[item.nodeid]
             try:
                 outcome.set_result(self._call(item))
-            except BaseException as error:  # pytest's own outcomes, a skip say, are no Exceptions
+            except BaseException as error:  # pytest outcomes, such as skips, are not Exceptions.
                 outcome.set_exception(error)
 
     def result_of(self, item: pytest.Item) -> Any:

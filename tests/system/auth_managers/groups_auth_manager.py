@@ -1,4 +1,4 @@
-"""A deployment's own auth manager: FAB, with ids of assignees that stand for groups."""
+"""A custom FAB auth manager whose assignee IDs can be groups."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ GROUPS = {"finance": {"carol"}}
 
 
 class GroupsAuthManager(FabAuthManager):
-    """Takes an assignee's id for a group's name, too."""
+    """Also interprets an assignee ID as a group name."""
 
     def is_authorized_hitl_task(self, *, assigned_users: set[str], user: Any) -> bool:
-        """Admit members of an assigned group, and whom FAB admits."""
+        """Authorize members of an assigned group, and anyone whom FAB authorizes."""
         members = set().union(*(GROUPS.get(name, set()) for name in assigned_users))
         return user.get_name() in members or super().is_authorized_hitl_task(
             assigned_users=assigned_users, user=user

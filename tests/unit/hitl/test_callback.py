@@ -1,4 +1,4 @@
-"""Signatures of other systems' posts."""
+"""Callback signatures."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ ADDRESS = Address("sales", "run", "paid")
 BODY = b'{"status": "success", "payload": {"id": 7}}'
 
 
-def test_ten_thousand_forged_altered_late_and_swapped_signatures_are_refused() -> None:
-    """Not one of them fits, whatever was changed; the genuine one does."""
+def test_invalid_signatures_are_rejected() -> None:
+    """Ten thousand forged, altered, late or swapped signatures fail, and the real one passes."""
     keys = LinkKeys.parse(KEY)
     forged = set(forged_posts(KEY, ADDRESS, BODY, NOW, 10_000))
     assert len(forged) > 9_000, "nearly all differ"

@@ -1,4 +1,4 @@
-"""Deciding by a policy: votes, people, levels and timers."""
+"""Policy decisions: votes, assignees, escalation levels and timers."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ MINUTE = timedelta(minutes=1)
 def waiting(
     *people: Respondent, votes: tuple[Vote, ...] = (), kind: Any = "approval", **rules: Any
 ) -> RequestState:
-    """A request of these people under these rules, asked at ten."""
+    """Return a request with these assignees and rules, opened at 10:00."""
     policy = Rules(first=people, **rules)
     question = Question(subject="Go?", options=("Approve", "Reject"), assigned_users=policy.everyone)
     return RequestState(
@@ -54,7 +54,7 @@ def say(
     at: datetime = T0,
     comment: Any = None,
 ) -> Decision:
-    """What follows when *person* answers."""
+    """Return the decision for an answer by *person*."""
     answer = Answer(chosen_options=(option,), respondent=person, responded_at=at, comment=comment)
     return decide(state, answer, at)
 
@@ -67,27 +67,27 @@ def after(state: RequestState, person: Respondent, option: str = "Approve", **mo
 
 
 def refusal(decided: Decision) -> str:
-    """The text of a refusal."""
+    """Return the validation error's text."""
     assert isinstance(decided, Refused), decided
     return " ".join(decided.reasons)
 
 
-def test_people_of_the_same_name_are_two() -> None:
-    """The id tells people apart, where the auth manager gives one."""
+def test_users_with_the_same_name_are_distinct() -> None:
+    """They are identified by the auth manager's ID."""
     state = after(waiting(required_approvals=2), Respondent(id="1", name="John"))
     assert isinstance(say(state, Respondent(id="2", name="John")), Approved)
 
 
-def test_somebody_whom_only_the_auth_manager_admits_counts_from_the_beginning() -> None:
-    """auth-manager-decides: a policy narrows; whom no step names it does not exclude."""
+def test_user_authorized_only_by_the_auth_manager_can_vote_immediately() -> None:
+    """A policy does not exclude users who are in no escalation step."""
     state = waiting(ADA, levels=(Level(after=MINUTE, people=(BOB,)),)).model_copy(
         update={"admitted": (DAN.id,)}
     )
     assert isinstance(say(state, DAN), Approved)
 
 
-def test_a_delegate_of_two_has_one_vote_by_whatever_id() -> None:
-    """A link knows dan by the name that a delegation gives, a login by the id of the auth manager."""
+def test_delegate_of_two_users_has_one_vote() -> None:
+    """A link identifies dan by name, and a login by ID."""
     given = tuple(Delegation(giver=name, receiver="dan", until=T0 + MINUTE) for name in ("ada", "bob"))
     state = waiting(ADA, BOB, required_approvals=2).model_copy(update={"delegations": given})
     voted = after(state.model_copy(update={"row_people": open_to(state)}), DAN)
@@ -95,8 +95,8 @@ def test_a_delegate_of_two_has_one_vote_by_whatever_id() -> None:
         assert "you approved for ada" in refusal(say(voted, dan))
 
 
-def test_who_is_out_by_name_is_out_though_the_name_is_a_number() -> None:
-    """Airflow tells the name of who triggered a run, and no id."""
+def test_exclusion_matches_a_numeric_name() -> None:
+    """Airflow records only the name of the triggering user."""
     seven = Respondent(id="12", name="7")
     out = Excluded(person=Respondent(id="7", name="7"), reason="no.")
     assert (
@@ -105,8 +105,8 @@ def test_who_is_out_by_name_is_out_though_the_name_is_a_number() -> None:
     )
 
 
-def test_a_delegate_may_not_do_what_the_giver_may_not() -> None:
-    """Four eyes hold through a delegation, in both directions."""
+def test_exclusions_apply_through_delegation() -> None:
+    """They cover both the delegate and the delegator."""
     given = (Delegation(giver="ada", receiver="dan", until=T0 + MINUTE),)
     for person in (ADA, DAN):
         state = waiting(ADA, BOB, excluded=(Excluded(person=person, reason="no."),))
@@ -143,8 +143,8 @@ def test_a_delegate_may_not_do_what_the_giver_may_not() -> None:
         ),
     ],
 )
-def test_contradictions_are_named_with_their_numbers(rules: dict[str, Any], sentence: str) -> None:
-    """What can never be decided is not asked."""
+def test_contradictions_are_reported_with_counts(rules: dict[str, Any], sentence: str) -> None:
+    """A request that can never be decided does not open."""
     assert sentence in " ".join(rule_problems(Rules(**rules)))
 
 
@@ -162,8 +162,8 @@ def test_a_result_is_read_with_types() -> None:
     assert "votes" not in read.model_dump()
 
 
-def test_case_quorum_on_one_thing_for_a_request_of_an_earlier_version() -> None:
-    """There a vote had an amount of its own, and the form stayed as it was: who gave it is asked again."""
+def test_votes_on_different_values_from_an_earlier_release() -> None:
+    """That release stored values per vote, so the voter is asked again."""
     tables = json.loads((Path(__file__).parents[2] / "parked" / "3.3.json").read_text())["tables"]
     raw = next(row["next_kwargs"] for row in tables["task_instance"] if row["task_id"] == "invoice")
     state = RequestState.from_kwargs(json.loads(raw) if isinstance(raw, str) else raw)
@@ -180,8 +180,8 @@ def test_case_quorum_on_one_thing_for_a_request_of_an_earlier_version() -> None:
     assert agreed.vote.params_input == {"amount": 420}
 
 
-def test_corrections_are_told_against_what_was_there_first() -> None:
-    """By whom the latest is; nothing where it is as it was, and no values of an earlier round."""
+def test_corrections_are_relative_to_the_original_values() -> None:
+    """They name the last editor, and omit reverted changes and earlier rounds."""
     amounts = [(500, 300), (300, 200)]
     votes = [
         Vote(

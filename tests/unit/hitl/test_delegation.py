@@ -1,4 +1,4 @@
-"""Who is meant where somebody answers for somebody else."""
+"""Matching users in delegations."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from airflow_handoff.hitl.state import RequestState
 
 NOW = datetime(2026, 1, 1, tzinfo=timezone.utc)
 HOUR = timedelta(hours=1)
-#: An auth manager may count its users, while a Dag names people by either.
+#: An auth manager may use numeric IDs, while a Dag can use IDs or names.
 AWAY = Delegated(giver="ada", giver_id="2", receiver="bob", until=NOW + HOUR)
 BY_ID, BY_NAME, BY_BOTH = (
     Respondent(id=id, name=name) for id, name in (("2", "Ada Example"), ("ada", "ada"), ("2", "ada"))
@@ -19,7 +19,7 @@ BY_ID, BY_NAME, BY_BOTH = (
 
 
 def asking(*people: Respondent, out: str | None = None) -> RequestState:
-    """A request of these people; *out* has triggered the run, of whom Airflow tells the name."""
+    """Return a request with these assignees. *out* is the name of the triggering user."""
     excluded = (
         (Excluded(person=Respondent(id=out, name=out), reason=f"{out} has triggered it."),) if out else ()
     )
@@ -33,12 +33,12 @@ def asking(*people: Respondent, out: str | None = None) -> RequestState:
 
 
 def givers(state: RequestState, at: datetime = NOW) -> list[str]:
-    """For whom bob may answer."""
+    """Return the users that bob may answer for."""
     return [held.giver for held in concerning([AWAY], state, at)]
 
 
-def test_who_is_away_is_meant_by_id_and_by_name() -> None:
-    """Once for each person who is asked; a name that is a number is nobody's id."""
+def test_delegator_matches_by_id_or_name() -> None:
+    """Each assignee matches once, and a numeric name is not an ID."""
     assert givers(asking(BY_ID)) == ["2"]
     assert givers(asking(BY_NAME)) == ["ada"]
     assert givers(asking(BY_BOTH)) == ["ada"]
@@ -48,8 +48,8 @@ def test_who_is_away_is_meant_by_id_and_by_name() -> None:
     assert read(written([AWAY])) == (AWAY,)
 
 
-def test_nobody_answers_for_who_is_out_of_the_decision() -> None:
-    """Named by id only, whoever has triggered the run could not be told from others when bob answers."""
+def test_excluded_user_cannot_delegate() -> None:
+    """This also holds if the triggering user is assigned only by ID."""
     assert givers(asking(BY_ID, out="ada")) == []
     assert givers(asking(BY_ID, out="cleo")) == ["2"]
     assert givers(asking(BY_NAME, out="ada")) == ["ada"], "the answer is refused, with the reason"

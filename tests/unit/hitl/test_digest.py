@@ -1,4 +1,4 @@
-"""Case digest-vector: what an answer was given to can be checked, whichever version wrote it down."""
+"""Digests from every release can be verified."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ VECTORS = json.loads(Path(__file__).with_name("digests.json").read_text(encoding
 
 
 @pytest.mark.parametrize("vector", VECTORS)
-def test_every_formula_gives_what_it_gave(vector: dict[str, Any]) -> None:
-    """The first digest is of the formula in use; the others are as earlier versions wrote them."""
+def test_digest_formulas_are_stable(vector: dict[str, Any]) -> None:
+    """The first digest is current, and the others come from earlier releases."""
     asked = Question.model_validate(vector["question"])
     held = digest.of_value(vector["held"]) if "held" in vector else None
     assert digest.of_question(asked, held) == vector["digests"][0]
@@ -37,7 +37,7 @@ def test_every_formula_gives_what_it_gave(vector: dict[str, Any]) -> None:
         (datetime(2026, 3, 1, tzinfo=timezone.utc), "2026-03-01T00:00:00Z"),
     ],
 )
-def test_a_value_is_the_same_wherever_it_was_stored(value: Any, same: Any) -> None:
-    """Databases order keys and write numbers in their own way."""
+def test_digest_is_independent_of_the_database(value: Any, same: Any) -> None:
+    """Databases differ in key order and number formats."""
     assert digest.of_value(value) == digest.of_value(same)
     assert digest.of_value(value) != digest.of_value([value])

@@ -1,4 +1,4 @@
-"""Which links were ended for a person: by any of their names, until they get a new one."""
+"""Revocation of a user's signed links."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ NOW = datetime(2026, 12, 24, 9, tzinfo=timezone.utc)
 CAROL = Respondent(id="4", name="carol")
 
 
-def test_links_end_by_each_name_and_later_ones_do_not() -> None:
-    """A link that does not say when it was made ends, too; somebody else's does not."""
+def test_revocation_covers_earlier_links_under_any_name() -> None:
+    """Links without a creation time are revoked too. Other users are unaffected."""
     for name in ("carol", "4"):
         stored = add_revocation(None, name, NOW)
         for made_at in (None, NOW - timedelta(days=3), NOW):
@@ -24,8 +24,8 @@ def test_links_end_by_each_name_and_later_ones_do_not() -> None:
     assert ended_at(None, [CAROL], None) is None
 
 
-def test_what_concerns_no_link_any_more_is_forgotten() -> None:
-    """After a year no link from before can still be good."""
+def test_old_revocations_are_dropped() -> None:
+    """After a year, all affected links have expired."""
     stored = add_revocation(add_revocation(None, "carol", NOW), "bob", NOW + timedelta(days=366))
     assert "carol" not in stored
 
@@ -33,7 +33,7 @@ def test_what_concerns_no_link_any_more_is_forgotten() -> None:
 @pytest.mark.parametrize(
     "written", ["nonsense", "[]", '{"carol": "yesterday"}', '{"carol": "2026-12-24T09:00"}']
 )
-def test_where_nobody_can_tell_no_link_answers(written: str) -> None:
-    """The Variable is anybody's who may edit Variables."""
+def test_unreadable_revocations_block_all_links(written: str) -> None:
+    """Any user who can edit Variables can corrupt them."""
     with pytest.raises(InvalidRevocationList, match="handoff_ended_links"):
         ended_at(written, [CAROL], NOW)

@@ -1,4 +1,4 @@
-"""The address of a request on Airflow's own page."""
+"""Links to a request in the Airflow UI."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def page_options(link: str) -> Any:
     return json.loads(unquote(parse_qs(urlsplit(link).query)["_options"][0], errors="strict"))
 
 
-def test_case_links() -> None:
+def test_link_format() -> None:
     """The path is kept, ids are encoded, a mapped task has its own route, options are JSON."""
     link = url(map_index=3, options=["a b"])
     assert link == (
@@ -46,8 +46,8 @@ def test_query_and_fragment_of_the_base_are_dropped() -> None:
 
 
 @pytest.mark.parametrize("base", ["", "host/airflow", "/airflow", "ftp://host", "javascript:alert(1)"])
-def test_a_base_that_no_browser_can_open_is_refused(base: str) -> None:
-    """A relative or foreign address would give a dead link in a message nobody can edit any more."""
+def test_invalid_base_url_is_rejected(base: str) -> None:
+    """It would put a broken link in a message that cannot be edited."""
     with pytest.raises(ValueError, match="absolute http"):
         url(base)
 
@@ -69,8 +69,8 @@ def test_one_option_may_be_a_plain_string() -> None:
     assert page_options(url(options="100 %")) == ["100 %"]
 
 
-def test_fields_travel_as_text_and_come_back_by_their_schema() -> None:
-    """What a link asks for is what the form shows, type included."""
+def test_fields_round_trip_through_a_link() -> None:
+    """The form shows the same values and types."""
     values: dict[str, Any] = {
         "code": "007",
         "amount": 12.5,
@@ -88,7 +88,7 @@ def test_fields_travel_as_text_and_come_back_by_their_schema() -> None:
     assert {name: field["value"] for name, field in filled.items()} == values
 
 
-def test_prefilling_ignores_what_is_no_field() -> None:
+def test_prefilling_ignores_unknown_fields() -> None:
     """Other query keys, options included, never become fields, and bare values are left alone."""
     fields = {"a": {"value": 1, "description": None, "schema": {}}, "bare": 5}
     assert prefilled(fields, "_options=%5B%5D&zzz=1&bare=6") == fields
@@ -100,14 +100,14 @@ def test_prefilling_takes_an_enum_value_as_it_is_written() -> None:
     assert prefilled(fields, "a=1")["a"]["value"] == "1"
 
 
-def test_prefilling_keeps_text_that_is_no_json() -> None:
-    """A broken value is shown to the person, who can correct it."""
+def test_prefilling_keeps_invalid_json_as_text() -> None:
+    """The user can then correct it."""
     fields = {"a": {"value": None, "schema": {"type": "integer"}}}
     assert prefilled(fields, "a=ten")["a"]["value"] == "ten"
 
 
 @pytest.mark.parametrize("text", ["NaN", "-Infinity", "1e999"])
-def test_prefilling_gives_the_page_nothing_that_is_no_json(text: str) -> None:
-    """Python reads such numbers; the page, which has to read them back, would stay empty."""
+def test_prefilling_produces_only_valid_json(text: str) -> None:
+    """Python accepts numbers that the page cannot parse."""
     fields = {"a": {"value": None, "schema": {"type": "number"}}}
     assert prefilled(fields, f"a={text}")["a"]["value"] == text

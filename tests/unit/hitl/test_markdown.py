@@ -1,4 +1,4 @@
-"""The one renderer of Markdown: as HTML for pages and mails, as text for those who read no HTML."""
+"""Rendering Markdown as HTML and plain text."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ From **Holm & Sons**, see [the offer](https://example.org/o).
 
 
 def test_a_table_stays_a_table_in_text() -> None:
-    """Marks are gone, columns stand below each other, numbers by their last digit."""
+    """Markup is removed, columns are aligned, and numbers are right-aligned."""
     assert as_text(BODY) == (
         "From Holm & Sons, see the offer (https://example.org/o).\n\n"
         "Item      EUR\n------  -----\nChairs    420\nDesk    1,200\n\n"
@@ -32,13 +32,13 @@ def test_a_table_stays_a_table_in_text() -> None:
 
 
 def test_a_wide_table_is_written_cell_by_cell() -> None:
-    """A mail program would break its lines anywhere."""
+    """Email clients would otherwise wrap its lines."""
     wide = f"| Item | Why |\n|-|-|\n| Chair | {'because ' * 10} |"
     assert as_text(wide) == f"Item: Chair\nWhy: {('because ' * 10).strip()}"
 
 
-def test_what_people_wrote_is_no_markup() -> None:
-    """Neither tags nor pictures, which would tell their host who reads."""
+def test_html_and_images_are_not_rendered() -> None:
+    """Images would reveal the reader to their host."""
     shown = as_html(BODY + "\n![x](https://example.org/spy.png) [y](javascript:alert)")
     assert "&lt;b&gt;one&lt;/b&gt;" in shown
     assert "<table>" in shown

@@ -1,4 +1,4 @@
-"""A state machine over random people, answers, times and levels: what a policy promises always holds."""
+"""Policy invariants under random users, answers, times and escalation levels."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from airflow_handoff.hitl.verdict import (
 
 T0 = datetime(2026, 3, 2, 10, tzinfo=timezone.utc)
 PEOPLE = tuple(Respondent(id=str(number), name=f"p{number}") for number in range(6))
-#: So many steps end every request that has a deadline, reminders and escalations included.
+#: Enough steps to end any request with a deadline, including reminders and escalations.
 STEPS = MAX_REMINDERS + 10
 some = st.lists(st.sampled_from(PEOPLE), max_size=4, unique=True).map(tuple)
 minutes = st.integers(1, 40).map(lambda number: timedelta(minutes=number))
@@ -39,7 +39,7 @@ minutes = st.integers(1, 40).map(lambda number: timedelta(minutes=number))
 
 @st.composite
 def policies(draw: Any) -> Rules:
-    """A policy that its author may ask by: groups that overlap, two steps, people who are out."""
+    """Generate a valid policy with overlapping groups, two steps and exclusions."""
     groups = draw(st.lists(st.tuples(some, st.integers(1, 2)), max_size=2))
     steps = sorted(draw(st.lists(minutes, max_size=2, unique=True)))
     members = [person for people, _ in groups for person in people]
@@ -63,7 +63,7 @@ def policies(draw: Any) -> Rules:
 
 
 class PolicyMachine(RuleBasedStateMachine):
-    """One request from the question to its end; people answer whenever they like, timers fire late."""
+    """The lifecycle of one request, with answers at any time and late timers."""
 
     state: RequestState
     now: datetime
@@ -75,7 +75,7 @@ class PolicyMachine(RuleBasedStateMachine):
         given=st.lists(st.tuples(st.sampled_from(PEOPLE), st.sampled_from(PEOPLE)), max_size=2),
     )
     def ask(self, rules: Rules, deadline: int | None, given: list[tuple[Respondent, Respondent]]) -> None:
-        """Ask; some may answer for others, for an hour."""
+        """Open the request, with some one-hour delegations."""
         question = Question(subject="s", options=("Approve", "Reject"), assigned_users=rules.everyone)
         self.state = RequestState(
             approval_key="k",
@@ -87,7 +87,7 @@ class PolicyMachine(RuleBasedStateMachine):
             delegations=tuple(
                 Delegation(giver=a.id, receiver=b.id, until=T0 + timedelta(hours=1)) for a, b in given
             ),
-            # The auth manager admits everybody: the policy alone has to hold.
+            # The auth manager authorizes everyone, so only the policy applies.
             admitted=tuple(person.id for person in PEOPLE),
         )
         self.now = T0
@@ -110,20 +110,20 @@ class PolicyMachine(RuleBasedStateMachine):
             decided = replace(decided, question=before.question)
         elif isinstance(decided, (Approved, Rejected)):
             self.end = type(decided).__name__
-        # A changed question counts its time anew; here all rounds have one clock.
+        # A revision normally restarts the timers. Here all rounds share one clock.
         self.state = after(before, decided, self.now).model_copy(update={"asked_at": T0})
 
     @precondition(lambda self: self.end is None)
     @rule(minutes=st.integers(0, 30))
     def time_passes(self, minutes: int) -> None:
-        """The clock goes on, and the timers that are due are handled."""
+        """Advance the clock and fire the due timers."""
         self.now += timedelta(minutes=minutes)
         self._timer()
 
     @precondition(lambda self: self.end is not None)
     @rule()
     def it_is_over(self) -> None:
-        """Nothing follows the end: the task has gone on."""
+        """Do nothing after the request has closed."""
 
     def _timer(self) -> None:
         decided = decide(self.state, None, self.now)
@@ -138,7 +138,7 @@ class PolicyMachine(RuleBasedStateMachine):
 
     @property
     def asked_by(self) -> Rules:
-        """The policy as it was asked."""
+        """Return the original policy."""
         assert self.state.policy is not None
         return self.state.policy
 
@@ -147,7 +147,7 @@ class PolicyMachine(RuleBasedStateMachine):
         assert vote.respondent is not None
         assert not vote.respondent.is_one_of(out)
         assert not vote.counts_for.is_one_of(out)
-        # Whom no step names the auth manager alone has admitted: they count as asked from the beginning.
+        # Users in no step were authorized by the auth manager and are eligible from the start.
         who, rules = vote.counts_for, self.asked_by
         since = [timedelta()] if not rules.first or who.is_one_of(rules.first) else []
         since += [step.after for step in rules.levels if who.is_one_of(step.people)]
@@ -158,7 +158,7 @@ class PolicyMachine(RuleBasedStateMachine):
 
     @invariant()
     def nobody_is_counted_twice(self) -> None:
-        """Neither as a person nor as somebody whom others answer for."""
+        """No user counts twice, directly or through a delegate."""
         if not hasattr(self, "state"):
             return
         for names in ([v.respondent for v in self.state.votes], [v.counts_for for v in self.state.votes]):
@@ -167,7 +167,7 @@ class PolicyMachine(RuleBasedStateMachine):
 
     @invariant()
     def an_approval_has_its_quorum(self) -> None:
-        """Never below the number, and with somebody of each group."""
+        """An approval meets the total and every group's requirement."""
         if self.end != "Approved":
             return
         approved = [vote.counts_for for vote in self.state.votes if vote.approved]
@@ -180,7 +180,7 @@ class PolicyMachine(RuleBasedStateMachine):
 
     @invariant()
     def a_rejection_has_its_reason(self) -> None:
-        """Enough people said no, or nobody is left who could say yes."""
+        """Enough users rejected, or the quorum is unreachable."""
         if self.end != "Rejected":
             return
         rejected = [vote for vote in self.state.votes if not vote.approved]
@@ -188,7 +188,7 @@ class PolicyMachine(RuleBasedStateMachine):
         assert enough or not self._silent(), "somebody could still have voted"
 
     def _silent(self) -> list[Respondent]:
-        """Who has not voted and may now or later."""
+        """Return the users who can still vote, now or later."""
         rules, voted = self.asked_by, [vote.counts_for for vote in self.state.votes]
         since = max((n for n, step in enumerate(rules.levels, 1) if self._shuts(step)), default=0)
         asked = [*(() if since else rules.first or PEOPLE)]
@@ -199,7 +199,7 @@ class PolicyMachine(RuleBasedStateMachine):
         return step.exclusive and T0 + step.after <= self.now
 
     def teardown(self) -> None:
-        """It can always end: by its people, and where there is a deadline by timers, in so many parks."""
+        """Check that votes, or a bounded number of timers before a deadline, can end the request."""
         if not hasattr(self, "state"):
             return
         if self.end is None:
@@ -215,11 +215,8 @@ class PolicyMachine(RuleBasedStateMachine):
         assert self.end is not None or self.state.deadline is None
 
     def _all_agree(self) -> None:
-        """Whatever was said before: once everybody who may says yes, it is approved.
-
-        Or the last of them has voted while somebody's no still stood: then there is nobody left to wait for.
-        """
-        at = self.now + timedelta(hours=2)  # Every step has come, and every delegation has ended.
+        """Approve as every eligible user. Only a rejection left at the last vote prevents approval."""
+        at = self.now + timedelta(hours=2)  # All steps have started, and all delegations have expired.
         votes = self.state
         for person in PEOPLE:
             decided = decide(votes, Answer(chosen_options=("Approve",), respondent=person), at)

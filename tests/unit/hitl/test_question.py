@@ -34,7 +34,7 @@ JSON = st.recursive(
 
 
 def question(**changes: object) -> Question:
-    """A question with two options, changed as told."""
+    """Return a question with two options and the given overrides."""
     values: dict[str, object] = {"subject": "Go?", "options": ("yes", "no")}
     return Question.model_validate({**values, **changes})
 
@@ -50,15 +50,13 @@ def question(**changes: object) -> Question:
         (7, Respondent(id="7", name="7")),
     ],
 )
-def test_people_are_read_from_what_auth_managers_and_dag_authors_write(
-    value: object, expected: Respondent
-) -> None:
-    """An id may be a number and a person may be known by name only."""
+def test_respondent_formats(value: object, expected: Respondent) -> None:
+    """An ID can be a number, and a user can have only a name."""
     assert Respondent.of(value) == expected  # type: ignore[arg-type]
 
 
-def test_case_respondent_ids() -> None:
-    """A person matches an assignee on id or name, compared as text."""
+def test_respondent_matches_by_id_or_name() -> None:
+    """Both are compared as strings."""
     assigned = (
         Respondent.of({"id": 7, "name": "ada"}),
         Respondent.of({"id": "ben@example.com", "name": "Ben"}),
@@ -68,7 +66,7 @@ def test_case_respondent_ids() -> None:
     assert not Respondent.of({"id": "8", "name": "eve"}).is_one_of(assigned)
 
 
-def test_an_empty_name_is_nobody_s() -> None:
+def test_empty_names_do_not_match() -> None:
     """Two people whose names are both unknown are not the same person."""
     assert not Respondent(id="8", name="").is_one_of((Respondent(id="7", name=""),))
 
@@ -90,7 +88,7 @@ def test_the_digest_depends_on_every_part_of_the_question() -> None:
 
 
 def test_a_question_survives_json() -> None:
-    """What travels in the resume kwargs comes back equal, with the same digest."""
+    """It round-trips through the resume kwargs with the same digest."""
     before = question(form={"a": FormField("a", {"type": "integer"}, "A", True, 5)}, assigned_users=("ada",))
     after = Question.model_validate(json.loads(json.dumps(before.model_dump(mode="json"))))
     assert after == before
@@ -109,8 +107,8 @@ def test_values_are_frozen() -> None:
     ("options", "word"),
     [([], "empty"), (["a", ""], "non-empty"), (["a", 1], "non-empty"), (["a", "b", "a"], "duplicates")],
 )
-def test_options_that_cannot_be_offered(options: list[object], word: str) -> None:
-    """Each problem of the options is told in one sentence."""
+def test_invalid_options(options: list[object], word: str) -> None:
+    """Each error is one sentence."""
     (problem,) = option_problems(options)
     assert word in problem
 
@@ -122,8 +120,8 @@ def test_good_options_and_defaults_have_no_problem() -> None:
     assert default_problems(["a", "b"], ["a", "b"], True) == []
 
 
-def test_defaults_have_to_be_offered_and_as_many_as_may_be_chosen() -> None:
-    """Unknown defaults and too many defaults are told apart."""
+def test_invalid_defaults() -> None:
+    """Unknown defaults and too many defaults have different errors."""
     assert "subset" in default_problems(["z"], ["a"], False)[0]
     assert "More than one" in default_problems(["a", "b"], ["a", "b"], False)[0]
 
@@ -146,8 +144,8 @@ def test_reserved_names_cannot_be_fields(name: str) -> None:
         (FormField("a", {}, None, True, {1: 2}), "key 1"),
     ],
 )
-def test_fields_that_cannot_be_shown(field: FormField, word: str) -> None:
-    """A broken schema and a default that is no JSON are reported with the field's name."""
+def test_invalid_fields(field: FormField, word: str) -> None:
+    """Invalid schemas and non-JSON defaults are reported with the field name."""
     (problem,) = form_problems({"a": field})
     assert word in problem
     assert "'a'" in problem
@@ -155,7 +153,7 @@ def test_fields_that_cannot_be_shown(field: FormField, word: str) -> None:
 
 @given(JSON)
 def test_plain_json_has_no_problem(value: object) -> None:
-    """Whatever JSON can say travels, as long as no reserved key is in it."""
+    """Any JSON without reserved keys is valid."""
     assert json_problems(value) == []
 
 
@@ -166,15 +164,15 @@ def test_a_reserved_key_is_found_at_any_depth(inner: object, key: str, outer: ob
 
 
 @pytest.mark.parametrize("text", ["a\0b", "\ud800"])
-def test_text_that_a_database_refuses(text: str) -> None:
+def test_unstorable_text(text: str) -> None:
     """NUL characters and half surrogates would fail the task when its result is stored."""
     assert json_problems({"a": text})
     assert json_problems({text: "a"})
 
 
 @pytest.mark.parametrize("number", [2**64, -(2**63) - 1, 10**400])
-def test_a_number_that_the_supervisor_cannot_encode_is_refused(number: int) -> None:
-    """Airflow hands answers to tasks in MessagePack: a larger number ends the supervisor, not the request."""
+def test_oversized_integers_are_rejected(number: int) -> None:
+    """They would crash the supervisor, which encodes answers as MessagePack."""
     assert json_problems({"n": [number]})
 
 
@@ -192,8 +190,8 @@ def test_very_deep_input_is_refused_without_recursion() -> None:
     assert json_problems(value) == ["is nested deeper than 32 levels"]
 
 
-def test_the_channel_is_known_by_its_older_name() -> None:
-    """Programs and stored votes may say ``door``."""
+def test_channel_accepts_its_old_name() -> None:
+    """Clients and stored votes may use ``door``."""
     answer = Answer.model_validate({"chosen_options": ["yes"], "door": "page"})
     assert (answer.channel, answer.door) == ("page", "page")
     assert "door" not in answer.model_dump()

@@ -46,7 +46,7 @@ def old_envelope(value: Any) -> Any:
 
 
 def test_the_state_survives_the_database() -> None:
-    """Every field comes back as it was parked."""
+    """Every field round-trips."""
     kwargs = json.loads(json.dumps(STATE.to_kwargs()))
     assert list(kwargs) == [HANDOFF_KEY]
     assert RequestState.from_kwargs({**kwargs, "event": {"chosen_options": []}}) == STATE
@@ -95,14 +95,14 @@ def test_the_state_is_read_through_the_envelopes_of_both_serializations() -> Non
         {"__type": "datetime", "__var": 1767225600.25},
     ],
 )
-def test_a_time_comes_out_of_its_envelope_as_text(stored: dict[str, Any]) -> None:
-    """The result of a run whose last task is a gate has the time of the answer as everybody writes it."""
+def test_serialized_datetime_is_unwrapped_to_a_string(stored: dict[str, Any]) -> None:
+    """A run that ends with an approval reports the answer time in a standard format."""
     assert unwrapped({"responded_at": stored}) == {"responded_at": "2026-01-01T00:00:00.250000+00:00"}
 
 
 @pytest.mark.parametrize("stored_as", [lambda value: value, old_envelope])
-def test_somebody_is_admitted_in_the_kwargs_as_they_are_stored(stored_as: Any) -> None:
-    """One more id, everything else as it was; what was given is not changed."""
+def test_authorized_user_is_added_to_stored_kwargs(stored_as: Any) -> None:
+    """Other fields and the input are unchanged."""
     stored = stored_as({**STATE.to_kwargs(), "other": {"a": [1]}})
     before = json.dumps(stored)
     once = RequestState.amended(stored, admitted=["7"])
@@ -115,22 +115,22 @@ def test_somebody_is_admitted_in_the_kwargs_as_they_are_stored(stored_as: Any) -
 
 
 @pytest.mark.parametrize("kwargs", [None, {}, {"event": {}}, {"handoff": None}, {"handoff": "x"}])
-def test_a_task_parked_by_somebody_else_has_no_state(kwargs: dict[str, Any] | None) -> None:
+def test_other_providers_tasks_have_no_state(kwargs: dict[str, Any] | None) -> None:
     """Without the key Airflow's plain rules apply."""
     assert RequestState.from_kwargs(kwargs) is None
 
 
 @pytest.mark.parametrize("version", [2, "1", None])
-def test_a_newer_state_is_named_instead_of_guessed(version: object) -> None:
-    """A downgrade tells what to upgrade."""
+def test_newer_state_version_is_reported(version: object) -> None:
+    """The error says what to upgrade."""
     kwargs = STATE.to_kwargs()
     kwargs[HANDOFF_KEY]["version"] = version
     with pytest.raises(UnknownStateVersion, match="upgrade"):
         RequestState.from_kwargs(kwargs)
 
 
-def test_a_refusal_reads_as_one_line() -> None:
-    """The list of refusals that fails a task at last can be read by a person."""
+def test_invalid_answer_is_described_in_one_line() -> None:
+    """These lines appear in the task's final error."""
     assert str(STATE.refused[0]) == "ada at 2026-03-01T12:00:00+00:00: no option was chosen."
     assert str(Refusal(reasons=("a.", "b."))) == "unknown user: a. b."
 
@@ -145,7 +145,7 @@ def test_a_ti_id_may_come_as_uuid() -> None:
 
 
 def test_the_state_of_an_older_version_stays_readable() -> None:
-    """A task that 0.1 has parked goes on: what it did not know of is as if nobody had written it."""
+    """A request from 0.1 resumes, with defaults for the newer fields."""
     raw = {
         "version": 1,
         "approval_key": "release",
@@ -168,7 +168,7 @@ def test_the_state_of_an_older_version_stays_readable() -> None:
 
 @pytest.mark.parametrize("envelope", [lambda value: value, old_envelope])
 def test_delegations_are_written_into_stored_kwargs(envelope: Any) -> None:
-    """Whatever Airflow's serialization, a delegation that is made while the task waits is read with it."""
+    """A new delegation is readable with each of Airflow's serialization formats."""
     stored = envelope(STATE.model_copy(update={"delegations": ()}).to_kwargs())
     given = Delegation(giver="ada", receiver="7", until=WHEN)
     state = RequestState.from_kwargs(RequestState.amended(stored, delegations=[given], admitted=["7"]))

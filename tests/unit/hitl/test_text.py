@@ -1,4 +1,4 @@
-"""What people read of values: tables with titles; nothing that somebody has written becomes markup."""
+"""Displaying values as tables, with user content escaped."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from airflow_handoff.hitl.markdown import as_html, as_text
 EVIL = "<script>x</script> | *a* [b](https://example.org) `c`"
 
 
-def test_case_result_as_a_table() -> None:
-    """Fields with titles, lists in a line, rows as a table of their own, deeper values folded."""
+def test_result_as_a_table() -> None:
+    """Fields get titles, lists are inline, rows form a table, and deeper values are collapsed."""
     claim = {
         "employee": "Mira Holm",
         "cost_center": 4711,
@@ -31,8 +31,8 @@ def test_case_result_as_a_table() -> None:
     assert as_text(rows) == "Item   Eur\n-----  ---\nChair    1\nTable    2"
 
 
-def test_what_somebody_has_written_stays_text() -> None:
-    """As a value, as a field's name, over several lines that close a fence."""
+def test_user_content_is_escaped() -> None:
+    """This covers values, field names and text that closes a code fence."""
     for value in ({EVIL: EVIL}, [{EVIL: EVIL}], [EVIL], EVIL, {"a": f"```\n{EVIL}\n```"}):
         found = text.of_value(value)
         page = as_html(found)

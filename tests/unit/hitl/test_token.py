@@ -1,4 +1,4 @@
-"""Signed links: only what a key here has signed, letter by letter, is read; and only in its time."""
+"""Link tokens are valid only if they are unaltered, unexpired and signed with a configured key."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ KEYS = LinkKeys.parse(f"{NEW}, {OLD}")
 
 
 def claim(**changed: object) -> LinkClaim:
-    """What a link stands for, with what a test changes."""
+    """Return a link claim with the given overrides."""
     facts = {
         "ti_id": "01994f6e-0000-7000-8000-000000000001",
         "digest": "d" * 64,
@@ -30,8 +30,8 @@ def claim(**changed: object) -> LinkClaim:
     return LinkClaim(**facts)  # type: ignore[arg-type]
 
 
-def test_what_was_signed_is_read_back() -> None:
-    """Attempt, digest, person, expiry, option and when it was made; names of any script."""
+def test_claim_round_trips() -> None:
+    """All fields are preserved, including non-Latin names."""
     made = NOW + timedelta(microseconds=123_456)
     for wanted in (
         claim(),
@@ -42,7 +42,7 @@ def test_what_was_signed_is_read_back() -> None:
         assert KEYS.read(KEYS.sign(wanted), NOW) == wanted
 
 
-def test_a_token_fits_into_an_address_as_it_is() -> None:
+def test_token_is_url_safe() -> None:
     """Nothing in it has to be encoded."""
     assert set(KEYS.sign(claim(option="a b/ü"))) <= set(string.ascii_letters + string.digits + "-_.")
 
@@ -56,8 +56,8 @@ def test_keys_rotate() -> None:
         LinkKeys.parse(NEW).read(old, NOW)
 
 
-def test_a_link_ends_with_its_time() -> None:
-    """To the second."""
+def test_link_expires() -> None:
+    """Expiry is accurate to the second."""
     token = KEYS.sign(claim())
     assert KEYS.read(token, NOW + timedelta(days=1, seconds=-1))
     with pytest.raises(LinkRefused) as refused:
@@ -65,8 +65,8 @@ def test_a_link_ends_with_its_time() -> None:
     assert refused.value.expired
 
 
-def test_weak_and_missing_keys_are_told() -> None:
-    """A short key is refused with what to do; without a key nothing is signed or read."""
+def test_weak_and_missing_keys_are_reported() -> None:
+    """The error explains the fix. Without a key, nothing is signed or verified."""
     with pytest.raises(WeakKey, match="openssl rand"):
         LinkKeys.parse("short")
     with pytest.raises(NoKey, match="secret_key"):
@@ -77,8 +77,8 @@ def test_weak_and_missing_keys_are_told() -> None:
     assert "key-new" not in repr(KEYS)
 
 
-def test_ten_thousand_forged_altered_expired_and_swapped_tokens_are_refused() -> None:
-    """Not one of them is read: the signature is over every letter, and is compared as text."""
+def test_invalid_tokens_are_rejected() -> None:
+    """Ten thousand forged, altered, expired or swapped tokens fail verification."""
     genuine = KEYS.sign(claim())
     other = KEYS.sign(claim(person=Respondent(id="8", name="otto"), option="Approve"))
     named, body, signature = genuine.split(".")

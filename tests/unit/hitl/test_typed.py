@@ -1,4 +1,4 @@
-"""What is typed into a field: its schema decides what the text means."""
+"""Parsing typed input according to a field's schema."""
 
 from __future__ import annotations
 
@@ -42,8 +42,8 @@ from airflow_handoff.hitl import typed
         ({"type": "string"}, "", ""),
     ],
 )
-def test_case_cli_text_field(schema: dict[str, Any], text: str, value: Any) -> None:
-    """Text stays text where the field takes text; else it is JSON."""
+def test_string_fields_are_not_parsed(schema: dict[str, Any], text: str, value: Any) -> None:
+    """Other fields are parsed as JSON."""
     read = typed.read(text, schema)
     assert (read, type(read)) == (value, type(value))
 
@@ -52,8 +52,8 @@ def test_case_cli_text_field(schema: dict[str, Any], text: str, value: Any) -> N
     ("default", "text", "value"),
     [("4711", "4712", "4712"), (3, "4", 4), (True, "False", False), (None, "5", 5), ([1], "[2]", [2])],
 )
-def test_a_default_says_what_its_field_takes(default: Any, text: str, value: Any) -> None:
-    """Where the schema says nothing, as on the page: ``params={"cost_center": "4711"}`` takes texts."""
+def test_type_is_inferred_from_the_default(default: Any, text: str, value: Any) -> None:
+    """As on the page, ``params={"cost_center": "4711"}`` accepts strings."""
     assert typed.read(text, {}, default) == value
 
 
@@ -66,12 +66,12 @@ def test_a_default_says_what_its_field_takes(default: Any, text: str, value: Any
         ({}, "any"),
     ],
 )
-def test_what_a_field_takes(schema: dict[str, Any], told: str) -> None:
-    """As `handoff show` tells it."""
+def test_field_type_description(schema: dict[str, Any], told: str) -> None:
+    """``handoff show`` prints it."""
     assert typed.taken(schema) == told
 
 
-def test_deep_nesting_is_told() -> None:
-    """Python's reader gives up."""
+def test_deep_nesting_is_reported() -> None:
+    """It exceeds the limit of Python's parser."""
     with pytest.raises(ValueError, match="is nested too deeply"):
         typed.read("[" * 100_000, {})

@@ -25,10 +25,8 @@ COSTLY = "^(a|aa)+$"
         ({"items": {"pattern": COSTLY}}, ["b", "a" * 60 + "!"]),
     ],
 )
-def test_a_costly_pattern_stops_and_is_its_authors_error(
-    schema: dict[str, Any], value: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Other threads go on meanwhile, and the sentence says what to do."""
+def test_slow_pattern_times_out(schema: dict[str, Any], value: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Other threads keep running, and the message explains the fix."""
     monkeypatch.setattr(values, "PATTERN_SECONDS", 0.2)
     turned = 0
     over = threading.Event()
@@ -64,8 +62,8 @@ def test_a_costly_pattern_stops_and_is_its_authors_error(
         ({"additionalProperties": False}, 5),
     ],
 )
-def test_patterns_mean_what_they_mean_in_json_schema(schema: dict[str, Any], value: Any) -> None:
-    """The library's own validator says yes and no to the same, about the same part of it."""
+def test_patterns_follow_json_schema(schema: dict[str, Any], value: Any) -> None:
+    """The results and error paths match the library's validator."""
     theirs = list(jsonschema.Draft202012Validator(schema).iter_errors(value))
     ours = list(value_reasons(FormField("f", schema), value))
     assert bool(ours) == bool(theirs)
@@ -83,8 +81,8 @@ def test_patterns_mean_what_they_mean_in_json_schema(schema: dict[str, Any], val
         ({"format": "date"}, "soon", "'soon' is not a valid date"),
     ],
 )
-def test_case_refusals_for_people(schema: dict[str, Any], value: Any, said: str) -> None:
-    """In the words of who fills in the form, not of the schema."""
+def test_validation_messages_are_readable(schema: dict[str, Any], value: Any, said: str) -> None:
+    """They avoid schema terminology."""
     assert list(value_reasons(FormField("f", schema), value)) == [f"field 'f': {said}."]
 
 
@@ -100,8 +98,8 @@ def test_case_refusals_for_people(schema: dict[str, Any], value: Any, said: str)
         "ipv4": ["192.0.2.1", "192.0.2.256"],
     }.items(),
 )
-def test_case_date_time_without_offset(format: str, texts: list[str]) -> None:
-    """Airflow takes the default of a param, so the untouched form takes it, too."""
+def test_date_time_without_an_offset(format: str, texts: list[str]) -> None:
+    """Airflow accepts it as a param default, so the unchanged form does too."""
     sdk = pytest.importorskip("airflow.sdk", reason="needs Airflow")
     schema = {"type": "string", "format": format}
     for text in texts:

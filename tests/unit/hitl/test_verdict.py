@@ -1,4 +1,4 @@
-"""Judging an answer by its question."""
+"""Validating an answer against its question."""
 
 from __future__ import annotations
 
@@ -41,13 +41,13 @@ def answer(*options: str, **params: Any) -> Answer:
 
 
 def reasons(verdict: object) -> str:
-    """The text of a refusal."""
+    """Return the validation error's text."""
     assert isinstance(verdict, Refused), verdict
     return " ".join(verdict.reasons)
 
 
-def test_case_required_field() -> None:
-    """A field without a default has to be filled in, and the refusal says which."""
+def test_required_field() -> None:
+    """The error names the missing field."""
     asked = state(NOTE)
     assert "'note' is required" in reasons(validate_answer(asked, answer("a")))
     fields = {"note": {"required": True, "schema": {"type": "string"}}}
@@ -55,13 +55,13 @@ def test_case_required_field() -> None:
 
 
 @pytest.mark.parametrize("key", ["_options", "map_index", *sorted(SERIALIZATION_KEYS)])
-def test_case_reserved_keys(key: str) -> None:
-    """Keys with a meaning to Airflow are refused at the top."""
+def test_reserved_keys(key: str) -> None:
+    """Airflow's reserved keys are rejected at the top level."""
     assert key in reasons(validate_answer(state(), answer("a", **{key: "x"})))
 
 
 @given(st.sampled_from(sorted(SERIALIZATION_KEYS)))
-def test_case_reserved_keys_at_any_depth(key: str) -> None:
+def test_reserved_keys_at_any_depth(key: str) -> None:
     """A schema that allows any object does not let a serialization key through."""
     free = FormField("data", {"type": "object"})
     assert key in reasons(validate_answer(state(free), answer("a", data={"x": [{key: 1}]})))
@@ -77,7 +77,7 @@ def test_input_is_capped() -> None:
 
 @pytest.mark.parametrize("comment", [None, ""])
 def test_an_empty_comment_is_none(comment: str | None) -> None:
-    """Airflow's page sends an empty field; that is no comment."""
+    """The Airflow UI sends an empty string."""
     verdict = validate_answer(state(), answer("a", comment=comment))
     assert isinstance(verdict, Accepted)
     assert verdict.answer.comment is None
@@ -85,7 +85,7 @@ def test_an_empty_comment_is_none(comment: str | None) -> None:
 
 @pytest.mark.parametrize("comment", [5, ["x"], "x" * (MAX_COMMENT_CHARS + 1), "a\0"])
 def test_a_comment_has_rules_too(comment: object) -> None:
-    """It has to be a text of limited length."""
+    """It must be a string of limited length."""
     assert '"comment"' in reasons(validate_answer(state(), answer("a", comment=comment)))
 
 
@@ -93,19 +93,19 @@ ADA, EVE = (Respondent(id=str(n), name=name) for n, name in enumerate(("ada", "e
 
 
 def given_by(state: RequestState, person: Respondent) -> Decision:
-    """What follows from an answer of *person*, whom the task cannot ask the auth manager about."""
+    """Return the verdict for an answer by *person*, without access to the auth manager."""
     return decide(state, Answer(chosen_options=("a",), respondent=person), datetime.now(timezone.utc))
 
 
-def test_case_auth_manager_decides_and_the_task_refuses_nobody_whom_it_admitted() -> None:
-    """Airflow has asked it about just these people."""
+def test_auth_manager_decision_is_trusted() -> None:
+    """Airflow has checked the user against the same assignees."""
     asked = state(assigned_users=("ada",)).model_copy(update={"row_people": (Respondent.of("ada"),)})
     for person in (ADA, EVE):
         assert isinstance(given_by(asked, person), Accepted)
 
 
-def test_only_assignees_may_answer_where_airflow_asked_about_others() -> None:
-    """The row kept an earlier round's people: a match by name is enough, and so is what the plugin says."""
+def test_assignees_are_checked_if_the_row_is_outdated() -> None:
+    """A name match or the plugin's authorization is sufficient."""
     asked = state(assigned_users=("ada",)).model_copy(update={"row_people": (Respondent.of("1"),)})
     assert isinstance(given_by(asked, ADA), Accepted)
     assert "Assignees: ada" in reasons(given_by(asked, EVE))
@@ -113,7 +113,7 @@ def test_only_assignees_may_answer_where_airflow_asked_about_others() -> None:
     assert isinstance(given_by(told, EVE), Accepted)
 
 
-def test_every_broken_rule_is_told_at_once() -> None:
+def test_all_errors_are_reported_together() -> None:
     """A respondent does not have to find the rules one by one."""
     text = reasons(validate_answer(state(COUNT, NOTE), answer("z", count="x", zzz=1)))
     for word in ("'z'", "'zzz'", "'count'", "'note'"):
@@ -130,13 +130,13 @@ def test_a_schema_never_fetches_anything() -> None:
     ("schema", "value"),
     [({"$ref": "#"}, 1), ({"type": "number", "multipleOf": 0.5}, 10**400), ({"type": "integer"}, 2**64)],
 )
-def test_what_the_schema_library_chokes_on_is_refused(schema: dict[str, Any], value: int) -> None:
-    """An endless schema or an enormous number is a refusal, not a fault of the service."""
+def test_schema_library_errors_become_validation_errors(schema: dict[str, Any], value: int) -> None:
+    """This covers recursive schemas and huge numbers."""
     assert reasons(validate_answer(state(FormField("n", schema)), answer("a", n=value)))
 
 
-def test_a_refusal_stays_short_whatever_came_in() -> None:
-    """It is kept with the request and repeated in logs: twenty of them must not fill a database."""
+def test_validation_errors_are_short() -> None:
+    """Up to twenty are stored with the request and logged."""
     many = {f"{number}{'x' * 300}": 1 for number in range(100)}
     text = reasons(validate_answer(state(), answer("y" * 100_000, *many, **many)))
     assert "and 91 more" in text
@@ -151,8 +151,8 @@ def test_a_refusal_stays_short_whatever_came_in() -> None:
         FormField("n", {"type": "string"}, None, True, None),
     ],
 )
-def test_a_default_that_breaks_its_own_schema_stands_in_for_nothing(field: FormField) -> None:
-    """It is where the form starts: leaving the field out is refused, and a timeout does not return it."""
+def test_invalid_default_is_never_used(field: FormField) -> None:
+    """The field must be filled in, and a timeout does not return it."""
     waiting = state(field, defaults=("a",))
     assert "'n' is required" in reasons(validate_answer(waiting, answer("a")))
     assert "'n'" in reasons(validate_defaults(waiting))
@@ -163,13 +163,13 @@ def test_a_default_that_breaks_its_own_schema_stands_in_for_nothing(field: FormF
     st.lists(st.sampled_from(["a", "b", "c", ""]), max_size=3),
     st.dictionaries(st.text(max_size=3), st.text()),
 )
-def test_judging_never_raises(options: list[str], params: dict[str, str]) -> None:
-    """Whatever comes in, the result is a verdict."""
+def test_validation_never_raises(options: list[str], params: dict[str, str]) -> None:
+    """Any input produces a verdict."""
     assert isinstance(validate_answer(state(COUNT), answer(*options, **params)), (Accepted, Refused))
 
 
-def test_the_list_of_reasons_is_bounded_whatever_came_in() -> None:
-    """A value with a fault in each of its thousands of items is refused in a few sentences, at once."""
+def test_number_of_errors_is_bounded() -> None:
+    """Thousands of invalid items quickly produce a few messages."""
     form = {
         "xs": FormField(name="xs", schema={"type": "array", "items": {"type": "string"}}, has_default=False)
     }

@@ -1,4 +1,4 @@
-"""Servers of this machine that catch what notifiers send: a mail server and a web server."""
+"""Local SMTP and HTTP servers that capture notifications."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from typing import Any
 
 class _Smtp(socketserver.StreamRequestHandler):
     def handle(self) -> None:
-        """Speak as much SMTP as a client needs that sends one message."""
+        """Implement enough SMTP to receive one message."""
         self._say("220 here")
         lines: list[bytes] | None = None
         for line in self.rfile:
@@ -77,12 +77,12 @@ def web_server(*statuses: int, retry_after: str | None = None) -> Iterator[tuple
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
-            """Keep what came."""
+            """Record the request."""
             body = self.rfile.read(int(self.headers["content-length"]))
             caught.append({"path": self.path, "headers": dict(self.headers), "body": body})
             status = statuses[len(caught) - 1] if len(caught) <= len(statuses) else 200
             channel = json.loads(body).get("channel") if self.path.endswith("chat.postMessage") else None
-            # As Slack names a message, which others may answer.
+            # Slack's message ID, which replies refer to.
             answer = json.dumps({"ok": True, "channel": f"D{channel}", "ts": f"{len(caught)}.5"}).encode()
             self.send_response(status)
             self.send_header("content-type", "application/json")
@@ -93,7 +93,7 @@ def web_server(*statuses: int, retry_after: str | None = None) -> Iterator[tuple
             self.wfile.write(answer)
 
         def log_message(self, *arguments: Any) -> None:
-            """Say nothing."""
+            """Suppress logging."""
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         thread = threading.Thread(target=server.serve_forever, daemon=True)

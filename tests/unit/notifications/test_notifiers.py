@@ -1,4 +1,4 @@
-"""Notifiers: each person gets a link of their own, in the author's words; a shared place gets none."""
+"""Notifiers, their templates, and the delivery of signed links."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ ADA, BOB = Respondent(id="ada@example.org", name="Ada"), Respondent(id="bob", na
 
 @pytest.fixture(autouse=True)
 def masked(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """A key, an address of Airflow, and what is kept out of the logs."""
+    """Configure a key and base URL, and return the masked secrets."""
     hidden: list[str] = []
     monkeypatch.setattr(letters_module.secrets, "link_keys", lambda: KEY)
     monkeypatch.setattr(letters_module.secrets, "mask", hidden.append)
@@ -74,14 +74,14 @@ def context(*people: Respondent, **asked: Any) -> Any:
 
 
 def claim_of(link: str) -> LinkClaim:
-    """What a signed link stands for."""
+    """Return the claim of a signed link."""
     address = urlsplit(link)
     assert f"{address.scheme}://{address.netloc}{address.path}" == "https://airflow.example/prod/handoff/link"
     return LinkKeys.parse(KEY).read(parse_qs(address.query)["token"][0], datetime.now(timezone.utc))
 
 
-def test_each_person_gets_links_of_their_own_and_a_shared_place_the_page(masked: list[str]) -> None:
-    """One for the page, one for each option; all masked in the logs."""
+def test_only_personal_recipients_get_signed_links(masked: list[str]) -> None:
+    """There is one for the page and one per option, all masked in logs."""
     asked = context(ADA, BOB)
     shared, ada, bob = letters(asked, {"ada@example.org": "A", "Bob": "B"}, shared=["#all"])
     assert (shared.address, shared.signed, shared.link) == ("#all", False, shared.page)
@@ -97,8 +97,8 @@ def test_each_person_gets_links_of_their_own_and_a_shared_place_the_page(masked:
     assert "token=" not in repr(ada)
 
 
-def test_a_letter_from_a_loop_leads_to_its_own_iteration() -> None:
-    """Programs are told its number, too; outside of loops nothing is said."""
+def test_notification_links_to_its_loop_iteration() -> None:
+    """The payload includes the iteration only inside a loop."""
     asked = context(ADA)
     (plain,) = letters(asked, shared=["#all"])
     asked["ti"].loop, asked["ti"].region_id, asked["ti"].region_index = SimpleNamespace(index=2), "r", 2
@@ -107,8 +107,8 @@ def test_a_letter_from_a_loop_leads_to_its_own_iteration() -> None:
     assert looped.facts["iteration"] == 2
 
 
-def test_links_are_signed_only_where_the_operator_says_so() -> None:
-    """Off by default, and by the notifier; without a key it is told what to set."""
+def test_signed_links_are_opt_in() -> None:
+    """A notifier can disable them. A missing key is reported with its setting."""
     from airflow_handoff.hitl.token import NoKey
 
     (letter,) = letters(context(BOB, signed_links=False), {"bob": "B"})
@@ -120,8 +120,8 @@ def test_links_are_signed_only_where_the_operator_says_so() -> None:
         letters(context(BOB), {"bob": "B"})
 
 
-def test_a_link_ends_with_its_request(monkeypatch: pytest.MonkeyPatch) -> None:
-    """At the deadline, or after a week, or what the deployment says."""
+def test_link_expiry(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Links expire at the deadline, after a week, or as configured."""
     soon = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(hours=2)
     (letter,) = letters(context(BOB, deadline=soon), {"bob": "B"})
     assert claim_of(letter.link).expires_at == soon
@@ -134,8 +134,8 @@ def test_a_link_ends_with_its_request(monkeypatch: pytest.MonkeyPatch) -> None:
     assert claim_of(letter.link).expires_at - datetime.now(timezone.utc) <= timedelta(hours=1)
 
 
-def test_case_links_end_with_their_person_who_is_told_no_more(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The api-server knows who has left; whom an author names to read along gets no link that could end."""
+def test_deactivated_users_are_not_notified(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Explicit recipients of unsigned messages are exempt."""
     places = {"ada@example.org": "A", "bob": "B"}
     monkeypatch.setattr(
         letters_module.comms, "pull_plainly", lambda ti, key: [one.id for one in people_of(key)][1:]
@@ -145,14 +145,14 @@ def test_case_links_end_with_their_person_who_is_told_no_more(monkeypatch: pytes
     assert len(letters(context(), places, people=[ADA, BOB], signed=False)) == 2
 
 
-def test_a_task_that_asks_nobody_is_told() -> None:
-    """The standard provider's operators have no such request."""
+def test_task_without_a_request_raises() -> None:
+    """There is nothing to send."""
     with pytest.raises(NothingAsked, match="'other' has no request"):
         letters({"task": SimpleNamespace(task_id="other"), "ti": None})  # type: ignore[typeddict-item]
 
 
 class Failing(RequestNotifier):
-    """Keeps what it sent; one person cannot be reached."""
+    """Records its messages, and fails for one user."""
 
     sent: list[tuple[Letter, str]]
 
@@ -163,8 +163,8 @@ class Failing(RequestNotifier):
         self.sent.append((letter, subject))
 
 
-def test_one_who_cannot_be_reached_keeps_nobody_else_waiting() -> None:
-    """All are tried, then the failure is told without an address; texts are the author's templates."""
+def test_failed_recipient_does_not_block_the_others() -> None:
+    """The error comes last and omits the address. Custom templates are used."""
     told = Failing(
         addresses={"Ada": "A", "Bob": "B"}, subject="No {{ params.number }}: {{ handoff.subject }}"
     )
@@ -177,7 +177,7 @@ def test_one_who_cannot_be_reached_keeps_nobody_else_waiting() -> None:
 
 
 def test_a_mail_has_text_and_html_with_links_that_work(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Caught by a server of this machine; an id that is an address needs no entry; HTML is escaped."""
+    """An ID that is an email address needs no mapping, and HTML is escaped."""
     pytest.importorskip("airflow.providers.smtp")
     from airflow_handoff.notifications.smtp import RequestMail
 
@@ -197,8 +197,8 @@ def test_a_mail_has_text_and_html_with_links_that_work(monkeypatch: pytest.Monke
         assert {claim_of(link).person for link in found} == {ADA}
 
 
-def test_a_webhook_is_signed_and_tried_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The receiver can tell that it is ours and new; a receiver that fails is tried again."""
+def test_webhook_is_signed_and_retried(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The receiver can verify its origin and age."""
     from airflow_handoff.notifications import webhook
 
     monkeypatch.setattr(webhook.time, "sleep", lambda seconds: None)
@@ -227,7 +227,7 @@ def test_a_webhook_is_signed_and_tried_again(monkeypatch: pytest.MonkeyPatch) ->
 
 
 def test_a_slack_message_has_a_button_for_each_link(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Posted by Airflow's hook to a server that stands in for Slack; nothing is read as Slack's markup."""
+    """Airflow's hook posts to a mock, and no text is parsed as Slack markup."""
     pytest.importorskip("airflow.providers.slack")
     from airflow_handoff.notifications.slack import RequestSlackMessage
 
@@ -250,7 +250,7 @@ def test_a_slack_message_has_a_button_for_each_link(monkeypatch: pytest.MonkeyPa
 
 
 def test_an_apprise_message_goes_to_the_tag_of_its_person(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Sent by Airflow's hook to a JSON service of this machine."""
+    """Airflow's hook sends it to a local JSON service."""
     pytest.importorskip("airflow.providers.apprise")
     from airflow_handoff.notifications.apprise import RequestAppriseMessage
 
@@ -269,10 +269,8 @@ def test_an_apprise_message_goes_to_the_tag_of_its_person(monkeypatch: pytest.Mo
 @pytest.mark.parametrize(
     ("tag", "said"), [("bobs-phne", "it has bobs-phone"), ("bobs-phone", "Delivery failed")]
 )
-def test_an_apprise_message_that_nobody_took_is_told(
-    monkeypatch: pytest.MonkeyPatch, tag: str, said: str
-) -> None:
-    """A tag that no service has, or a service that refuses: Airflow's hook would say nothing."""
+def test_undelivered_apprise_message_raises(monkeypatch: pytest.MonkeyPatch, tag: str, said: str) -> None:
+    """Airflow's hook ignores unknown tags and service errors."""
     pytest.importorskip("airflow.providers.apprise")
     from airflow_handoff.notifications.apprise import RequestAppriseMessage
 
@@ -305,8 +303,8 @@ def apprised(monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[..., list[str
         yield send
 
 
-def test_case_apprise_widens(apprised: Callable[..., list[str]]) -> None:
-    """A signed link reaches the services of its person's tag, none that gets every message."""
+def test_apprise_sends_signed_links_only_to_personal_tags(apprised: Callable[..., list[str]]) -> None:
+    """Services that receive every message are excluded."""
     tags = ("bob", "bob,team", "always", "ada")
     assert apprised("bob", *tags) == ["bob", "bob+team"]
     assert apprised("bob", *tags, signed=False) == ["always", "bob", "bob+team"], "the page's address may"
@@ -326,10 +324,10 @@ def test_case_apprise_widens(apprised: Callable[..., list[str]]) -> None:
         ("team@example.org", {"shared": ["team@example.org"]}, "not a personal address"),
     ],
 )
-def test_case_apprise_widens_by_mail(
+def test_signed_links_are_not_emailed_to_shared_addresses(
     monkeypatch: pytest.MonkeyPatch, place: str, more: dict[str, Any], said: str
 ) -> None:
-    """Several addresses in one text, or one inbox for two people; without a link that answers they may."""
+    """Address lists and shared inboxes can receive unsigned links."""
     pytest.importorskip("airflow.providers.smtp")
     from airflow_handoff.notifications import smtp
 
@@ -343,8 +341,8 @@ def test_case_apprise_widens_by_mail(
     assert sent
 
 
-def test_case_apprise_widens_in_slack(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A link that answers as Bob goes to Bob, by his member id, not to a channel."""
+def test_signed_links_are_not_posted_to_slack_channels(monkeypatch: pytest.MonkeyPatch) -> None:
+    """They require a member ID."""
     from airflow_handoff.notifications.slack import RequestSlackMessage
 
     sent: list[str] = []
@@ -362,8 +360,8 @@ def test_case_apprise_widens_in_slack(monkeypatch: pytest.MonkeyPatch) -> None:
 LONG = " ".join(["words"] * 2_000)
 
 
-def test_case_long_texts_in_chats(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Cut between words; what a service refuses to take as a button or at all is given up for the page."""
+def test_long_chat_messages_are_truncated(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Content that exceeds a service's limits is replaced by a link to the page."""
     pytest.importorskip("airflow.providers.slack")
     from airflow_handoff.notifications import slack
 
@@ -396,17 +394,17 @@ def test_case_long_texts_in_chats(monkeypatch: pytest.MonkeyPatch) -> None:
         (" " * 20, None),
     ],
 )
-def test_case_long_texts_in_chats_are_cut_between_words(text: str, kept: str | None) -> None:
-    """Or where they must be, in a language that has no spaces."""
+def test_truncation_uses_word_boundaries(text: str, kept: str | None) -> None:
+    """Text without spaces is cut at the limit."""
     assert len(cut(text, 12)) <= 12
     assert kept in (None, cut(text, 12))
 
 
 @pytest.mark.parametrize(("most", "signed"), [(3_000, True), (300, False)])
-def test_case_long_texts_in_chats_over_apprise(
+def test_long_apprise_messages_are_truncated(
     monkeypatch: pytest.MonkeyPatch, most: int, signed: bool
 ) -> None:
-    """As much as the service takes, always with a link to the whole."""
+    """They fit the service's limit and keep the link."""
     pytest.importorskip("airflow.providers.apprise")
     from airflow_handoff.notifications.apprise import RequestAppriseMessage
 
@@ -423,8 +421,8 @@ def test_case_long_texts_in_chats_over_apprise(
     assert ("/handoff/link?token=" if signed else "/handoff/answer?") in text
 
 
-def test_case_slack_429(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Sent again after the time that Slack names."""
+def test_slack_rate_limit_is_retried(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The delay comes from Retry-After."""
     pytest.importorskip("airflow.providers.slack")
     from slack_sdk.http_retry import builtin_handlers
 
@@ -442,7 +440,7 @@ def test_case_slack_429(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def compared(subject: str) -> str:
-    """What mail programs compare of a subject: RFC 5256, section 2.1."""
+    """Return the base subject that email clients compare (RFC 5256, section 2.1)."""
     text, mark = subject, r"\[[^\[\]]*\]\s*"
     for _ in subject:
         text = re.sub(r"(?i)(\(fwd\)|\s)+$", "", text)
@@ -451,8 +449,8 @@ def compared(subject: str) -> str:
     return text
 
 
-def test_case_mails_say_what_happened(monkeypatch: pytest.MonkeyPatch) -> None:
-    """One conversation each, with buttons while they may answer; who started the run hears the end."""
+def test_emails_describe_each_event(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each user has one thread, with buttons while eligible. The requester gets the outcome."""
     pytest.importorskip("airflow.providers.smtp")
     pytest.importorskip("airflow.providers.slack")
     from airflow_handoff.notifications import slack, smtp
@@ -465,7 +463,7 @@ def test_case_mails_say_what_happened(monkeypatch: pytest.MonkeyPatch) -> None:
         smtp.RequestMail(addresses={name: f"{name}@example.org" for name in people}),
         slack.RequestSlackMessage(addresses={name: f"@{name}" for name in people}),
     ]
-    # Python would lose a space of it behind some marks.
+    # Python's header folding would drop a space after some prefixes.
     subject = "Re: Größe für Müller & Söhne prüfen,\n日本 🚀 “Übermaß” [EU] für Käthe Groß und Jörg?"
     with DAG("d"):
         task = ApprovalOperator(
@@ -508,7 +506,7 @@ def test_case_mails_say_what_happened(monkeypatch: pytest.MonkeyPatch) -> None:
     assert len({compared(one["Subject"]) for one in sent}) == 1
     posted = [json.loads(chat["body"]) for chat in chats]
     threads = {name: [one.get("thread_ts") for one in posted if name in one["channel"]] for name in people}
-    # The second message to ada, and the first to mira, is the one that the others answer.
+    # Replies refer to the second message to ada and the first to mira.
     (_, _, ada, *more), (_, mira, *rest) = threads["ada"], threads["mira"]
     assert (more, rest, len({ada, mira, None})) == ([ada] * 2, [mira], 3)
     assert [one["channel"] for one in posted if one.get("thread_ts") == ada] == ["D@ada"] * 3
@@ -534,8 +532,8 @@ def test_case_mails_say_what_happened(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "zoe [EU] commented: Ordered twice" in sent[-6].get_body(("plain",)).get_content()
 
 
-def test_case_nobody_could_be_told(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A mail server that refuses is tried again, and the request says so until then."""
+def test_failed_delivery_is_retried(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The request shows the failure until delivery succeeds."""
     pytest.importorskip("airflow.providers.smtp")
     from airflow_handoff.notifications.smtp import RequestMail
 
@@ -563,8 +561,8 @@ def test_case_nobody_could_be_told(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize(("asked", "waited"), [("3", 3), ("3600", 15), (None, 1)])
-def test_case_webhook_retries(monkeypatch: pytest.MonkeyPatch, asked: str | None, waited: float) -> None:
-    """The receiver is heeded within a limit, and knows a retry by its id."""
+def test_webhook_retries(monkeypatch: pytest.MonkeyPatch, asked: str | None, waited: float) -> None:
+    """Retry-After is honored up to a limit, and the ID stays the same."""
     from airflow_handoff.notifications import http, webhook
 
     slept: list[float] = []
@@ -598,7 +596,7 @@ def test_case_webhook_retries(monkeypatch: pytest.MonkeyPatch, asked: str | None
         ),
     ],
 )
-def test_case_webhook_connection_uri(monkeypatch: pytest.MonkeyPatch, written: Any, address: str) -> None:
+def test_webhook_connection_uri(monkeypatch: pytest.MonkeyPatch, written: Any, address: str) -> None:
     """Host, port and path as Airflow parses them, and headers in the extra, as for its HTTP hook."""
     from airflow.sdk import BaseHook
 
@@ -608,8 +606,8 @@ def test_case_webhook_connection_uri(monkeypatch: pytest.MonkeyPatch, written: A
     assert http._address(BaseHook.get_connection("hook")) == address
 
 
-def test_case_webhook_connection_uri_has_headers(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What is for the hook itself is none."""
+def test_webhook_extras_become_headers(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Options of the HTTP hook are excluded."""
     from airflow_handoff.notifications import webhook
 
     with web_server() as (url, caught):

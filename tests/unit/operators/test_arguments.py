@@ -1,4 +1,4 @@
-"""Reading what a Dag author wrote."""
+"""Parsing and validation of operator arguments."""
 
 from __future__ import annotations
 
@@ -31,19 +31,19 @@ from airflow_handoff.hitl.question import Respondent
         (object(), False),
     ],
 )
-def test_only_what_is_final_is_checked_at_parse(value: Any, literal: bool) -> None:
-    """Templates and everything that is resolved later are left for the run."""
+def test_only_literals_are_checked_at_parse_time(value: Any, literal: bool) -> None:
+    """Templates and other deferred values are checked at run time."""
     assert is_literal(value) is literal
 
 
 def test_a_dag_param_is_resolved_later() -> None:
-    """Airflow's own references are no literals, however deep."""
+    """Airflow references are not literals at any depth."""
     with DAG("d", params={"x": Param(1)}) as dag:
         assert not is_literal([dag.param("x")])
 
 
-def test_what_is_missing_or_templated_is_not_checked() -> None:
-    """A mapped operator hands in only what it has."""
+def test_missing_and_templated_arguments_are_not_checked() -> None:
+    """A mapped operator passes only some arguments."""
     check_literals("hitl", {}, {}, None)
     check_literals("hitl", {"options": "{{ a }}", "defaults": ["b"], "response_timeout": "{{ c }}"}, {}, None)
     with pytest.raises(InvalidQuestion, match="empty"):
@@ -60,7 +60,7 @@ def test_what_is_missing_or_templated_is_not_checked() -> None:
         ([True], ["True"]),
     ],
 )
-def test_texts_are_read_from_what_a_template_may_become(value: Any, read: list[str]) -> None:
+def test_rendered_values_are_converted_to_strings(value: Any, read: list[str]) -> None:
     """A native template turns text into numbers, and an element into a list."""
     assert texts(value) == read
 
@@ -77,7 +77,7 @@ def test_texts_are_read_from_what_a_template_may_become(value: Any, read: list[s
         ),
     ],
 )
-def test_people_may_be_one_or_several(value: Any, read: tuple[Respondent, ...]) -> None:
+def test_assignees_accept_one_or_several_users(value: Any, read: tuple[Respondent, ...]) -> None:
     """Mappings and ids."""
     assert people(value) == read
 
@@ -95,14 +95,14 @@ def test_people_may_be_one_or_several(value: Any, read: tuple[Respondent, ...]) 
         "[{'id': '7', 'name': 'ada'}]",
     ],
 )
-def test_people_that_are_none_are_refused(value: Any) -> None:
+def test_invalid_assignees_are_rejected(value: Any) -> None:
     """The message says what is expected."""
     with pytest.raises(InvalidQuestion, match="assigned_users"):
         people(value)
 
 
 @pytest.mark.parametrize("value", ["", "soon", timedelta(0), -1, [], "0", "²"])
-def test_timeouts_that_are_none_are_refused(value: Any) -> None:
+def test_invalid_timeouts_are_rejected(value: Any) -> None:
     """A timeout is positive."""
     with pytest.raises(InvalidQuestion, match="response_timeout"):
         timeout(value)
@@ -119,14 +119,14 @@ def test_a_timeout_keeps_its_value(value: timedelta) -> None:
 
 
 @pytest.mark.parametrize("value", ["", "a/b", "a\n", "x" * 251, None, 5])
-def test_keys_that_cannot_stand_in_an_address_are_refused(value: Any) -> None:
+def test_approval_keys_must_be_url_safe(value: Any) -> None:
     """The approve route has the key in its path."""
     with pytest.raises(InvalidQuestion, match="approval_key"):
         key(value)
 
 
-def test_a_rendered_question_that_cannot_be_asked_is_told_in_full() -> None:
-    """All problems at once, and a text in place of a list gets a hint."""
+def test_invalid_rendered_question_reports_all_errors() -> None:
+    """A string in place of a list gets a hint."""
     asked: dict[str, Any] = {
         "subject": "s",
         "body": None,
@@ -153,8 +153,8 @@ def test_a_rendered_question_that_cannot_be_asked_is_told_in_full() -> None:
         ("assigned_users", {"id": "7", "name": "a\0"}),
     ],
 )
-def test_text_that_no_database_takes_is_told_before_anybody_is_asked(part: str, value: Any) -> None:
-    """A draft out of another task may hold such characters; the api-server's error would not say where."""
+def test_unstorable_text_fails_before_the_request_opens(part: str, value: Any) -> None:
+    """The API server's error would not identify the argument."""
     asked: dict[str, Any] = {
         "subject": "s",
         "body": None,
@@ -169,7 +169,7 @@ def test_text_that_no_database_takes_is_told_before_anybody_is_asked(part: str, 
 
 
 @pytest.mark.parametrize("value", [timedelta.max, 999_999_999 * 86_400, True, "P99999999D"])
-def test_a_timeout_beyond_the_calendar_is_no_timeout(value: Any) -> None:
-    """It would fail the task when the deadline is worked out, though the Dag parsed."""
+def test_overflowing_timeout_is_rejected(value: Any) -> None:
+    """It would otherwise fail at run time, when the deadline is computed."""
     with pytest.raises(InvalidQuestion, match="response_timeout"):
         timeout(value)

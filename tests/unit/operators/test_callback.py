@@ -42,7 +42,7 @@ def keep_early(driver: Driver, *posts: dict[str, Any]) -> str:
 
 
 def test_the_payload_is_the_value(driver: Driver) -> None:
-    """And the row says that a system is awaited, whom nobody else can stand for."""
+    """The HITL row shows that a callback is expected, and no user can answer instead."""
     task = waits(payload_schema=SCHEMA, body="Of order 7.")
     parked = driver.start(task)
     assert parked.state == PARKED
@@ -55,8 +55,8 @@ def test_the_payload_is_the_value(driver: Driver) -> None:
     assert driver.supervisor.xcom("paid", "handoff")["outcome"] == "received"
 
 
-def test_a_payload_that_breaks_the_schema_is_asked_for_again(driver: Driver) -> None:
-    """Where it came past the api-server's judgement."""
+def test_invalid_payload_reopens_the_request(driver: Driver) -> None:
+    """This covers payloads that bypass the API server's validation."""
     task = waits(payload_schema=SCHEMA)
     parked = driver.start(task)
     again = driver.resume(task, parked, posted("success", {}))
@@ -76,8 +76,8 @@ def test_a_fatal_result(driver: Driver, on_fatal: Any, state: str) -> None:
         assert "lost" in str(ended.error)
 
 
-def test_a_fatal_result_that_a_person_decides(driver: Driver) -> None:
-    """On the same gate, with the payload in the question."""
+def test_user_decides_on_a_fatal_result(driver: Driver) -> None:
+    """The same task asks, and shows the payload."""
     task = waits(on_fatal="hitl_escalate", escalate_to=["ada"])
     parked = driver.start(task)
     asked = driver.resume(task, parked, posted("fatal", {"reason": "lost"}))
@@ -91,8 +91,8 @@ def test_a_fatal_result_that_a_person_decides(driver: Driver) -> None:
     assert driver.supervisor.xcom("paid") == {"reason": "lost"}
 
 
-def test_early_posts_are_taken_before_anybody_is_asked(driver: Driver) -> None:
-    """Progress is logged, the first usable end counts, and the Variable is gone."""
+def test_early_callbacks_are_processed_first(driver: Driver) -> None:
+    """Progress is logged, the first valid result is used, and the Variable is deleted."""
     task = waits(payload_schema=SCHEMA)
     name = keep_early(
         driver,
@@ -107,8 +107,8 @@ def test_early_posts_are_taken_before_anybody_is_asked(driver: Driver) -> None:
     assert [message.key for message in driver.supervisor.of("DeleteVariable")] == [name]
 
 
-def test_a_post_that_was_kept_while_the_row_was_written_is_seen(driver: Driver) -> None:
-    """The second look, after the row: the task does not park over it."""
+def test_callback_during_row_creation_is_processed(driver: Driver) -> None:
+    """The task checks again before it suspends."""
     task = waits()
     write = driver.supervisor._CreateHITLDetailPayload
 
@@ -122,7 +122,7 @@ def test_a_post_that_was_kept_while_the_row_was_written_is_seen(driver: Driver) 
 
 
 def test_progress_keeps_the_wait_alive(driver: Driver) -> None:
-    """The api-server has moved the deadline in the kwargs: the timer that strikes parks again."""
+    """The API server extends the deadline, so the task suspends again when the old timer fires."""
     task = waits(response_timeout=timedelta(seconds=60))
     parked = driver.start(task)
     late = (datetime.now(timezone.utc) + timedelta(seconds=500)).isoformat()
@@ -141,8 +141,8 @@ def test_progress_keeps_the_wait_alive(driver: Driver) -> None:
     assert isinstance(ended.error, HumanTimeout)
 
 
-def test_address_and_secret_are_known_beforehand(monkeypatch: pytest.MonkeyPatch) -> None:
-    """To any task of the run; another run, key or index has another secret."""
+def test_url_and_secret_are_available_in_advance(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Any task of the run can get them. Secrets differ by run, key and map index."""
     monkeypatch.setenv("AIRFLOW__API__BASE_URL", "https://airflow.example/base/")
     monkeypatch.setenv("AIRFLOW__HANDOFF__SECRET_KEY", "a key that only this test knows")
     task = waits(callback_key="payment of 7")
@@ -167,12 +167,12 @@ class Payment(pydantic.BaseModel):
 
 
 def test_a_model_is_a_schema() -> None:
-    """Of pydantic, as its JSON schema."""
+    """A Pydantic model is converted to its JSON schema."""
     assert waits(payload_schema=Payment).payload_schema["required"] == ["id"]
 
 
 def test_a_dag_with_params_may_wait_for_callbacks() -> None:
-    """Airflow hands the Dag's params to each task; they are no form."""
+    """Dag params are not treated as form fields."""
     with DAG("d", schedule=None, params={"team": "data"}):
         task = ExternalCallbackOperator(task_id="paid")
         mapped = ExternalCallbackOperator.partial(task_id="each").expand(subject=["a", "b"])
@@ -191,7 +191,7 @@ def test_a_dag_with_params_may_wait_for_callbacks() -> None:
         ({"payload_schema": 7}, "JSON schema or a pydantic model"),
     ],
 )
-def test_what_cannot_be_is_said_at_parse(arguments: dict[str, Any], told: str) -> None:
-    """With what to do."""
+def test_invalid_arguments_fail_at_parse_time(arguments: dict[str, Any], told: str) -> None:
+    """The message explains the fix."""
     with pytest.raises(InvalidQuestion, match=told):
         waits(**arguments)

@@ -116,7 +116,7 @@ def bag_of(source: str, tmp_path: Path) -> Any:
     return DagBag(dag_folder=str(path), **extra)  # type: ignore[arg-type]
 
 
-def test_what_only_a_run_can_tell_is_no_fault(tmp_path: Path) -> None:
+def test_run_time_values_do_not_fail_parsing(tmp_path: Path) -> None:
     """Templates, XComs and names without their group are left to the run, mapped tasks included."""
     bag = bag_of(RIGHT, tmp_path)
     assert bag.import_errors == {}
@@ -125,8 +125,8 @@ def test_what_only_a_run_can_tell_is_no_fault(tmp_path: Path) -> None:
 
 @pytest.mark.filterwarnings("ignore:Task 'b' was never mapped")
 @pytest.mark.parametrize("name", sorted(CASES))
-def test_a_fault_is_an_import_error_of_the_dag(name: str, tmp_path: Path) -> None:
-    """The Dag author reads it on the page, before anything runs."""
+def test_invalid_dag_is_an_import_error(name: str, tmp_path: Path) -> None:
+    """The error appears in the UI before anything runs."""
     source, message = CASES[name]
     bag = bag_of(source, tmp_path)
     (error,) = bag.import_errors.values()

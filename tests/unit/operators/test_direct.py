@@ -1,4 +1,4 @@
-"""``execute_complete`` without a task that runs: users' own unit tests of the standard operators."""
+"""Direct calls of ``execute_complete``, as in users' unit tests of the standard operators."""
 
 from __future__ import annotations
 
@@ -55,12 +55,14 @@ ANSWERED = [
 
 
 @pytest.mark.parametrize(("name", "arguments", "answer"), ANSWERED)
-def test_case_execute_complete_direct(name: str, arguments: dict[str, Any], answer: dict[str, Any]) -> None:
-    """The value is the standard operator's, and so is the summary that listeners read."""
+def test_execute_complete_matches_the_standard_operator(
+    name: str, arguments: dict[str, Any], answer: dict[str, Any]
+) -> None:
+    """Both the return value and the summary match."""
     theirs, mine = (operator(module, name, **arguments) for module in (standard, ours))
     expected = theirs.execute_complete(context={}, event=dict(answer))
     got = mine.execute_complete(context={}, event=dict(answer))
-    # The standard operator leaves out that the time was up.
+    # The standard operator does not report the timeout.
     assert {key: value for key, value in got.items() if key != "timedout"} == expected
     assert got.get("timedout") == answer.get("timedout")
     same = theirs.hitl_summary.keys() - {"serialized_params"}
@@ -89,17 +91,17 @@ REFUSED = [
 
 @MODULES
 @pytest.mark.parametrize(("name", "arguments", "answer", "error", "text"), REFUSED)
-def test_case_execute_complete_direct_raises(
+def test_execute_complete_raises_the_standard_errors(
     module: Any, name: str, arguments: dict[str, Any], answer: Any, error: type[Exception], text: str
 ) -> None:
-    """What the standard operator refuses is refused with an exception of the same kind and the same words."""
+    """The exception types and messages match."""
     with pytest.raises(error, match=text):
         operator(module, name, **arguments).execute_complete(context={}, event=answer)
 
 
 @MODULES
-def test_the_hooks_can_be_called_by_hand(module: Any) -> None:
-    """They hold the rules of the request, as in the standard operators."""
+def test_hooks_can_be_called_directly(module: Any) -> None:
+    """They enforce the request's rules, as in the standard operators."""
     task = operator(module, params={"n": 1})
     task.validate_options()
     task.validate_params()
@@ -112,8 +114,8 @@ def test_the_hooks_can_be_called_by_hand(module: Any) -> None:
         task.process_trigger_event_error({"error": "late", "error_type": "timeout"})
 
 
-def test_a_timeout_called_by_hand_is_still_a_decision() -> None:
-    """So that a Dag's test sees that it is not retried."""
+def test_direct_timeout_is_not_retryable() -> None:
+    """A Dag's unit test can check this."""
     with pytest.raises(AirflowFailException, match="'ask' timed out"):
         operator(ours).execute_complete(context={}, event={"error": "late", "error_type": "timeout"})
 
@@ -126,18 +128,16 @@ def test_a_timeout_called_by_hand_is_still_a_decision() -> None:
         ({}, event("1", zzz=1), "unknown field 'zzz'"),
     ],
 )
-def test_an_answer_that_a_running_task_would_refuse_is_an_error(
-    arguments: dict[str, Any], answer: dict[str, Any], text: str
-) -> None:
-    """There is nobody who could be asked again."""
+def test_direct_invalid_answer_raises(arguments: dict[str, Any], answer: dict[str, Any], text: str) -> None:
+    """There is no request to reopen."""
     with pytest.raises((ValueError, ParamValidationError), match=text):
         operator(ours, **arguments).execute_complete(context={}, event=answer)
 
 
 @MODULES
 @pytest.mark.parametrize("bare", [True, False], ids=["without a task instance", "with a double of one"])
-def test_what_a_decision_rules_out_is_skipped(module: Any, bare: bool) -> None:
-    """A Reject and a branch raise what makes Airflow skip; nothing else has to be there."""
+def test_direct_rejection_and_branch_raise_a_skip(module: Any, bare: bool) -> None:
+    """No other setup is required."""
     if module is standard and bare:
         return  # It needs a task instance for this.
     with DAG("d"):
@@ -156,7 +156,7 @@ def test_what_a_decision_rules_out_is_skipped(module: Any, bare: bool) -> None:
         assert found == [skipped]
 
 
-def test_a_subclass_sees_what_it_wraps() -> None:
+def test_subclass_can_wrap_execute_complete() -> None:
     """An override that was written for the standard operator works in its own unit test."""
 
     class Mine(ours.HITLOperator):

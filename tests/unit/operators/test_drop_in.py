@@ -1,4 +1,4 @@
-"""Ours beside the standard provider's operators, as installed: what those take and have, ours do, too."""
+"""Compatibility with the installed standard provider's operators."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from dev.harness import ADA, PARKED, TIMEOUT, Driver, event
 from airflow_handoff.operators import hitl as ours
 
 NAMES = ("HITLOperator", "ApprovalOperator", "HITLBranchOperator", "HITLEntryOperator")
-#: What each is made with, beside a subject.
+#: The arguments of each operator, other than the subject.
 ARGUMENTS: dict[str, dict[str, Any]] = {
     "HITLOperator": {"options": ["a", "b"], "defaults": "a", "params": {"n": Param(1, type="integer")}},
     "ApprovalOperator": {"defaults": "Approve", "assigned_users": {"id": "1", "name": "ada"}},
@@ -34,7 +34,7 @@ def made(module: Any, name: str, **more: Any) -> Any:
 
 
 def own_classes(cls: type) -> list[type]:
-    """The classes of *cls* that are about people."""
+    """Return the HITL classes in the hierarchy of *cls*."""
     return [c for c in cls.__mro__ if ".hitl" in c.__module__ or "airflow_handoff" in c.__module__]
 
 
@@ -48,7 +48,7 @@ def init_parameters(cls: type) -> dict[str, inspect.Parameter]:
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_ours_take_every_argument_with_the_same_default(name: str) -> None:
+def test_arguments_and_defaults_match(name: str) -> None:
     """None is missing, none has become required, none has another default."""
     theirs, mine = (init_parameters(getattr(module, name)) for module in (standard, ours))
     assert theirs
@@ -59,8 +59,8 @@ def test_ours_take_every_argument_with_the_same_default(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_ours_have_every_public_attribute_and_method(name: str) -> None:
-    """What a subclass or a notifier may use or override is there, and methods take the same arguments."""
+def test_public_attributes_and_methods_match(name: str) -> None:
+    """Methods also accept the same arguments."""
     theirs, mine = getattr(standard, name), getattr(ours, name)
     names = {n for c in own_classes(theirs) for n in vars(c) if not n.startswith("_")}
     assert names <= set(dir(mine))
@@ -78,8 +78,8 @@ def test_ours_have_every_public_attribute_and_method(name: str) -> None:
 
 @pytest.mark.parametrize("name", NAMES)
 @pytest.mark.parametrize("more", [{}, {"response_timeout": timedelta(hours=1)}], ids=["plain", "timed"])
-def test_the_summary_is_the_standard_ones(name: str, more: dict[str, Any]) -> None:
-    """Key for key and value for value, before anything runs."""
+def test_initial_summary_matches(name: str, more: dict[str, Any]) -> None:
+    """All keys and values match before execution."""
     theirs, mine = made(standard, name, **more).hitl_summary, made(ours, name, **more).hitl_summary
     for summary in (theirs, mine):
         fields = summary["serialized_params"] or {}
@@ -87,8 +87,8 @@ def test_the_summary_is_the_standard_ones(name: str, more: dict[str, Any]) -> No
     assert mine == theirs
 
 
-def test_a_default_that_is_no_option_is_refused_in_the_same_words() -> None:
-    """Without the quotation marks; ours says which ones are wrong, too."""
+def test_invalid_default_has_the_standard_message() -> None:
+    """Handoff omits the quotation marks and lists the invalid defaults."""
     said = []
     for module in (standard, ours):
         with pytest.raises(ValueError, match="should be a subset") as caught:
@@ -102,7 +102,7 @@ def test_a_default_that_is_no_option_is_refused_in_the_same_words() -> None:
 
 @pytest.mark.parametrize("name", NAMES)
 def test_the_summary_after_an_answer_has_every_standard_key(name: str, driver: Driver) -> None:
-    """So a listener that reads it finds what it found before; what is returned, too, plus ``timedout``."""
+    """The return value also matches, with ``timedout`` added."""
     option = {"ApprovalOperator": "Approve", "HITLBranchOperator": "x", "HITLEntryOperator": "OK"}.get(
         name, "a"
     )
@@ -132,13 +132,13 @@ def subclass(module: Any) -> type:
             return {"mine": super().execute_complete(context=context, event=event)["chosen_options"]}
 
         def validate_params_input(self, params_input: Any) -> None:
-            """No thirteen."""
+            """Reject 13."""
             super().validate_params_input(params_input)
             if params_input.get("n") == 13:
                 raise ValueError("not thirteen")
 
         def process_trigger_event_error(self, event: dict[str, Any]) -> None:
-            """An error of its own."""
+            """Raise a custom error."""
             raise LookupError(event["error_type"])
 
     return Mine
@@ -146,7 +146,7 @@ def subclass(module: Any) -> type:
 
 @pytest.mark.parametrize("module", [standard, ours], ids=["standard", "ours"])
 def test_a_subclass_keeps_its_own_execute_complete_and_its_hooks(module: Any, driver: Driver) -> None:
-    """An answer reaches an override that knows nothing of our state, and so does a timeout."""
+    """Answers and timeouts reach an override that is unaware of Handoff's state."""
     with DAG("d"):
         task = subclass(module)(task_id="ask", subject="s", options=["a"], params={"n": 1})
     parked = driver.start(task)
@@ -162,8 +162,8 @@ def test_a_subclass_keeps_its_own_execute_complete_and_its_hooks(module: Any, dr
     assert isinstance(late.error, LookupError)
 
 
-def test_a_rule_of_a_subclass_opens_the_request_again_and_the_state_is_kept(driver: Driver) -> None:
-    """Where the standard operator fails the task; the refusals are counted over the rounds."""
+def test_subclass_validation_reopens_the_request(driver: Driver) -> None:
+    """The standard operator fails instead. Invalid answers are counted across rounds."""
     with DAG("d"):
         task = subclass(ours)(task_id="ask", subject="s", options=["a"], params={"n": 1})
     first = driver.start(task)
@@ -176,7 +176,7 @@ def test_a_rule_of_a_subclass_opens_the_request_again_and_the_state_is_kept(driv
 
 
 def test_the_standard_providers_own_example_parses_with_only_the_import_changed() -> None:
-    """Its tasks, its dependencies and its arguments, with our operators."""
+    """The tasks, dependencies and arguments stay the same."""
     (folder,) = airflow.providers.standard.__path__
     source = (Path(folder) / "example_dags" / "example_hitl_operator.py").read_text()
     changed = source.replace("airflow.providers.standard.operators.hitl", "airflow_handoff.operators.hitl")

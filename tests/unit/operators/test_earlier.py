@@ -1,4 +1,4 @@
-"""Answers that got their 200 before Airflow put their task off: nobody is asked again."""
+"""Recovery of answers that were accepted before Airflow rescheduled their task."""
 
 from __future__ import annotations
 
@@ -24,15 +24,15 @@ def choose(cls: type[HITLOperator] = HITLOperator, **arguments: Any) -> Any:
 
 
 def put_off(driver: Driver, parked: Outcome, *given: dict[str, Any], name: str = "ask") -> None:
-    """Let Airflow put the task off as it resumes, with these answers in the audit log."""
+    """Reschedule the task as it resumes, with these answers in the audit log."""
     assert parked.state == PARKED, parked.error
     common = {"respondent": ADA, "responded_at": WHEN.isoformat(), "digest": parked.handoff["digest"]}
     driver.rescheduled = 1
     driver.supervisor.xcoms[name, -1, "handoff_votes_after_try_0"] = [{**common, **one} for one in given]
 
 
-def test_an_answer_without_a_policy_stands(driver: Driver) -> None:
-    """With its form and its person, as if the task had resumed with it; later attempts included."""
+def test_answer_without_a_policy_is_recovered(driver: Driver) -> None:
+    """Its form values and respondent are kept, also in later attempts."""
     driver.try_number, gate = 2, choose(params={"n": 3}, retries=2)
     answer = {"chosen_options": ["b"], "params_input": {"n": 4}, "comment": "fine", "stands": True}
     put_off(driver, driver.start(gate), answer)
@@ -53,21 +53,21 @@ def test_an_answer_without_a_policy_stands(driver: Driver) -> None:
     ],
     ids=["refused in the task", "another question", "not offered"],
 )
-def test_what_was_refused_does_not_return(driver: Driver, answer: dict[str, Any]) -> None:
-    """The request was open again when the task was put off."""
+def test_invalid_answer_is_not_recovered(driver: Driver, answer: dict[str, Any]) -> None:
+    """The request had reopened before the reschedule."""
     gate = choose()
     put_off(driver, driver.start(gate), answer)
     assert driver.start(gate).state == PARKED
 
 
-def test_what_a_subclass_refuses_does_not_return(driver: Driver) -> None:
-    """Neither as an answer nor as a vote."""
+def test_answer_rejected_by_a_subclass_is_not_recovered(driver: Driver) -> None:
+    """This applies to votes too."""
 
     class StrictOperator(ApprovalOperator):
-        """Takes no approval."""
+        """Treats every approval as invalid."""
 
         def validate_chosen_options(self, chosen_options: list[str]) -> None:
-            """Refuse it."""
+            """Raise a validation error."""
             raise ValueError("not today")
 
     for more in ({}, {"required_approvals": 2}):
@@ -81,8 +81,8 @@ def test_what_a_subclass_refuses_does_not_return(driver: Driver) -> None:
 
 
 @pytest.mark.parametrize(("max_tries", "state"), [(2, PARKED), (1, "success")], ids=["a clear", "a retry"])
-def test_case_answers_outlive_their_process(driver: Driver, max_tries: int, state: str) -> None:
-    """A clear asks anew; Airflow then counts what was put off anew, too."""
+def test_answers_are_recovered_until_a_clear(driver: Driver, max_tries: int, state: str) -> None:
+    """A clear asks again and resets Airflow's reschedule count."""
     gate = choose(retries=1)
     put_off(driver, driver.start(gate), {"chosen_options": ["a"], "stands": True})
     driver.try_number, driver.max_tries, driver.rescheduled = 2, max_tries, 0
@@ -90,8 +90,8 @@ def test_case_answers_outlive_their_process(driver: Driver, max_tries: int, stat
 
 
 @pytest.mark.parametrize("same", [True, False])
-def test_case_answers_outlive_their_process_with_a_result_that_is_held(driver: Driver, same: bool) -> None:
-    """The function runs again: what it returns now goes on only if that is what was approved."""
+def test_recovered_approval_applies_only_to_the_same_result(driver: Driver, same: bool) -> None:
+    """The function runs again and may return a different value."""
     returned = [{"to": "Mira", "amount": 42}]
 
     def draft() -> dict[str, Any]:
@@ -118,10 +118,10 @@ def test_case_answers_outlive_their_process_with_a_result_that_is_held(driver: D
         ({"options": ["a", "c"]}, False),
     ],
 )
-def test_case_answered_while_the_package_was_away(
+def test_answer_given_without_handoff_is_matched_by_its_row(
     driver: Driver, changed: dict[str, Any], fits: bool
 ) -> None:
-    """Nobody has judged it then, and no digest says what it was given to: Airflow's row does."""
+    """It was not validated and has no digest."""
     gate = choose()
     asked = {"subject": "Go?", "body": None, "options": ["a", "b"], **changed}
     given = {"chosen_options": ["b"], "stands": True, "digest": None, "asked": asked}
@@ -139,15 +139,15 @@ def test_a_vote_count_in_the_row_is_ignored_with_a_policy(driver: Driver) -> Non
     assert driver.start(gate).state == "success"
 
 
-def test_an_answer_under_timers_stands(driver: Driver) -> None:
+def test_answer_under_a_policy_without_votes_is_recovered(driver: Driver) -> None:
     """A policy that counts no votes loses no answer either."""
     gate = choose(comment="required", retries=1)
     put_off(driver, driver.start(gate), {"chosen_options": ["a"], "comment": "fine", "stands": True})
     assert driver.start(gate).state == "success"
 
 
-def test_somebody_whom_only_the_auth_manager_admits_keeps_their_vote(driver: Driver) -> None:
-    """The task cannot ask it; what is in the audit log was admitted."""
+def test_vote_authorized_by_the_auth_manager_is_recovered(driver: Driver) -> None:
+    """Audit log entries were already authorized."""
     people = [ADA, {"id": "2", "name": "bob"}]
     with DAG("d"):
         gate = ApprovalOperator(task_id="ask", subject="Go?", required_approvals=2, assigned_users=people)
@@ -157,8 +157,8 @@ def test_somebody_whom_only_the_auth_manager_admits_keeps_their_vote(driver: Dri
     assert [vote["respondent"]["name"] for vote in again.handoff["votes"]] == ["deputy"]
 
 
-def test_a_vote_for_somebody_stays_theirs(driver: Driver) -> None:
-    """Else both could vote, and one person would count twice; the delegation may have ended since."""
+def test_recovered_delegate_vote_keeps_its_slot(driver: Driver) -> None:
+    """Otherwise the delegator could vote too. The delegation may have expired."""
     bob, cleo = {"id": "2", "name": "bob"}, {"id": "3", "name": "cleo"}
     with DAG("d"):
         gate = ApprovalOperator(task_id="ask", subject="Go?", required_approvals=2, assigned_users=[ADA, bob])
@@ -171,8 +171,8 @@ def test_a_vote_for_somebody_stays_theirs(driver: Driver) -> None:
     assert "cleo for ada approved" in str(refused.handoff["refused"])
 
 
-def test_a_subclass_does_what_it_does_with_every_answer(driver: Driver) -> None:
-    """It may override what the standard operators resume in."""
+def test_recovered_answer_reaches_execute_complete(driver: Driver) -> None:
+    """Subclasses may override this method."""
 
     class FirstOperator(HITLOperator):
         """Returns only the choice."""
@@ -187,8 +187,8 @@ def test_a_subclass_does_what_it_does_with_every_answer(driver: Driver) -> None:
     assert (done.state, driver.supervisor.xcom("ask")) == ("success", "b"), done.error
 
 
-def test_a_callback_stands(driver: Driver) -> None:
-    """The other system has its 200 and does not post again."""
+def test_callback_is_recovered(driver: Driver) -> None:
+    """The sender received a 200 and will not retry."""
     with DAG("d"):
         paid = ExternalCallbackOperator(task_id="ask")
     values = {callback.STATUS: "success", callback.PAYLOAD: {"id": 7}}
@@ -205,8 +205,8 @@ def test_a_callback_stands(driver: Driver) -> None:
 
 
 @pytest.mark.parametrize("answered", [True, False])
-def test_a_fatal_callback_stays_with_the_person_who_decides(driver: Driver, answered: bool) -> None:
-    """The other system does not post again, and Airflow clears what it has said."""
+def test_fatal_callback_awaiting_a_decision_is_recovered(driver: Driver, answered: bool) -> None:
+    """The sender will not retry, and Airflow clears the stored payload."""
     with DAG("d"):
         paid = ExternalCallbackOperator(task_id="ask", on_fatal="hitl_escalate")
     by = {"id": callback.SYSTEM.id, "name": "callback"}
@@ -223,8 +223,8 @@ def test_a_fatal_callback_stays_with_the_person_who_decides(driver: Driver, answ
     assert driver.supervisor.variables == {}
 
 
-def test_a_fatal_callback_of_an_earlier_attempt_is_not_put_to_a_person(driver: Driver) -> None:
-    """Cleared, the task waits for the other system anew."""
+def test_fatal_callback_is_discarded_by_a_clear(driver: Driver) -> None:
+    """The task waits for a new callback."""
     with DAG("d"):
         paid = ExternalCallbackOperator(task_id="ask", on_fatal="hitl_escalate")
     by = {"id": callback.SYSTEM.id, "name": "callback"}
@@ -236,7 +236,7 @@ def test_a_fatal_callback_of_an_earlier_attempt_is_not_put_to_a_person(driver: D
 
 
 def test_a_function_that_asks_keeps_all_its_answers(driver: Driver) -> None:
-    """It runs from its top, past every question that was answered before it was put off."""
+    """The function runs again and replays the answers from before the reschedule."""
 
     def plan() -> str:
         where = ask("Where to?", options=["sea", "hills"]).choice
@@ -258,8 +258,8 @@ def test_a_function_that_asks_keeps_all_its_answers(driver: Driver) -> None:
     assert driver.supervisor.xcom("ask") == "sea, later"
 
 
-def test_a_question_that_nobody_answered_costs_no_later_answer(driver: Driver) -> None:
-    """The audit log has no timeout: that question is asked again, those that were answered are not."""
+def test_timed_out_question_does_not_discard_later_answers(driver: Driver) -> None:
+    """Timeouts are not in the audit log, so only that question is asked again."""
 
     def plan() -> str:
         try:
@@ -279,8 +279,8 @@ def test_a_question_that_nobody_answered_costs_no_later_answer(driver: Driver) -
     assert driver.supervisor.xcom("ask") == "anywhere, later"
 
 
-def test_whoever_asks_the_same_once_more_gets_no_old_answer(driver: Driver) -> None:
-    """A subclass may ask again as it resumes: until then the request has the answer that it just had."""
+def test_repeated_question_does_not_reuse_its_answer(driver: Driver) -> None:
+    """When a subclass asks again on resume, the row still has the previous answer."""
 
     class UntilDoneOperator(HITLOperator):
         """Asks until it is told to stop."""
@@ -295,7 +295,7 @@ def test_whoever_asks_the_same_once_more_gets_no_old_answer(driver: Driver) -> N
     put_off(driver, parked, {"chosen_options": ["a"], "stands": True})
     for again in (
         driver.resume(choose(UntilDoneOperator, retries=1), parked, event("a")),
-        driver.start(choose(UntilDoneOperator, retries=1)),  # its worker has died with that answer
+        driver.start(choose(UntilDoneOperator, retries=1)),  # The worker died with this answer.
     ):
         assert again.state == PARKED, again.error
     assert driver.resume(choose(UntilDoneOperator, retries=1), again, event("b")).state == "success"

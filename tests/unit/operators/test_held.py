@@ -1,4 +1,4 @@
-"""Case approved-is-what-goes-on: what was shown and what goes on are one thing."""
+"""Downstream tasks receive exactly the result that was approved."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def held(value: Any, **arguments: Any) -> Any:
 
 
 def exchanged(driver: Driver, task: Any, answer: dict[str, Any]) -> Outcome:
-    """Let somebody change what lies there before the task hears an answer."""
+    """Change the stored result before the task resumes."""
     parked = driver.start(task)
     driver.supervisor.xcoms["ask", -1, HELD_KEY] = OLAF
     return driver.resume(task, parked, answer)
@@ -54,10 +54,10 @@ def exchanged(driver: Driver, task: Any, answer: dict[str, Any]) -> Outcome:
     ],
     ids=["plain", "edited", "policy", "timeout"],
 )
-def test_what_was_exchanged_is_asked_again(
+def test_tampered_result_is_asked_again(
     driver: Driver, arguments: dict[str, Any], answer: dict[str, Any]
 ) -> None:
-    """With the reason where people read it; then what is shown goes on."""
+    """The request explains why, and the displayed result is released."""
     task = held(MIRA, **arguments)
     again = exchanged(driver, task, answer)
     assert again.state == PARKED, again.error
@@ -69,14 +69,14 @@ def test_what_was_exchanged_is_asked_again(
     assert driver.supervisor.xcom("ask") == MIRA
 
 
-def test_a_reject_releases_nothing_whatever_lies_there(driver: Driver) -> None:
+def test_rejection_ignores_a_tampered_result(driver: Driver) -> None:
     """There is nothing to compare."""
     assert exchanged(driver, held(MIRA), event("Reject")).state == "success"
     assert driver.supervisor.xcom("ask") is None
 
 
-def test_a_request_that_an_earlier_version_parked_goes_on(driver: Driver) -> None:
-    """It bound no result."""
+def test_request_from_an_earlier_release_completes(driver: Driver) -> None:
+    """Its state has no digest of the result."""
     task = held(MIRA)
     old = {name: value for name, value in driver.start(task).handoff.items() if name != "held"}
     assert driver.resume_with(task, {"handoff": old, "event": event("Approve")}).state == "success"
@@ -96,14 +96,14 @@ def test_a_request_that_an_earlier_version_parked_goes_on(driver: Driver) -> Non
     ],
     ids=lambda value: type(value).__name__,
 )
-def test_nothing_is_taken_for_exchanged_that_is_not(driver: Driver, value: Any) -> None:
+def test_xcom_type_conversion_is_not_tampering(driver: Driver, value: Any) -> None:
     """An XCom may give back another class than it was given."""
     done = driver.answer(held(value), "Approve")
     assert done.state == "success", done.error
 
 
-def test_a_fatal_callback_goes_on_with_what_was_shown(driver: Driver) -> None:
-    """Its payload waits for a person, too."""
+def test_fatal_callback_releases_the_displayed_payload(driver: Driver) -> None:
+    """The payload is also stored until a user decides."""
     with DAG("d"):
         paid = ExternalCallbackOperator(task_id="ask", on_fatal="hitl_escalate")
     by = {"id": callback.SYSTEM.id, "name": "callback"}
@@ -114,8 +114,8 @@ def test_a_fatal_callback_goes_on_with_what_was_shown(driver: Driver) -> None:
     assert driver.supervisor.xcom("ask") == MIRA
 
 
-def test_what_is_approved_goes_on_beside_a_branch_for_a_reject(driver: Driver) -> None:
-    """The skipped branch takes nothing from it."""
+def test_result_is_released_with_a_rejection_branch(driver: Driver) -> None:
+    """Skipping the branch does not affect the result."""
     task = held(MIRA, on_reject="branch:redo")
     with task.get_dag():
         task >> [EmptyOperator(task_id="redo"), EmptyOperator(task_id="pay")]
@@ -124,8 +124,8 @@ def test_what_is_approved_goes_on_beside_a_branch_for_a_reject(driver: Driver) -
     assert driver.supervisor.xcom("ask", "skipmixin_key") == {"skipped": ["redo"]}
 
 
-def test_what_is_asked_again_is_what_the_function_says_then(driver: Driver) -> None:
-    """Shown and held are one thing, also where the function returns something else the second time."""
+def test_repeated_request_shows_the_new_result(driver: Driver) -> None:
+    """The displayed and stored results match even if the function's result changes."""
     values = iter(["pay Mira", "pay Zoe"])
 
     def draft() -> str:

@@ -33,7 +33,7 @@ from airflow_handoff.operators.hitl import (
 
 
 class WorkOperator(BaseOperator):
-    """Stands for the work downstream of a decision."""
+    """A downstream task."""
 
     def execute(self, context: Any) -> None:
         """Do nothing."""
@@ -50,11 +50,11 @@ def choose(**arguments: Any) -> Any:
     return ask(HITLOperator, **{"options": ["a", "b"], **arguments})
 
 
-# -- asking
+# Creating requests
 
 
-def test_a_request_parks_with_its_question_in_the_resume_kwargs(driver: Driver) -> None:
-    """The row is written, then the task parks, and its state tells what was asked."""
+def test_resume_kwargs_contain_the_question(driver: Driver) -> None:
+    """The row is written before the task suspends."""
     task = choose(subject="Go {{ ti.try_number }}?", body="Because {{ run_id }}", assigned_users=ADA)
     parked = driver.start(task)
     assert parked.state == PARKED
@@ -70,7 +70,7 @@ def test_a_request_parks_with_its_question_in_the_resume_kwargs(driver: Driver) 
 
 
 def test_without_a_response_timeout_there_is_no_limit(driver: Driver) -> None:
-    """No default limit sneaks in."""
+    """There is no default timeout."""
     parked = driver.start(choose())
     assert parked.timeout is None
     assert parked.handoff["deadline"] is None
@@ -84,16 +84,16 @@ def test_the_response_timeout_may_be_written_in_several_ways(driver: Driver, val
 
 
 @pytest.mark.parametrize(("early", "seconds"), [(False, 8), (True, 1)])
-def test_a_timeout_waits_until_the_park_has_settled(
+def test_timeout_waits_for_the_resume_delay(
     driver: Driver, monkeypatch: pytest.MonkeyPatch, early: bool, seconds: int
 ) -> None:
-    """A timeout of one second resumes no sooner than an answer may: earlier would fail the task."""
+    """Resuming earlier would fail the task."""
     monkeypatch.setattr("airflow_handoff.compat.park.HAS_EARLY_RESUME", early)
     parked = driver.start(choose(response_timeout=timedelta(seconds=1)))
     assert parked.timeout == pytest.approx(seconds, abs=0.5)
 
 
-def test_every_argument_that_says_what_is_asked_is_templated(driver: Driver) -> None:
+def test_question_arguments_are_templated(driver: Driver) -> None:
     """The question is read from the rendered arguments."""
     task = choose(
         options=["{{ 'x' }}", "y"],
@@ -108,7 +108,7 @@ def test_every_argument_that_says_what_is_asked_is_templated(driver: Driver) -> 
     assert state["approval_key"] == "d-gate"
 
 
-def test_case_dynamic_options() -> None:
+def test_xcom_arguments_set_dependencies() -> None:
     """An XComArg sets the dependency for each of the arguments that take one."""
     with DAG("d"):
         upstream = WorkOperator(task_id="upstream")
@@ -128,8 +128,8 @@ def test_case_dynamic_options() -> None:
             assert task.upstream_task_ids == {"upstream"}, name
 
 
-def test_case_dynamic_options_are_used_and_validated_before_the_row_is_written(driver: Driver) -> None:
-    """What an XComArg brings is offered; what cannot be asked is never written."""
+def test_dynamic_options_are_validated_before_the_row_is_written(driver: Driver) -> None:
+    """An invalid question is never stored."""
     with DAG("d"):
         upstream = WorkOperator(task_id="upstream")
         task = HITLOperator(
@@ -167,7 +167,7 @@ def test_case_dynamic_options_are_used_and_validated_before_the_row_is_written(d
     ],
 )
 def test_literals_are_checked_when_the_dag_is_parsed(arguments: dict[str, Any], word: str) -> None:
-    """What cannot be asked is an import error of the Dag, not a failed task."""
+    """An invalid question is a Dag import error."""
     with pytest.raises(ValueError, match=word) as caught:
         choose(**arguments)
     assert isinstance(caught.value, InvalidQuestion)
@@ -183,16 +183,16 @@ def test_literals_are_checked_when_the_dag_is_parsed(arguments: dict[str, Any], 
     ],
 )
 def test_literals_of_a_mapped_request_are_checked_when_the_dag_is_parsed(arguments: dict[str, Any]) -> None:
-    """Mapping does not put the check off."""
+    """Mapping does not delay the check."""
     with DAG("d"), pytest.raises(InvalidQuestion):
         HITLOperator.partial(task_id="ask", subject="s", **arguments)
 
 
-# -- the form
+# Forms
 
 
-def test_case_required_field(driver: Driver) -> None:
-    """A Param without a default parks as a required field; an answer without it is refused and says which."""
+def test_param_without_a_default_is_required(driver: Driver) -> None:
+    """The validation error names the missing field."""
     task = ask(HITLEntryOperator, params={"p": Param(type="integer")})
     parked = driver.start(task)
     assert parked.state == PARKED
@@ -206,7 +206,7 @@ def test_case_required_field(driver: Driver) -> None:
 
 
 def test_defaults_of_the_form_are_visible_to_templates(driver: Driver) -> None:
-    """Also one that breaks its own schema: it is the form's start value, not a task param."""
+    """This includes an invalid default, because it is only the form's initial value."""
     task = choose(
         subject="{{ params.amount }} {{ params.note }}",
         params={"amount": Param(5, type="integer"), "note": Param("", type="string", minLength=3)},
@@ -215,11 +215,8 @@ def test_defaults_of_the_form_are_visible_to_templates(driver: Driver) -> None:
     assert driver.supervisor.row.subject == "5 "
 
 
-def test_case_templates_in_params(driver: Driver) -> None:
-    """A default may be a template, also of the run's param of that name; what people fill in is none.
-
-    Nor is what a task is mapped over: it may come from anywhere.
-    """
+def test_only_param_defaults_are_templated(driver: Driver) -> None:
+    """A default can use the run's param. User input and mapped values are never rendered."""
     with DAG("d", params={"amount": 420}):
         begun = HITLEntryOperator.partial(
             task_id="each", params={"amount": "{{ params.amount }}", "for": "me"}
@@ -246,14 +243,14 @@ def test_case_templates_in_params(driver: Driver) -> None:
     assert values == {"amount": "420", "for": "{{ ds }}"}
 
 
-def test_case_body_beyond_the_page(driver: Driver) -> None:
+def test_body_must_fit_on_the_page(driver: Driver) -> None:
     """Nobody is asked to approve more than the page shows."""
     failed = driver.start(choose(body="x" * 200_001))
     assert "has 200,001 characters" in str(failed.error)
     assert not driver.supervisor.of("CreateHITLDetailPayload")
 
 
-def test_case_dag_params_leak(driver: Driver) -> None:
+def test_dag_params_are_not_form_fields(driver: Driver) -> None:
     """The form shows the task's own fields only, also where one equals the Dag's."""
     with DAG("d", params={"a": 1, "b": Param("x", type="string")}):
         bare = HITLOperator(task_id="bare", subject="{{ params.a }}", options=["x"])
@@ -268,8 +265,8 @@ def test_case_dag_params_leak(driver: Driver) -> None:
     assert list(driver.supervisor.row.params) == ["c"]
 
 
-def test_a_comment_field_is_shown_where_asked_for(driver: Driver) -> None:
-    """It is on the page, but neither in the form's result nor among the fields that are required."""
+def test_comment_field_is_shown_if_enabled(driver: Driver) -> None:
+    """It is optional and is not part of the form values."""
     task = choose(comment=True, params={"n": 1})
     parked = driver.start(task)
     assert list(driver.supervisor.row.params) == ["n", "comment"]
@@ -279,11 +276,11 @@ def test_a_comment_field_is_shown_where_asked_for(driver: Driver) -> None:
     assert returned["params_input"] == {"n": 1}
 
 
-# -- judging
+# Validation
 
 
-def test_case_reserved_keys_as_the_trigger_hands_them_over(driver: Driver) -> None:
-    """Form input that Airflow cannot serialize arrives as text and is refused like any other."""
+def test_reserved_keys_from_the_trigger_are_rejected(driver: Driver) -> None:
+    """Input that Airflow cannot serialize arrives as a string."""
     task = choose()
     parked = driver.start(task)
     answer = {**event("a"), "params_input": '{"__classname__": "x"}'}
@@ -292,8 +289,8 @@ def test_case_reserved_keys_as_the_trigger_hands_them_over(driver: Driver) -> No
     assert "__classname__" in again.handoff["refused"][0]["reasons"][0]
 
 
-def test_case_reserved_keys_as_the_api_server_hands_them_over(driver: Driver) -> None:
-    """Airflow 3.3 resumes such a task to fail it, without its kwargs; it asks again and keeps count."""
+def test_reserved_keys_from_the_api_server_are_rejected(driver: Driver) -> None:
+    """Airflow 3.3 resumes the task without kwargs. It asks again and keeps the count."""
     task = choose(response_timeout=timedelta(days=400 * 365))
     driver.start(task)
     fail = {
@@ -307,8 +304,8 @@ def test_case_reserved_keys_as_the_api_server_hands_them_over(driver: Driver) ->
     assert again.handoff["deadline"] is not None
 
 
-def test_case_reserved_keys_in_a_mapped_task_counts_its_own_index_only(driver: Driver) -> None:
-    """What another index was refused is none of this one's business."""
+def test_invalid_answers_are_counted_per_map_index(driver: Driver) -> None:
+    """Other map indexes do not affect the count."""
     task = choose()
     fail = {
         "error": "Could not resume the task: the event payload could not be serialized (x)",
@@ -320,8 +317,8 @@ def test_case_reserved_keys_in_a_mapped_task_counts_its_own_index_only(driver: D
         assert len(again.handoff["refused"]) == count
 
 
-def test_an_option_that_no_database_takes_is_refused_like_another(driver: Driver) -> None:
-    """It is not kept with the refusal, which is stored."""
+def test_unstorable_option_is_rejected(driver: Driver) -> None:
+    """The stored validation error omits it."""
     again = driver.answer(choose(), "a\0", "b" * 10_000)
     assert again.state == PARKED
     (refusal,) = again.handoff["refused"]
@@ -329,16 +326,16 @@ def test_an_option_that_no_database_takes_is_refused_like_another(driver: Driver
     assert "\0" not in str(driver.supervisor.xcoms)
 
 
-def test_a_trigger_that_crashed_is_still_a_fault(driver: Driver) -> None:
-    """Only an unusable answer asks again."""
+def test_trigger_crash_fails_the_task(driver: Driver) -> None:
+    """Only invalid answers reopen the request."""
     task = choose()
     driver.start(task)
     failed = driver.resume_with(task, {"error": "Trigger failure", "traceback": ["x"]}, method="__fail__")
     assert failed.state == "failed"
 
 
-def test_after_twenty_refused_answers_the_task_fails_with_the_list(driver: Driver) -> None:
-    """Asking is bounded, and who tried what can be read."""
+def test_task_fails_after_twenty_invalid_answers(driver: Driver) -> None:
+    """The error lists the users and their answers."""
     task = choose()
     current = driver.start(task)
     for count in range(1, 21):
@@ -355,7 +352,7 @@ def test_after_twenty_refused_answers_the_task_fails_with_the_list(driver: Drive
 def test_the_reason_reaches_the_log_and_the_notifiers(
     driver: Driver, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """A notifier reads the refusals from the summary."""
+    """Notifiers read validation errors from the summary."""
     seen: list[Any] = []
     task = choose(notifiers=lambda context: seen.append(context["task"].hitl_summary.get("refused")))
     driver.answer(task, "z")
@@ -364,7 +361,7 @@ def test_the_reason_reaches_the_log_and_the_notifiers(
     assert "'z' is not a valid option" in "".join(capfd.readouterr())
 
 
-# -- the end
+# Outcomes
 
 
 def test_an_answer_is_returned_with_every_key(driver: Driver) -> None:
@@ -384,7 +381,7 @@ def test_an_answer_is_returned_with_every_key(driver: Driver) -> None:
 
 
 def test_the_summary_is_the_standard_one(driver: Driver) -> None:
-    """Listeners find what they know."""
+    """Listeners get the standard keys."""
     task = choose(params={"n": 1}, defaults="a", multiple=True)
     assert set(task.hitl_summary) == {
         "subject",
@@ -401,8 +398,8 @@ def test_the_summary_is_the_standard_one(driver: Driver) -> None:
     assert done.task.hitl_summary["responded_by_user"] == ADA
 
 
-def test_the_timeouts_defaults_are_an_answer_by_nobody(driver: Driver) -> None:
-    """Case default-replayed: the default counts, whatever the event carries, and the respondent is nobody."""
+def test_timeout_defaults_have_no_respondent(driver: Driver) -> None:
+    """The defaults apply regardless of the event's content."""
     task = choose(defaults="b", params={"n": 7}, response_timeout=timedelta(hours=1))
     parked = driver.start(task)
     assert driver.supervisor.row.defaults == ["b"]
@@ -413,8 +410,8 @@ def test_the_timeouts_defaults_are_an_answer_by_nobody(driver: Driver) -> None:
     assert (returned["responded_by_user"], returned["timedout"]) == (None, True)
 
 
-def test_case_decisions_are_not_retried_on_timeout(driver: Driver) -> None:
-    """A timeout without defaults fails at once, as the standard error, and is kept before it is raised."""
+def test_timeout_is_not_retried(driver: Driver) -> None:
+    """Without defaults, the outcome is stored and the standard error is raised."""
     task = choose(response_timeout=timedelta(hours=1), retries=2)
     failed = driver.resume(task, driver.start(task), TIMEOUT)
     assert failed.state == "failed"
@@ -424,8 +421,8 @@ def test_case_decisions_are_not_retried_on_timeout(driver: Driver) -> None:
     assert (kept["outcome"], kept["code"], kept["timedout"]) == ("timed_out", "HumanTimeout", True)
 
 
-def test_an_implicit_default_never_stands_in_for_a_required_field(driver: Driver) -> None:
-    """Case timeout-means-approve: the entry's OK is not written to the row, and the timeout is one."""
+def test_implicit_default_does_not_apply_with_a_required_field(driver: Driver) -> None:
+    """OK is not written to the row, so the request times out."""
     task = ask(HITLEntryOperator, params={"p": Param(type="integer")}, response_timeout=timedelta(hours=1))
     parked = driver.start(task)
     assert driver.supervisor.row.defaults is None
@@ -442,19 +439,16 @@ def test_an_entry_whose_fields_have_defaults_is_ok_on_timeout(driver: Driver) ->
     assert driver.resume(task, parked, event("OK", user=None, timedout=True)).state == "success"
 
 
-def test_an_error_that_is_no_timeout_may_be_retried(driver: Driver) -> None:
-    """A lost request is a fault, not a decision."""
+def test_other_errors_can_be_retried(driver: Driver) -> None:
+    """A lost request is an error, not a decision."""
     task = choose(retries=1)
     failed = driver.resume(task, driver.start(task), {"error": "gone", "error_type": "unknown"})
     assert failed.state == "up_for_retry"
     assert isinstance(failed.error, RequestLost)
 
 
-def test_a_task_parked_by_the_standard_operator_resumes_in_ours(driver: Driver) -> None:
-    """There is no state then; the operator's own arguments tell what was asked.
-
-    The time that was left to answer holds, whatever is refused.
-    """
+def test_request_of_the_standard_operator_resumes(driver: Driver) -> None:
+    """The question comes from the arguments. Invalid answers do not move the deadline."""
     task = choose(response_timeout=timedelta(days=400 * 365))
     driver.start(task)
     assert driver.resume_with(task, {"event": event("a")}).state == "success"
@@ -472,10 +466,10 @@ def test_without_xcom_push_nothing_of_the_answer_is_kept(driver: Driver) -> None
     assert driver.supervisor.xcom("ask", "handoff")["answer"] is None
 
 
-# -- approval
+# Approvals
 
 
-def test_approve_goes_on(driver: Driver) -> None:
+def test_approval_continues(driver: Driver) -> None:
     """Nothing is skipped."""
     done = driver.answer(ask(ApprovalOperator), "Approve")
     assert done.state == "success"
@@ -488,7 +482,7 @@ def test_approve_goes_on(driver: Driver) -> None:
 def test_reject_skips_downstream_and_keeps_the_answer(
     driver: Driver, everything: bool, skipped: list[str]
 ) -> None:
-    """The direct tasks, or all; never a teardown. The answer is pushed before the skip."""
+    """Direct or all downstream tasks are skipped, except teardowns. The answer is pushed first."""
     with DAG("d"):
         task = ApprovalOperator(task_id="ask", subject="s", ignore_downstream_trigger_rules=everything)
         work, after = WorkOperator(task_id="work"), WorkOperator(task_id="after")
@@ -503,8 +497,8 @@ def test_reject_skips_downstream_and_keeps_the_answer(
     assert driver.supervisor.xcom("ask", "handoff")["outcome"] == "rejected"
 
 
-def test_case_decisions_are_not_retried(driver: Driver) -> None:
-    """fail_on_reject fails at once, as the standard error, and the answer is there."""
+def test_rejection_is_not_retried(driver: Driver) -> None:
+    """fail_on_reject stores the answer and raises the standard error."""
     failed = driver.answer(ask(ApprovalOperator, fail_on_reject=True, retries=2), "Reject")
     assert failed.state == "failed"
     assert isinstance(failed.error, HumanRejected)
@@ -527,7 +521,7 @@ def test_an_unknown_reject_policy_is_a_parse_error() -> None:
         ask(ApprovalOperator, reject_policy="some")
 
 
-# -- mapped approvals
+# Mapped approvals
 
 
 def mapped_group(*, expand: bool = True) -> Any:
@@ -547,8 +541,8 @@ def mapped_group(*, expand: bool = True) -> Any:
     return dag
 
 
-def test_case_mapped_group_reject(driver: Driver) -> None:
-    """A Reject skips its own index of the group; the task behind it is shared and stops at one Reject."""
+def test_rejection_in_a_mapped_group(driver: Driver) -> None:
+    """It skips its own map index and the shared task downstream of the group."""
     task = mapped_group().get_task("each.ask")
     driver.supervisor.counts.update({("each.work", 1): 1})
     assert driver.answer(task, "Reject", map_index=1).state == "success"
@@ -556,7 +550,7 @@ def test_case_mapped_group_reject(driver: Driver) -> None:
     assert sorted(message.tasks) == [("after", -1), ("each.work", 1)]
 
 
-def test_case_mapped_group_reject_waits_for_the_expansion(driver: Driver) -> None:
+def test_rejection_in_a_mapped_group_waits_for_expansion(driver: Driver) -> None:
     """A skip of an instance that does not exist yet would be ignored."""
     task = mapped_group().get_task("each.ask")
     polls: list[int] = []
@@ -574,10 +568,8 @@ def test_case_mapped_group_reject_waits_for_the_expansion(driver: Driver) -> Non
     assert ("each.work", 1) in driver.supervisor.of("SkipDownstreamTasks")[0].tasks
 
 
-def test_what_was_rejected_never_runs_though_it_cannot_be_skipped(
-    driver: Driver, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Where Airflow does not make the instance in time, the decision fails: then nothing after it runs."""
+def test_rejection_fails_if_it_cannot_skip(driver: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
+    """If the instance is not created in time, failing keeps it from running."""
     monkeypatch.setattr("airflow_handoff._request.skipping.EXPANSION_WAIT", 0.0)
     driver.supervisor.counts["each.work", 1] = 0
     done = driver.answer(mapped_group().get_task("each.ask"), "Reject", map_index=1)
@@ -588,10 +580,10 @@ def test_what_was_rejected_never_runs_though_it_cannot_be_skipped(
 
 
 @pytest.mark.parametrize("value", ["soon", "nan", "inf", "-1", "1e30"])
-def test_a_settle_time_that_is_none_fails_no_request(
+def test_invalid_resume_delay_uses_the_default(
     driver: Driver, monkeypatch: pytest.MonkeyPatch, value: str, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """The default is taken instead, and the log names the setting."""
+    """The log names the setting."""
     monkeypatch.setenv("AIRFLOW__HANDOFF__SETTLE_SECONDS", value)
     parked = driver.start(choose(response_timeout=20))
     assert parked.state == PARKED
@@ -618,10 +610,8 @@ def mapped_operator(policy: str) -> Any:
         ("all", "RRA", None),
     ],
 )
-def test_case_mapped_operator_any_all(
-    driver: Driver, policy: str, answers: str, stopped_at: int | None
-) -> None:
-    """The policy decides how many Rejects stop an unmapped task; one is enough unless told otherwise."""
+def test_mapped_rejection_policy(driver: Driver, policy: str, answers: str, stopped_at: int | None) -> None:
+    """By default, one rejection skips an unmapped downstream task."""
     task = mapped_operator(policy)
     driver.supervisor.counts["ask"] = 3
     stopped = None
@@ -637,7 +627,7 @@ def test_case_mapped_operator_any_all(
 
 
 def test_a_task_that_runs_already_is_not_skipped(driver: Driver) -> None:
-    """With a trigger rule of its own it may have been started by another index; 3.1 would kill it."""
+    """Its trigger rule may have let another index start it, and Airflow 3.1 would kill it."""
     task = mapped_operator("any")
     original = driver.supervisor._GetTICount
 
@@ -651,7 +641,7 @@ def test_a_task_that_runs_already_is_not_skipped(driver: Driver) -> None:
 
 
 def test_an_unmapped_reject_skips_every_instance_of_a_mapped_task(driver: Driver) -> None:
-    """Those that were expanded when the run began, too."""
+    """This includes instances that were expanded at the start of the run."""
     with DAG("d"):
         task = ApprovalOperator(task_id="ask", subject="s")
         task >> WorkOperator.partial(task_id="work").expand(doc_md=["x", "y"])
@@ -660,7 +650,7 @@ def test_an_unmapped_reject_skips_every_instance_of_a_mapped_task(driver: Driver
     assert driver.supervisor.of("SkipDownstreamTasks")[0].tasks == [("work", -1), ("work", 0), ("work", 1)]
 
 
-# -- branch
+# Branches
 
 
 def branch(**arguments: Any) -> tuple[Any, Any]:
@@ -679,12 +669,12 @@ def branch(**arguments: Any) -> tuple[Any, Any]:
 
 
 def skipped(driver: Driver) -> list[tuple[str, int]]:
-    """What was skipped last."""
+    """Return the most recently skipped tasks."""
     return sorted(driver.supervisor.of("SkipDownstreamTasks")[-1].tasks)
 
 
-def test_case_branch_in_group(driver: Driver) -> None:
-    """An option names a task of the same group; a join behind it is no alternative; the answer is kept."""
+def test_branch_in_a_task_group(driver: Driver) -> None:
+    """Options name tasks in the group. The join is not skipped, and the answer is stored."""
     dag, task = branch()
     dag.resolve_template_files()
     done = driver.answer(task, "one")
@@ -724,7 +714,7 @@ def test_case_branch_in_group_parse_error(arguments: dict[str, Any]) -> None:
 
 
 def test_dynamic_branches_are_checked_before_the_row_is_written(driver: Driver) -> None:
-    """What cannot be known when the Dag is parsed fails before anybody is asked."""
+    """Invalid run-time values fail before the request opens."""
     _, task = branch(options=["{{ 'one' }}", "{{ 'zzz' }}"])
     failed = driver.start(task)
     assert isinstance(failed.error, InvalidQuestion)
@@ -763,18 +753,18 @@ def test_a_branch_in_a_mapped_group_skips_its_own_index(driver: Driver) -> None:
     assert skipped(driver) == [("each.one", 1)]
 
 
-# -- notifiers
+# Notifiers
 
 
 class Told(BaseNotifier):
-    """A notifier that remembers, waits or raises."""
+    """A notifier that records, waits or raises."""
 
     def __init__(self, act: Callable[[Any], Any]) -> None:
         super().__init__()
         self.act = act
 
     def notify(self, context: Any) -> None:
-        """Do what the test wants."""
+        """Run the test's action."""
         self.act(context)
 
 
@@ -787,8 +777,8 @@ def fail(error: BaseException) -> Told:
     return Told(act)
 
 
-def test_case_notifier_fails(driver: Driver, capfd: pytest.CaptureFixture[str]) -> None:
-    """Logged with its name; the others run; the request is open."""
+def test_notifier_error_is_logged(driver: Driver, capfd: pytest.CaptureFixture[str]) -> None:
+    """The other notifiers run, and the request opens."""
     seen: list[str] = []
     task = choose(
         notifiers=[
@@ -805,10 +795,10 @@ def test_case_notifier_fails(driver: Driver, capfd: pytest.CaptureFixture[str]) 
     assert "no mail" in log
 
 
-def test_a_notifier_that_hangs_is_given_up(
+def test_hanging_notifier_times_out(
     driver: Driver, capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It must not hold up the question for ever; the next one runs."""
+    """The next notifier still runs."""
     monkeypatch.setenv("AIRFLOW__HANDOFF__NOTIFIER_TIMEOUT", "0.2")
     seen: list[str] = []
 
@@ -828,8 +818,8 @@ def test_a_notifier_that_hangs_is_given_up(
     assert "test_hitl.Told timed out after 0.2 s" in "".join(capfd.readouterr())
 
 
-def test_case_answer_before_park_notifiers_run_before_the_row_is_written(driver: Driver) -> None:
-    """An answer cannot come while a notifier runs: there is nothing to answer yet."""
+def test_notifiers_run_before_the_row_is_written(driver: Driver) -> None:
+    """No answer can arrive while they run."""
     rows: list[int] = []
     task = choose(
         notifiers=Told(lambda context: rows.append(len(driver.supervisor.of("CreateHITLDetailPayload"))))
@@ -838,13 +828,13 @@ def test_case_answer_before_park_notifiers_run_before_the_row_is_written(driver:
     assert rows == [0]
     kinds = [type(message).__name__ for message in driver.supervisor.messages]
     after = kinds[kinds.index("CreateHITLDetailPayload") + 1 :]
-    # The address of the answer page comes after the park: Airflow keeps the links of a task then.
+    # Airflow stores the task's extra links after it suspends.
     assert after in (["DeferTask", "SetXCom"], ["AwaitInputTask", "SetXCom"])
     link = driver.supervisor.of("SetXCom")[-1]
     assert link.key == "_link_handoff_answer_page"
 
 
-def test_case_execution_timeout(driver: Driver) -> None:
+def test_notifiers_do_not_count_toward_execution_timeout(driver: Driver) -> None:
     """A notifier that outlasts execution_timeout neither kills the task nor uses up its budget."""
 
     def slow(context: Any) -> None:
@@ -869,7 +859,7 @@ def test_execution_timeout_alone_still_means_the_response_timeout(driver: Driver
     assert driver.start(task).timeout == pytest.approx(3600, abs=20)
 
 
-def test_a_notifier_for_the_standard_operators_accepts_ours(driver: Driver) -> None:
+def test_standard_notifier_accepts_handoff_operators(driver: Driver) -> None:
     """It may check the class and ask the standard class for a link."""
     links: list[str] = []
 
@@ -901,14 +891,14 @@ with DAG("d"):
 
 
 @pytest.mark.parametrize("ours_first", [True, False])
-def test_ours_are_virtual_subclasses(ours_first: bool) -> None:
-    """A task of ours is one of the standard operator of its name, whichever was imported first."""
+def test_operators_are_virtual_subclasses(ours_first: bool) -> None:
+    """``isinstance`` with the standard operator works in either import order."""
     ours = "from airflow_handoff.operators import hitl as ours"
     theirs = "from airflow.providers.standard.operators import hitl as standard"
     lines = [ours, "assert standard_name not in sys.modules", theirs] if ours_first else [theirs, ours]
     program = STANDARD_IS_ASKED.format(imports="\n".join(lines))
     program = program.replace("standard_name", "'airflow.providers.standard.operators.hitl'")
-    done = subprocess.run(  # the module table of a process of its own: which order it was is plain
+    done = subprocess.run(  # A new process makes the import order explicit.
         [sys.executable, "-c", program], capture_output=True, text=True, timeout=120, check=False
     )
     assert done.returncode == 0, done.stderr
@@ -933,7 +923,7 @@ def test_links_are_checked_and_go_through_one_function(driver: Driver) -> None:
     assert "%22a%20b%22" in links[0]
 
 
-# -- callbacks
+# Callbacks
 
 
 @pytest.mark.parametrize(
@@ -947,7 +937,7 @@ def test_links_are_checked_and_go_through_one_function(driver: Driver) -> None:
 def test_callbacks_fire_once_for_each_outcome(
     driver: Driver, answer: str, arguments: dict[str, Any], fired: list[str]
 ) -> None:
-    """Parking and asking again are no outcome; a decision is one, and it is not a retry."""
+    """Suspending and reopening call no callback, and a decision is not a retry."""
     calls: list[str] = []
 
     def callback(name: str) -> Callable[[Any], None]:
@@ -968,8 +958,10 @@ def test_callbacks_fire_once_for_each_outcome(
     assert calls == fired
 
 
-def test_the_outcome_is_told_past_an_xcom_backend(driver: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
-    """An api-server cannot read what is kept elsewhere; Airflow's own backend needs no second XCom."""
+def test_outcome_summary_bypasses_a_custom_xcom_backend(
+    driver: Driver, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The API server cannot read such a backend. The default one needs no summary."""
 
     class Elsewhere(BaseXCom):
         @staticmethod
@@ -987,7 +979,7 @@ def test_the_outcome_is_told_past_an_xcom_backend(driver: Driver, monkeypatch: p
 
 
 def test_the_outcome_is_sent_for_the_note_of_the_run(driver: Driver) -> None:
-    """Only where the Dag author wants it; names stay text, on one line."""
+    """This is opt-in. Names are escaped and kept on one line."""
     driver.answer(ask(ApprovalOperator), "Approve")
     assert driver.supervisor.xcom("ask", "handoff_note") is None
     task = ask(ApprovalOperator, note_on_run=True)

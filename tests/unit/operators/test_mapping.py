@@ -34,8 +34,8 @@ from airflow_handoff.operators.mapping import MOST, UNKNOWN, known_instances
         (HITLBranchOperator, {"options": ["x"]}, {"options_mapping": [{"x": 1}]}, "must be strings"),
     ],
 )
-def test_what_expand_maps_over_is_checked(operator: Any, given: Any, mapped: Any, word: str) -> None:
-    """Each element counts, together with what ``partial`` was given; ``expand_kwargs`` is the same."""
+def test_expanded_arguments_are_checked(operator: Any, given: Any, mapped: Any, word: str) -> None:
+    """Each element is checked with the ``partial`` arguments, also for ``expand_kwargs``."""
     with DAG("d"), pytest.raises(InvalidQuestion, match=word):
         operator.partial(task_id="ask", subject="s", **given).expand(**mapped)
     each = [dict(zip(mapped, values, strict=True)) for values in zip(*mapped.values(), strict=True)]
@@ -48,15 +48,15 @@ def test_what_expand_maps_over_is_checked(operator: Any, given: Any, mapped: Any
     [({"options": ["a"]}, "Passing options"), ({"multiple": True}, "Passing multiple")],
 )
 def test_a_mapped_approval_has_fixed_options_too(arguments: dict[str, Any], word: str) -> None:
-    """As without mapping, and at the same moment."""
+    """The error is raised at parse time, as without mapping."""
     with DAG("d"), pytest.raises(ValueError, match=word):
         ApprovalOperator.partial(task_id="ask", **arguments)
     with DAG("d"), pytest.raises(ValueError, match="reject_policy"):
         ApprovalOperator.partial(task_id="ask", reject_policy="some")
 
 
-def test_airflows_own_complaints_stay() -> None:
-    """What cannot be mapped at all is said by Airflow."""
+def test_airflow_mapping_errors_are_preserved() -> None:
+    """Airflow reports arguments that cannot be mapped."""
     with DAG("d"):
         with pytest.raises(TypeError, match="no arguments"):
             HITLOperator.partial(task_id="a", options=["a"]).expand()
@@ -67,7 +67,7 @@ def test_airflows_own_complaints_stay() -> None:
 
 
 def test_a_checked_mapping_is_an_ordinary_mapped_operator() -> None:
-    """The Dag gets what Airflow itself makes; what is serialized and copied of it is the same."""
+    """Serialization and copying are unaffected."""
     import copy
 
     from airflow.sdk.definitions.mappedoperator import MappedOperator
@@ -77,7 +77,7 @@ def test_a_checked_mapping_is_an_ordinary_mapped_operator() -> None:
         made = ApprovalOperator.partial(task_id="ask").expand(subject=["a", "b"])
     assert type(made) is MappedOperator
     assert dag.get_task("ask") is made
-    # Of another name since Airflow 3.2.
+    # Renamed in Airflow 3.2.
     serializer = getattr(serialized_objects, "DagSerialization", serialized_objects.SerializedDAG)
     (task,) = serializer.to_dict(dag)["dag"]["tasks"]
     assert task["__var"]["_is_mapped"] is True
@@ -87,8 +87,8 @@ def test_a_checked_mapping_is_an_ordinary_mapped_operator() -> None:
     assert copied is not made
 
 
-def test_only_so_many_instances_are_looked_at_and_each_once() -> None:
-    """A large mapping costs little, and what does not matter multiplies nothing."""
+def test_mapping_checks_are_bounded_and_deduplicated() -> None:
+    """Irrelevant arguments do not multiply the combinations."""
     wide = {"options": [[str(n)] for n in range(200)], "defaults": [["0"]] * 200, "subject": ["s"] * 10_000}
     assert len(list(known_instances({}, wide, ("options", "defaults")))) == MOST
     assert list(known_instances({"a": 1}, {"subject": ["s"] * 3}, ("options",))) == [
@@ -103,7 +103,7 @@ def test_only_so_many_instances_are_looked_at_and_each_once() -> None:
 
 
 def test_a_function_has_one_form_mapped_or_not() -> None:
-    """Airflow adds the Dag's params to a mapped one's: only the decorator still knows who wrote them."""
+    """Airflow merges Dag params into a mapped task's, so only the decorator can separate them."""
 
     def paint(colour: str) -> str:
         return colour

@@ -1,4 +1,4 @@
-"""What outlives a request."""
+"""The stored results of a request."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_times_are_read_in_every_form(value: Any) -> None:
 
 
 def test_times_of_another_class_become_plain() -> None:
-    """Airflow 3.1 hands over pendulum's."""
+    """Airflow 3.1 passes pendulum objects."""
     pendulum = pytest.importorskip("pendulum")
     read = answer_from({"responded_at": pendulum.datetime(2026, 3, 1, 12)}).responded_at
     assert type(read) is datetime
@@ -33,27 +33,27 @@ def test_times_of_another_class_become_plain() -> None:
 
 
 def test_an_empty_event_is_an_empty_answer() -> None:
-    """Judging it is the verdict's work."""
+    """Validation happens later."""
     assert answer_from({}) == Answer(chosen_options=())
 
 
 @pytest.mark.parametrize("as_text", [False, True])
-def test_case_stale_tab_the_pages_hidden_field_is_no_field_of_the_form(as_text: bool) -> None:
-    """Where the api-server that took the answer has no answer service, the field is still in it."""
+def test_hidden_page_field_is_removed(as_text: bool) -> None:
+    """An API server without the plugin leaves it in the answer."""
     fields = {"n": 5, "handoff:seen": "0198:abc"}
     read = answer_from({"chosen_options": ["a"], "params_input": json.dumps(fields) if as_text else fields})
     assert read.params_input == {"n": 5}
 
 
 def test_the_result_has_a_comment_only_where_there_is_one() -> None:
-    """The standard keys stay the only ones otherwise."""
+    """Otherwise it has only the standard keys."""
     answer = Answer(chosen_options=("a",), respondent=ADA, responded_at=WHEN)
     assert "comment" not in result(answer, timedout=False)
     assert result(answer.model_copy(update={"comment": "c"}), timedout=False)["comment"] == "c"
 
 
 def test_the_record_is_json() -> None:
-    """The api-server reads it as it lies in the database."""
+    """The API server reads it directly from the database."""
     state = RequestState(
         approval_key="k",
         kind="approval",
@@ -75,8 +75,8 @@ def test_the_record_is_json() -> None:
         ("hitl", "timed_out", None, "timed out"),
     ],
 )
-def test_an_outcome_in_a_few_words(kind: Any, outcome: str, chosen: str | None, said: str) -> None:
-    """Of several voters those are named whose vote became the outcome."""
+def test_outcome_summary(kind: Any, outcome: str, chosen: str | None, said: str) -> None:
+    """It names the voters who agree with the outcome."""
     by_people = not outcome.startswith("auto") and not outcome.endswith("rule")
     answer = chosen and Answer(chosen_options=(chosen,), respondent=ADA if by_people else None)
     votes = [("ada", "Approve"), ("cleo", "Reject"), ("bob", "Approve")]

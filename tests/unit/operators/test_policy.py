@@ -31,7 +31,7 @@ HOUR = timedelta(hours=1)
 
 
 class WorkOperator(BaseOperator):
-    """Stands for the work downstream of a decision."""
+    """A downstream task."""
 
     def execute(self, context: Any) -> None:
         """Do nothing."""
@@ -51,7 +51,7 @@ def vote(
 
 
 def late(driver: Driver, task: Any, parked: Outcome, after: timedelta) -> Outcome:
-    """Let the timer of a park fire, with the question asked so long ago."""
+    """Fire the timer of a request of the given age."""
     state = parked.handoff
     for name in ("asked_at", "deadline", "wakes_at"):
         if state[name]:
@@ -66,11 +66,11 @@ def asked(parked: Outcome) -> dict[str, Any]:
     return parked.handoff
 
 
-# -- quorum
+# Quorum
 
 
 def test_two_of_three(driver: Driver) -> None:
-    """The first vote parks again with its progress, the second decides; the result says who voted."""
+    """The first vote updates the progress and the second decides. The result lists the voters."""
     task = ask(required_approvals=2, assigned_users=THREE, body="Release 7")
     first = driver.start(task)
     assert driver.supervisor.row.body == "Release 7\n\n**0 of 2: no votes yet. Needs two more.**"
@@ -89,7 +89,7 @@ def test_two_of_three(driver: Driver) -> None:
 
 
 def test_groups(driver: Driver) -> None:
-    """Two of finance and one of security; a resolver finds them, the row has their union."""
+    """A resolver finds the finance and security members, and the row lists all of them."""
     people = {"group:finance": ["ada", "bob"], "group:security": [{"id": "3", "name": "cleo"}]}
     task = ask(groups={"finance": 2, "security": 1}, resolver=people)
     parked = driver.start(task)
@@ -100,11 +100,11 @@ def test_groups(driver: Driver) -> None:
     assert vote(driver, task, parked, CLEO).state == "success"
 
 
-# -- four eyes
+# Separation of duties
 
 
-def test_who_decided_before_does_not_decide_here(driver: Driver) -> None:
-    """distinct_from names earlier gates, of ours or of the standard provider's."""
+def test_distinct_from_excludes_earlier_approvers(driver: Driver) -> None:
+    """It accepts Handoff and standard operators."""
     with DAG("d"), TaskGroup("g"):
         first = ApprovalOperator(task_id="first", subject="?")
         other = WorkOperator(task_id="other")
@@ -122,14 +122,14 @@ def test_who_decided_before_does_not_decide_here(driver: Driver) -> None:
 
 
 def test_distinct_from_has_to_be_upstream() -> None:
-    """Said when the Dag is parsed."""
+    """This is checked at parse time."""
     task = ask(distinct_from="nobody")
     with pytest.raises(InvalidQuestion, match=r"'nobody' .*upstream of 'ask'"):
         task.resolve_template_files()
 
 
-def test_a_quorum_that_four_eyes_leave_nobody_for_is_not_asked(driver: Driver) -> None:
-    """The numbers are in the message, and nobody was asked."""
+def test_quorum_made_unreachable_by_exclusions_fails(driver: Driver) -> None:
+    """The message has the counts, and no request opens."""
     driver.triggered_by = "ada"
     task = ask(required_approvals=2, assigned_users=[ADA, BOB], allow_self_approval=False)
     failed = driver.start(task)
@@ -137,7 +137,7 @@ def test_a_quorum_that_four_eyes_leave_nobody_for_is_not_asked(driver: Driver) -
     assert not driver.supervisor.of("CreateHITLDetailPayload")
 
 
-# -- who
+# Assignees
 
 
 def finds(kind: str, name: str) -> Any:
@@ -150,8 +150,8 @@ def finds(kind: str, name: str) -> Any:
 @pytest.mark.parametrize(
     "resolver", [finds, f"{__name__}.finds", {"role:ops": ["9"], "email:a@b.example": "9"}]
 )
-def test_a_resolver_names_people(driver: Driver, resolver: Any) -> None:
-    """A callable, its path, or a mapping; for the other operators, too."""
+def test_resolver_returns_assignees(driver: Driver, resolver: Any) -> None:
+    """It can be a callable, an import path or a mapping, for any operator."""
     who = ["role:ops", {"email": "a@b.example"}]
     task = ask(HITLOperator, options=["a"], assigned_users=who, resolver=resolver)
     asked(driver.start(task))
@@ -162,10 +162,8 @@ def test_a_resolver_names_people(driver: Driver, resolver: Any) -> None:
     ("who", "words"),
     [("group:broken", "RuntimeError: no directory"), ("group:empty", "no users")],
 )
-def test_a_resolver_that_fails_fails_the_task_before_anybody_is_asked(
-    driver: Driver, who: str, words: str
-) -> None:
-    """And says so."""
+def test_resolver_error_fails_before_the_request_opens(driver: Driver, who: str, words: str) -> None:
+    """The message names the cause."""
     failed = driver.start(
         ask(assigned_users=who, resolver=finds, notifiers=[lambda context: pytest.fail("asked")])
     )
@@ -175,10 +173,8 @@ def test_a_resolver_that_fails_fails_the_task_before_anybody_is_asked(
 
 
 @pytest.mark.parametrize("timer", [False, True])
-def test_people_whom_a_resolver_names_later_may_answer_from_the_next_park_on(
-    driver: Driver, timer: bool
-) -> None:
-    """After a vote or a timer it is asked again; one that fails then changes nothing."""
+def test_resolver_runs_again_on_resume(driver: Driver, timer: bool) -> None:
+    """It runs after each vote or timer, and errors are then ignored."""
     people: dict[str, Any] = {"group:ops": [ADA, BOB]}
     task = ask(required_approvals=2, assigned_users="group:ops", resolver=people, remind_every=HOUR)
     parked = driver.start(task)
@@ -193,8 +189,8 @@ def test_people_whom_a_resolver_names_later_may_answer_from_the_next_park_on(
 
 
 @pytest.mark.parametrize("grown", [False, True])
-def test_the_plugin_lets_a_waiting_task_look_up_who_may_answer(driver: Driver, grown: bool) -> None:
-    """The open request names whoever has come since; no timer goes off, and nobody is told anything."""
+def test_plugin_can_refresh_assignees(driver: Driver, grown: bool) -> None:
+    """New members are added without firing timers or notifiers."""
     told: list[str] = []
     people: dict[str, Any] = {"group:ops": [ADA, BOB]}
     task = ask(
@@ -220,8 +216,8 @@ def test_the_plugin_lets_a_waiting_task_look_up_who_may_answer(driver: Driver, g
 
 
 @pytest.mark.parametrize("options", [{}, {"required_approvals": 2}])
-def test_who_is_given_a_place_is_told(driver: Driver, options: dict[str, Any]) -> None:
-    """The api-server wakes the task for it; no timer goes off, with a policy or without."""
+def test_new_assignee_is_notified(driver: Driver, options: dict[str, Any]) -> None:
+    """The API server resumes the task without firing a timer, with or without a policy."""
     told: list[str] = []
     notifiers = [lambda context: told.append("asked")]
     task = ask(assigned_users=["1", "2"], notifiers=notifiers, response_timeout=9 * HOUR, **options)
@@ -230,12 +226,12 @@ def test_who_is_given_a_place_is_told(driver: Driver, options: dict[str, Any]) -
     assert (asked(parked)["reminders"], told) == (0, ["asked", "asked"])
 
 
-# -- not at all
+# Automatic approval
 
 
 @pytest.mark.parametrize("rule", ["{{ 50 < 100 }}", True, lambda context: True, "yes"])
 def test_approved_by_rule(driver: Driver, rule: Any) -> None:
-    """Nobody is asked, and the record says so."""
+    """No request opens, and the outcome records the rule."""
     done = driver.start(ask(approve_if=rule))
     assert done.state == "success", done.error
     read = Answer.model_validate(driver.supervisor.xcom("ask"))
@@ -243,8 +239,8 @@ def test_approved_by_rule(driver: Driver, rule: Any) -> None:
     assert not driver.supervisor.of("CreateHITLDetailPayload")
 
 
-def test_a_rule_approves_though_nobody_can_be_found(driver: Driver) -> None:
-    """Whom a directory that is down would have named is not asked anyway."""
+def test_auto_approval_does_not_need_the_resolver(driver: Driver) -> None:
+    """It works while the directory is down."""
 
     def down(kind: str, name: str) -> Any:
         raise OSError("the directory is down")
@@ -258,18 +254,18 @@ def test_a_rule_approves_though_nobody_can_be_found(driver: Driver) -> None:
 
 
 @pytest.mark.parametrize("rule", ["{{ 500 < 100 }}", False, "", lambda context: None])
-def test_a_rule_that_does_not_hold_asks(driver: Driver, rule: Any) -> None:
+def test_false_rule_opens_a_request(driver: Driver, rule: Any) -> None:
     """Somebody has to decide."""
     asked(driver.start(ask(approve_if=rule)))
 
 
-def test_a_rule_that_is_neither_approves_nothing(driver: Driver) -> None:
-    """A template that renders to anything else is a fault."""
+def test_non_boolean_rule_fails(driver: Driver) -> None:
+    """A template must render to true or false."""
     failed = driver.start(ask(approve_if="{{ 'maybe' }}"))
     assert '"approve_if" must be true or false' in str(failed.error)
 
 
-# -- by when
+# Timers
 
 
 def test_the_times_and_numbers_of_a_policy_may_be_templates(driver: Driver) -> None:
@@ -281,8 +277,8 @@ def test_the_times_and_numbers_of_a_policy_may_be_templates(driver: Driver) -> N
     assert state["policy"]["required_approvals"] == 2
 
 
-def test_case_late_timer_reminds_nobody(driver: Driver) -> None:
-    """The answer came before the reminder went off, however late its task runs."""
+def test_no_reminder_is_sent_after_an_answer(driver: Driver) -> None:
+    """This holds however late the task resumes."""
     told: list[str] = []
     task = ask(assigned_users=[ADA], remind_after=HOUR, reminder_notifiers=lambda context: told.append("nag"))
     parked = driver.start(task)
@@ -292,8 +288,8 @@ def test_case_late_timer_reminds_nobody(driver: Driver) -> None:
     assert told == []
 
 
-def test_reminders_and_escalation_park_again_without_writing_the_row(driver: Driver) -> None:
-    """Timers never erase answers; each tells its people what it is."""
+def test_timers_do_not_rewrite_the_row(driver: Driver) -> None:
+    """They never erase an answer, and each sends its own event."""
     told: list[tuple[str, str]] = []
 
     def teller(name: str) -> Any:
@@ -350,7 +346,7 @@ def test_reminders_and_escalation_park_again_without_writing_the_row(driver: Dri
 def test_a_reminder_that_is_due_with_an_escalation(
     driver: Driver, monkeypatch: pytest.MonkeyPatch, exclusive: bool, reminded: list[str]
 ) -> None:
-    """Nobody is told twice, nobody is left out; who may not answer any more is not reminded."""
+    """Each eligible user is notified exactly once."""
     monkeypatch.setattr(traces, "recording", lambda: True)
     told: list[tuple[str, str]] = []
 
@@ -372,8 +368,8 @@ def test_a_reminder_that_is_due_with_an_escalation(
     assert told == [("people", "escalated")]
 
 
-def test_a_method_is_one_notifier_however_often_it_is_named(driver: Driver) -> None:
-    """Python makes another object of it each time."""
+def test_bound_method_notifiers_are_deduplicated(driver: Driver) -> None:
+    """Python creates a new object on each access."""
 
     class Pager:
         def __init__(self) -> None:
@@ -395,8 +391,8 @@ def test_a_method_is_one_notifier_however_often_it_is_named(driver: Driver) -> N
     assert pager.told == ["asked", "escalated"]
 
 
-def test_that_the_time_is_up_is_told(driver: Driver) -> None:
-    """To whom wants to know."""
+def test_timeout_sends_a_notification(driver: Driver) -> None:
+    """It goes to the configured notifiers."""
     told: list[Any] = []
     task = ask(
         response_timeout=HOUR, on_timeout="skip", timeout_notifiers=[lambda c: told.append(c["handoff"])]
@@ -406,7 +402,7 @@ def test_that_the_time_is_up_is_told(driver: Driver) -> None:
 
 
 def test_on_timeout_default(driver: Driver) -> None:
-    """The defaults, written as such; Airflow's row has none, so that no reminder takes them."""
+    """The row has no defaults, so that a reminder cannot apply them."""
     task = ask(HITLOperator, options=["a", "b"], defaults="b", response_timeout=HOUR, on_timeout="default")
     parked = driver.start(task)
     assert driver.supervisor.row.defaults is None
@@ -414,7 +410,7 @@ def test_on_timeout_default(driver: Driver) -> None:
     assert driver.supervisor.xcom("ask")["chosen_options"] == ["b"], done.error
 
 
-# -- rejecting
+# Rejections
 
 
 def branching() -> Any:
@@ -435,7 +431,7 @@ def test_on_reject_branch(driver: Driver, option: str, skipped: list[str]) -> No
     assert driver.supervisor.xcom("ask")["outcome"] == ("approved" if option == "Approve" else "rejected")
 
 
-# -- comments
+# Comments
 
 
 def test_a_required_comment_is_a_field_of_the_page(driver: Driver) -> None:
@@ -445,11 +441,11 @@ def test_a_required_comment_is_a_field_of_the_page(driver: Driver) -> None:
     assert driver.supervisor.row.params["comment"]["schema"]["minLength"] == 1
 
 
-# -- after a worker's death
+# Recovery
 
 
-def test_votes_of_an_earlier_attempt_return(driver: Driver) -> None:
-    """The plugin answers from the audit log; the level that was reached stays reached."""
+def test_votes_of_an_earlier_attempt_are_recovered(driver: Driver) -> None:
+    """They come from the audit log, and the escalation level is kept."""
     task = ask(required_approvals=2, retries=1)
     first = vote(driver, task, driver.start(task), ADA)
     kept = {**asked(first)["votes"][0], "level": 0}
@@ -460,8 +456,8 @@ def test_votes_of_an_earlier_attempt_return(driver: Driver) -> None:
     assert vote(driver, task, parked, BOB).state == "success"
 
 
-def test_votes_return_after_airflow_has_put_the_task_off(driver: Driver) -> None:
-    """Its Dag took too long to load when it was resumed: the same attempt begins anew, without kwargs."""
+def test_votes_are_recovered_after_a_reschedule(driver: Driver) -> None:
+    """If the Dag loads too slowly, the same attempt restarts without kwargs."""
     task = ask(required_approvals=2)
     kept = asked(vote(driver, task, driver.start(task), ADA))["votes"]
     driver.rescheduled = 1
@@ -471,8 +467,8 @@ def test_votes_return_after_airflow_has_put_the_task_off(driver: Driver) -> None
     assert vote(driver, task, parked, BOB).state == "success"
 
 
-def test_votes_of_an_earlier_attempt_return_though_the_group_has_grown(driver: Driver) -> None:
-    """It is the same question, whoever is asked."""
+def test_votes_are_recovered_after_the_group_grows(driver: Driver) -> None:
+    """New assignees do not change the question."""
     people: dict[str, Any] = {"group:ops": [ADA, BOB]}
     task = ask(required_approvals=2, assigned_users="group:ops", resolver=people, retries=1)
     parked = vote(driver, task, driver.start(task), ADA)
@@ -483,7 +479,7 @@ def test_votes_of_an_earlier_attempt_return_though_the_group_has_grown(driver: D
     assert vote(driver, task, driver.start(task), CLEO).state == "success"
 
 
-def test_a_decision_of_an_earlier_attempt_stands(driver: Driver) -> None:
+def test_decision_of_an_earlier_attempt_is_recovered(driver: Driver) -> None:
     """The worker died after the last vote: nobody is asked again."""
     task = ask(required_approvals=2, retries=1)
     votes = asked(vote(driver, task, driver.start(task), ADA))["votes"]
@@ -495,8 +491,8 @@ def test_a_decision_of_an_earlier_attempt_stands(driver: Driver) -> None:
     assert len(driver.supervisor.of("CreateHITLDetailPayload")) == rows
 
 
-def test_a_clear_starts_from_nothing(driver: Driver) -> None:
-    """A clear moves max_tries on: the votes before it are not asked for."""
+def test_clear_discards_votes(driver: Driver) -> None:
+    """A clear raises max_tries, which excludes the earlier attempts."""
     told: list[str] = []
     task = ask(
         required_approvals=2, retries=1, cancelled_notifiers=lambda c: told.append(c["handoff"]["event"])
@@ -507,7 +503,7 @@ def test_a_clear_starts_from_nothing(driver: Driver) -> None:
     assert told == ["cancelled"]
 
 
-# -- writing it
+# Policy arguments
 
 
 def test_without_a_policy_nothing_changes(driver: Driver) -> None:
@@ -547,7 +543,7 @@ def test_without_a_policy_nothing_changes(driver: Driver) -> None:
 
 
 def test_a_policy_object_and_templates(driver: Driver) -> None:
-    """What a policy object says is rendered as arguments are."""
+    """Policy fields are rendered like arguments."""
     policy = ApprovalPolicy(
         required_approvals="{{ 1 + 1 }}",
         groups=[Group(name="ops", users="{{ 'ada' }}", required="{{ 1 }}")],
@@ -622,10 +618,8 @@ def test_a_policy_object_and_templates(driver: Driver) -> None:
         ({"resolver": "no.such.thing", "assigned_users": "group:x"}, None),
     ],
 )
-def test_contradictions_are_refused_when_the_dag_is_parsed(
-    arguments: dict[str, Any], words: str | None
-) -> None:
-    """With what was expected, what came, and the numbers."""
+def test_contradictory_policies_fail_at_parse_time(arguments: dict[str, Any], words: str | None) -> None:
+    """The message has the expected and actual values."""
     if words is None:
         ask(**arguments)
         return
@@ -641,7 +635,7 @@ def test_contradictions_are_refused_when_the_dag_is_parsed(
 
 
 def test_a_reject_needs_a_task_to_run() -> None:
-    """And the message names those that there are."""
+    """The message lists the available tasks."""
     with DAG("d"):
         task = ApprovalOperator(task_id="ask", subject="?", on_reject="branch:repare")
         task >> WorkOperator(task_id="repair")
@@ -651,7 +645,7 @@ def test_a_reject_needs_a_task_to_run() -> None:
 
 @pytest.mark.parametrize("cls", [HITLOperator, HITLBranchOperator, HITLEntryOperator])
 def test_only_approvals_count_votes(cls: type[HITLOperator]) -> None:
-    """Elsewhere anything can be chosen."""
+    """Other operators have arbitrary options."""
     with pytest.raises(InvalidQuestion, match="ApprovalOperator only"):
         ask(cls, options=["a"], required_approvals=2)
 
@@ -687,7 +681,7 @@ def test_a_dag_with_a_policy_is_serialized() -> None:
     assert " at 0x" not in str(first)
 
 
-# -- several approvals
+# Approval summaries
 
 
 def summed(**arguments: Any) -> tuple[Any, Any]:
@@ -714,7 +708,7 @@ def summed(**arguments: Any) -> tuple[Any, Any]:
     ],
 )
 def test_a_summary_decides_by_count(driver: Driver, require: Any, outcomes: str, outcome: str) -> None:
-    """It counts what every instance has kept, and skips or goes on."""
+    """It counts the outcomes of all instances, then skips or continues."""
     _, summary = summed(require=require)
     driver.supervisor.counts["ask"] = 3
     for index, what in enumerate(outcomes):
@@ -729,7 +723,7 @@ def test_a_summary_decides_by_count(driver: Driver, require: Any, outcomes: str,
     assert (skipped or {}).get("skipped") == (["publish"] if outcome == "rejected" else None)
 
 
-def test_a_summary_may_fail_and_approves_nothing_out_of_nothing(driver: Driver) -> None:
+def test_summary_can_fail_and_needs_at_least_one_approval(driver: Driver) -> None:
     """There was no approval at all."""
     _, summary = summed(require="all", on_reject="fail")
     driver.supervisor.counts["ask"] = 0
@@ -740,8 +734,8 @@ def test_a_summary_may_fail_and_approves_nothing_out_of_nothing(driver: Driver) 
 
 
 @pytest.mark.parametrize("everything", [False, True])
-def test_a_reject_leaves_a_summary_its_decision(driver: Driver, everything: bool) -> None:
-    """Neither the summary nor what comes after it is skipped by one of several approvals."""
+def test_rejection_does_not_skip_the_summary(driver: Driver, everything: bool) -> None:
+    """Tasks downstream of the summary are not skipped either."""
     with DAG("d"):
         ask_ = ApprovalOperator(task_id="ask", subject="?", ignore_downstream_trigger_rules=everything)
         summary = ApprovalSummaryOperator(task_id="sum")
@@ -751,11 +745,11 @@ def test_a_reject_leaves_a_summary_its_decision(driver: Driver, everything: bool
     assert driver.supervisor.xcom("ask", "skipmixin_key")["skipped"] == ["other"]
 
 
-# -- delegation
+# Delegation
 
 
-def test_a_delegation_is_read_at_the_park(driver: Driver) -> None:
-    """Without the plugin it takes effect then: the row names both, and the vote is the giver's."""
+def test_delegations_are_read_on_suspend(driver: Driver) -> None:
+    """Without the plugin, the row then lists both users. The vote counts for the delegator."""
     until = (datetime.now(timezone.utc) + HOUR).isoformat()
     driver.supervisor.variables["handoff_delegations"] = json.dumps(
         [
@@ -775,8 +769,8 @@ def test_a_delegation_is_read_at_the_park(driver: Driver) -> None:
     assert asked(parked)["votes"][0]["on_behalf_of"]["name"] == "ada"
 
 
-def test_case_one_question(driver: Driver) -> None:
-    """``revise`` may return the Question of the decorators, too; what it leaves out stays."""
+def test_revise_accepts_the_decorator_question(driver: Driver) -> None:
+    """Omitted fields are unchanged."""
     task = ask(body="Chairs", revise=lambda context, comment: Question(subject=comment, form={"amount": 300}))
     parked = driver.answer(task, "Reject", comment="300 are enough?")
     assert parked.state == PARKED, parked.error

@@ -1,4 +1,4 @@
-"""``ask()`` beside ``request_input()`` of the standard provider: one function, written for each."""
+"""Comparison of ``ask()`` with the standard provider's ``request_input()``."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ def resume(driver: Driver, task: Any, parked: Outcome, event: Any) -> Outcome:
     return driver.resume_with(task, {**parked.kwargs, "event": event}, method=parked.message.next_method)
 
 
-def test_theirs_is_found_where_only_the_prefix_of_the_import_changed() -> None:
-    """It works beside our operators, and its requests are answered on our pages like all others."""
+def test_request_input_can_be_imported_from_handoff() -> None:
+    """It works alongside Handoff's operators and pages."""
     for function in (theirs, ours.request_input):
         with pytest.raises(RuntimeError, match="no context"):
             function(subject="Go?", options=["a"])
@@ -62,7 +62,7 @@ def test_both_run_again_from_the_top(driver: Driver) -> None:
 
 
 def test_a_bad_answer_asks_again(driver: Driver) -> None:
-    """Theirs fails the task."""
+    """``request_input()`` fails the task instead."""
     form = {"n": Param(5, type="integer", minimum=3)}
     there = made(lambda: theirs(subject="How many?", options=["OK"], params=form), task)
     here = made(lambda: ask("How many?", form=form).form, task.asking)
@@ -71,7 +71,7 @@ def test_a_bad_answer_asks_again(driver: Driver) -> None:
 
 
 def test_a_field_without_a_default_is_asked_for(driver: Driver) -> None:
-    """Theirs cannot be sent."""
+    """``request_input()`` cannot create such a request."""
     from airflow.sdk.execution_time.comms import _RequestFrame
 
     form = {"n": Param(type="integer")}
@@ -83,7 +83,7 @@ def test_a_field_without_a_default_is_asked_for(driver: Driver) -> None:
 
 
 def test_a_question_may_be_asked_twice(driver: Driver) -> None:
-    """Theirs wants a key for each."""
+    """``request_input()`` requires a key for each."""
     there = made(lambda: [theirs(subject="More?", options=["no"]) for _ in range(2)], task)
     here = made(lambda: [ask("More?", options=["no"]).choice for _ in range(2)], task.asking)
     ends = [resume(driver, each, driver.start(each), event("no")).state for each in (there, here)]
@@ -91,7 +91,7 @@ def test_a_question_may_be_asked_twice(driver: Driver) -> None:
 
 
 def test_the_function_may_catch_a_timeout(driver: Driver) -> None:
-    """Theirs fails the task before the function runs again."""
+    """``request_input()`` fails the task before the function runs again."""
 
     def talk_theirs() -> str:
         try:
@@ -111,7 +111,7 @@ def test_the_function_may_catch_a_timeout(driver: Driver) -> None:
 
 
 def test_a_retry_keeps_the_answers(driver: Driver) -> None:
-    """Theirs begins with the first question. What was done once is not done again either."""
+    """``request_input()`` starts over. ``once()`` calls are not repeated either."""
     charged: list[str] = []
 
     def charge() -> str:
@@ -122,7 +122,7 @@ def test_a_retry_keeps_the_answers(driver: Driver) -> None:
     here = made(lambda: once("charge", charge) and ask("Which?", options=["a"]).choice, task.asking)
     answer = {"chosen_options": ["a"], "respondent": ADA, "responded_at": WHEN.isoformat(), "stands": True}
     answer["digest"] = driver.start(here).handoff["digest"]
-    # What the api-server tells each task that asks for it.
+    # Simulate the plugin's responses.
     driver.supervisor.xcoms["talk", -1, "handoff_votes_after_try_0"] = [answer]
     if done := driver.supervisor.xcom("talk", "handoff_once"):  # Airflow 3.3+ uses the task state store.
         driver.supervisor.xcoms["talk", -1, "handoff_done_after_try_0"] = [done]
@@ -132,8 +132,8 @@ def test_a_retry_keeps_the_answers(driver: Driver) -> None:
     assert charged == ["card"]
 
 
-def test_theirs_asks_in_every_task_of_the_worker_s_python(driver: Driver) -> None:
-    """Ours only in ``@task.asking``; asking elsewhere is one clear error."""
+def test_only_request_input_works_in_any_python_task(driver: Driver) -> None:
+    """``ask()`` raises a clear error outside ``@task.asking``."""
     there = made(lambda: theirs(subject="Go on?", options=["yes"]) is not None, task.short_circuit)
     assert driver.start(there).state == PARKED
     refused = driver.start(made(lambda: ask("Go on?"), task.short_circuit))

@@ -1,4 +1,4 @@
-"""The rules of ``tests/rules``, played through the judge and the operator."""
+"""The cases in ``tests/rules``, run through the decision logic and the operator."""
 
 from __future__ import annotations
 
@@ -11,5 +11,5 @@ from tests.rules import play
 
 @pytest.mark.parametrize("case", play.cases())
 def test_rule(driver: Driver, case: dict[str, Any]) -> None:
-    """Both say what the case says, and the operator parks with what the judge says the request becomes."""
+    """Both produce the expected outcome and the same next state."""
     play.play(case, driver)

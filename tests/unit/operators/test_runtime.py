@@ -1,4 +1,4 @@
-"""Programs in other languages from Python tasks: arguments, names of runtimes, what is refused at parse."""
+"""Non-Python programs in Python tasks: arguments, runtime names and parse-time checks."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from airflow_handoff.operators.runtime import ExternalRuntimeOperator, resolve_r
 
 
 def test_arguments_keep_their_order_and_are_json():
-    """Each is one literal, in the order in which it was written; times are texts with a format."""
+    """Each is a literal, and times are strings with a format."""
     moment = datetime.datetime(2026, 1, 2, 3, tzinfo=datetime.timezone.utc)
     given = {
         "rows": [1, 2.5, None, {"deep": [True]}],
@@ -54,8 +54,8 @@ def test_arguments_keep_their_order_and_are_json():
         ({"day_of": 1, "dayOf": 2}, "'day_of' and 'dayOf'"),
     ],
 )
-def test_what_json_cannot_hold_is_refused_before_the_launch(given, said):
-    """The message names the place and says what to do."""
+def test_non_json_arguments_fail_before_launch(given, said):
+    """The message names the argument and the fix."""
     with pytest.raises(InvalidArguments, match=said):
         bind_arguments(given)
 
@@ -66,8 +66,8 @@ LOST = "JavaCoordinator.*rows, limit"
 
 
 @pytest.mark.parametrize("runtime", ["java", JAVA])
-def test_case_arguments_lost(monkeypatch, runtime):
-    """Refused as the Dag is parsed, where the runtime is known there."""
+def test_unsupported_arguments_fail_at_parse_time(monkeypatch, runtime):
+    """This requires the runtime to be known then."""
     monkeypatch.setenv("AIRFLOW__HANDOFF__RUNTIMES", json.dumps({"java": {"classpath": JAVA}}))
     with DAG("d", schedule=None):
 
@@ -99,8 +99,8 @@ def test_case_arguments_lost(monkeypatch, runtime):
         ("rust", "1", None, True),
     ],
 )
-def test_case_arguments_lost_by_the_sdk_of_a_bundle(tmp_path, language, version, newest, binds):
-    """One coordinator runs several: refused at parse where the program lies there, else before it starts."""
+def test_argument_support_depends_on_the_bundle_sdk(tmp_path, language, version, newest, binds):
+    """It is checked at parse time if the bundle is available, and otherwise before launch."""
     (tmp_path / "binary").write_bytes(b"#!/bin/sh\n")
     sdk = Sdk(
         language=language,
@@ -125,8 +125,8 @@ def test_case_arguments_lost_by_the_sdk_of_a_bundle(tmp_path, language, version,
     assert willing.prepare(what, arguments=("x",)).launch is not None
 
 
-def test_names_that_fold_together_are_refused_at_parse():
-    """Before any run exists."""
+def test_colliding_argument_names_fail_at_parse_time():
+    """No Dag run is needed."""
     with pytest.raises(InvalidArguments, match="rename one"):
         ExternalRuntimeOperator(task_id="t", runtime="x", arguments={"a_b": 1, "ab": 2})
 
@@ -159,8 +159,8 @@ def test_runtimes_by_name(monkeypatch):
         ("json.JSONDecoder", "SubprocessCoordinator"),
     ],
 )
-def test_a_runtime_that_cannot_be_made_is_named(monkeypatch, name, said):
-    """The entry, the key and the nearest right name."""
+def test_invalid_runtime_is_reported(monkeypatch, name, said):
+    """The message has the entry, the key and the closest valid name."""
     python = "airflow_handoff.coordinators.PythonCoordinator"
     mine = {"pricing": {"classpath": python}, "broken": {}}
     monkeypatch.setenv("AIRFLOW__HANDOFF__RUNTIMES", json.dumps(mine))
@@ -168,8 +168,8 @@ def test_a_runtime_that_cannot_be_made_is_named(monkeypatch, name, said):
         resolve_runtime(name, {})
 
 
-def test_a_setting_that_is_no_json_is_named(monkeypatch):
-    """Not a traceback of a parser."""
+def test_invalid_json_setting_is_reported(monkeypatch):
+    """The message names the setting instead of showing a parser traceback."""
     monkeypatch.setenv("AIRFLOW__HANDOFF__RUNTIMES", "{pricing}")
     with pytest.raises(ValueError, match=r"\[handoff\] runtimes is not JSON"):
         resolve_runtime("pricing", {})
@@ -190,8 +190,8 @@ def test_the_decorator_binds_by_the_signature():
     assert "op_kwargs" in operator.template_fields
 
 
-def test_case_arguments_lost_from_the_context():
-    """A parameter that is called as a value of the context gets it, as in a Python task."""
+def test_context_parameters_are_passed():
+    """A parameter named after a context key gets its value, as in a Python task."""
     with DAG("d", schedule=None):
 
         @task.runtime("pricing")
@@ -205,7 +205,7 @@ def test_case_arguments_lost_from_the_context():
     ]
 
 
-def test_a_docstring_is_no_body():
+def test_docstring_is_allowed_as_the_body():
     """A function may say what the program does."""
     with DAG("d", schedule=None):
 
@@ -216,8 +216,8 @@ def test_a_docstring_is_no_body():
         price(1)
 
 
-def test_a_body_that_would_never_run_is_refused():
-    """So are parameters that take any number, and a decorator without a name."""
+def test_function_body_is_rejected():
+    """Variadic parameters and a missing name are also rejected."""
     with DAG("d", schedule=None):
 
         @task.runtime("pricing")

@@ -1,4 +1,4 @@
-"""Where the plugin is not loaded, the task log says what the reader will see."""
+"""Outdated HITL rows when the plugin is not loaded."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from airflow_handoff.operators.hitl import HITLOperator
 
 
 @pytest.mark.parametrize(("kept", "told"), [("try 1", True), ("try 2", False)])
-def test_case_fresh_question(driver: Driver, caplog: Any, capsys: Any, kept: str, told: bool) -> None:
-    """Airflow answers the upsert with the row as it is: an older question is named, the task parks anyway."""
+def test_outdated_row_is_logged(driver: Driver, caplog: Any, capsys: Any, kept: str, told: bool) -> None:
+    """Airflow's upsert returns the old question, and the task still suspends."""
 
     def row(msg: Any) -> Any:
         return comms.HITLDetailRequestResult(
@@ -40,19 +40,19 @@ def _ask() -> HITLOperator:
         )
 
 
-def test_case_auth_manager_decides(driver: Driver) -> None:
-    """Airflow asked it about just these people before it wrote the answer: the task refuses nobody again."""
+def test_auth_manager_decision_is_trusted(driver: Driver) -> None:
+    """Airflow has already checked the user against the same assignees."""
     task = _ask()
     assert driver.resume(task, driver.start(task), event("a", user=EVE)).state == "success"
 
 
-def test_case_auth_manager_decides_when_the_standard_operator_asked(driver: Driver) -> None:
-    """A task that the standard provider has parked names the same people in its row."""
+def test_auth_manager_decision_is_trusted_for_a_standard_request(driver: Driver) -> None:
+    """Its row has the same assignees."""
     assert driver.resume_with(_ask(), {"event": event("a", user=EVE)}).state == "success"
 
 
-def test_case_fresh_question_for_others(driver: Driver) -> None:
-    """Where the row kept an earlier round's people, nobody asked about these: the task looks itself."""
+def test_task_checks_assignees_if_the_row_is_outdated(driver: Driver) -> None:
+    """Airflow checked only the assignees of an earlier round."""
     driver.supervisor.kept_people = [EVE]
     task = _ask()
     again = driver.resume(task, driver.start(task), event("a", user=EVE))
@@ -65,7 +65,7 @@ def test_case_fresh_question_for_others(driver: Driver) -> None:
 @pytest.mark.skipif(HAS_AWAITING_INPUT, reason="this Airflow needs no trigger")
 @pytest.mark.parametrize("resumes", [True, False])
 def test_the_trigger_knows_whether_the_api_server_resumes(driver: Driver, resumes: bool) -> None:
-    """It then looks seldom; the form that people see is not touched."""
+    """It then polls less often. The form is unchanged."""
     driver.supervisor.told_params = {"handoff:resumes": {"value": True}} if resumes else {}
     parked = driver.start(_ask())
     assert parked.message.trigger_kwargs["resumed_by_server"] is resumes

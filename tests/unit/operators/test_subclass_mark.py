@@ -1,4 +1,4 @@
-"""A subclass with template fields of its own is still told to be ours by the api-server."""
+"""The API server recognizes subclasses with custom template fields."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ pytest.importorskip("airflow.sdk", reason="needs Airflow")
 from airflow_handoff.operators.hitl import ApprovalOperator
 
 
-def test_the_api_server_tells_a_subclass_with_fields_of_its_own() -> None:
-    """Else an answer after a clear would get 200 and be lost."""
+def test_subclass_with_custom_template_fields_is_recognized() -> None:
+    """Otherwise an answer after a clear would get a 200 and be lost."""
 
     class Own(ApprovalOperator):
         template_fields = ("subject", "body")

@@ -19,7 +19,7 @@ ASKED, RESUMED = (f"00-{'a' * 32}-{digit * 16}-01" for digit in "bc")
 
 
 def context(traceparent: str | None) -> Any:
-    """What a process of Airflow 3.1 knows of its task: the scheduler's span, if it was told."""
+    """Return an Airflow 3.1 task context, optionally with the scheduler's span."""
     carrier = {"traceparent": traceparent} if traceparent else {}
     ids = {"dag_id": "d", "run_id": "r", "task_id": "t", "map_index": -1, "try_number": 1}
     return {"ti": SimpleNamespace(context_carrier=carrier, **ids)}
@@ -31,7 +31,7 @@ def context(traceparent: str | None) -> Any:
 def test_a_request_belongs_to_its_task(
     monkeypatch: pytest.MonkeyPatch, told: str | None, parent: str
 ) -> None:
-    """Also where the task goes on before the scheduler has heard that the process that asked has ended."""
+    """This holds even if the task resumes before the scheduler sees its first process exit."""
     provider, sent = TracerProvider(), InMemorySpanExporter()
     provider.add_span_processor(SimpleSpanProcessor(sent))
     monkeypatch.setattr(traces, "_provider", lambda: provider)
@@ -45,10 +45,10 @@ def test_a_request_belongs_to_its_task(
 
 
 @pytest.mark.parametrize(("error", "status"), [("HumanRejected", "ERROR"), (None, "UNSET")])
-def test_case_trace_context_says_that_a_request_fails_its_task(
+def test_span_status_reports_a_failed_request(
     monkeypatch: pytest.MonkeyPatch, error: str | None, status: str
 ) -> None:
-    """With the code of the outcome; a request that ended well has no status."""
+    """It has the outcome's code. A successful request has no status."""
     provider, sent = TracerProvider(), InMemorySpanExporter()
     provider.add_span_processor(SimpleSpanProcessor(sent))
     monkeypatch.setattr(traces, "_provider", lambda: provider)

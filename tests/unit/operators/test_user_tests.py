@@ -1,4 +1,4 @@
-"""What Dag authors' own unit tests do to an operator, as they do it to the standard ones."""
+"""Patterns from users' unit tests of the standard operators."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ ROOT = Path(__file__).resolve().parents[3]
 
 
 class Deferred(Exception):
-    """Stands for the end of the process."""
+    """Simulates the end of the process."""
 
 
 @pytest.mark.skipif(HAS_AWAITING_INPUT, reason="this Airflow parks without deferring")
@@ -41,7 +41,7 @@ def test_a_patched_defer_sees_the_trigger(driver: Driver, monkeypatch: pytest.Mo
 
 
 def test_a_dag_with_every_decorator_is_imported_without_a_database(tmp_path: Path) -> None:
-    """As an import test in a CI without Airflow's database does it."""
+    """This is how Dag import tests run in CI."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith("AIRFLOW__")}
     nowhere = f"sqlite:///{tmp_path / 'no' / 'such' / 'folder.db'}"
     done = subprocess.run(
