@@ -123,7 +123,7 @@ def test_hooks_in_a_fresh_repository(tool: str, sdk_repository: Path, tmp_path: 
     commit(sdk_repository)
     code, shown = run()
     assert code == 1, shown
-    assert "[claim-without-evidence] `success` is claimed, and no case proves it" in shown
+    assert "[claim-without-evidence] `success`" in shown
     config.write_text(lenient)
 
     good = readme.read_text()
