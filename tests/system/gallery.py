@@ -161,8 +161,14 @@ def votes() -> None:
 def scripts() -> None:
     """Put a script in every user-controlled string."""
     bad = FormField(name=EVIL, schema={"title": EVIL}, description=EVIL, has_default=True, value=EVIL)
-    eve = Respondent(id="eve", name=EVIL)
-    vote = Vote(respondent=eve, chosen_options=("Approve",), responded_at=rows.utcnow(), comment=EVIL)
+    eve = Respondent(id="eve", name=f"Eve {EVIL}")
+    vote = Vote(
+        respondent=eve,
+        chosen_options=("Approve",),
+        responded_at=rows.utcnow(),
+        comment=EVIL,
+        params_input={EVIL: EVIL},
+    )
     ask(
         *("evil", EVIL, "evil"),
         body=f"{EVIL}\n\n[x](javascript:window.evil=3)",
