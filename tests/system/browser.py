@@ -33,7 +33,7 @@ ARGUMENTS = (
 
 
 class Browser:
-    """One browser session with a profile of its own, removed at the end."""
+    """A browser session with a temporary profile."""
 
     def __enter__(self) -> Browser:
         self.home = Path(tempfile.mkdtemp(prefix="handoff-browser-"))
@@ -78,7 +78,7 @@ class Browser:
         return value
 
     def open(self, url: str) -> None:
-        """Go to an address and wait for the page's load event."""
+        """Open a URL and wait for the load event."""
         self._call("POST", f"{self._session}/url", url=url)
 
     def tab(self) -> str:

@@ -1,23 +1,18 @@
 """Share one Airflow per version, and trigger the runs of all selected tests together.
 
-A system test names the run it wants; the runs of all selected tests of a version are triggered before the
-first of them, so that the waiting is paid once::
+A test declares its Dag run with ``@pytest.mark.run("expense_approval", conf={"amount": 7})`` and receives it
+as the fixture ``run``, or several of them in source order as ``runs``. All runs are triggered before the
+first test, so they start in parallel.
 
-    @pytest.mark.run("expense_approval", conf={"amount": 7})
-    def test_reject_fails(run):
-        run.answer("manager_approval", "Reject")
-        assert run.wait_run() == "failed"
+By default, a test starts when its run has finished, or is suspended with nothing else running.
+``until={"task": "state"}`` waits for those states instead, and ``until={}`` does not wait. ``build=`` is a
+function that builds the run's program, and ``writes=`` one that creates the Dag itself.
 
-``until={"task": "state"}`` replaces the default wait ("something is parked, nothing else moves, or the
-run has ended"); ``until={}`` waits for nothing. ``build=`` names a function that makes the program that
-the run needs, and ``writes=`` one that makes the Dag itself. Several marks give several runs, in source
-order, through the fixture ``runs``.
+On PostgreSQL, tests that use only ``run`` or ``runs`` execute concurrently unless they are marked ``alone``;
+see :mod:`tests.system.together`.
 
-Tests that ask for ``run`` or ``runs`` and for nothing else run at the same time, where the database is
-PostgreSQL (see :mod:`tests.system.together`); one that must not is marked ``alone``.
-
-``HANDOFF_VERSIONS``, ``HANDOFF_DATABASE`` (``sqlite``, ``postgresql``) and ``HANDOFF_EXECUTOR``
-(``LocalExecutor``, ``CeleryExecutor``) say on what the campaigns run.
+Select the deployment with ``HANDOFF_VERSIONS``, ``HANDOFF_DATABASE`` (``sqlite``, ``postgresql``) and
+``HANDOFF_EXECUTOR`` (``LocalExecutor``, ``CeleryExecutor``).
 """
 
 from __future__ import annotations
@@ -92,7 +87,7 @@ def selected_versions() -> list[str]:
 
 
 def database() -> str:
-    """Return the campaigns' database, from ``HANDOFF_DATABASE``; SQLite where the other is missing."""
+    """Return the database from ``HANDOFF_DATABASE``, or SQLite if it is unavailable."""
     wanted = os.environ.get("HANDOFF_DATABASE") or "sqlite"
     missing = wanted == "postgresql" and not has_tool(wanted)
     return "sqlite" if missing and os.environ.get("CI") != "true" else wanted
@@ -142,10 +137,10 @@ def fits(item: pytest.Item) -> bool:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Let tests that bring their own Airflow run before the campaigns, so that one runs at a time.
+    """Order the tests so that only one Airflow runs at a time.
 
-    Within a campaign those that run together come first, and last those marked ``alone``: they may end a
-    scheduler, and with it the traces that it has not sent yet.
+    Tests with their own deployment come first. Within a campaign, tests marked ``alone`` come last, because
+    they may kill a scheduler and lose its unsent traces.
     """
     here = [item for item in items if Path(__file__).parent in item.path.parents]
     for item in here:
@@ -214,7 +209,7 @@ class Run:
 
 @dataclass
 class Campaign:
-    """All runs that the selected tests of one version want."""
+    """The Dag runs of all selected tests for one Airflow version."""
 
     stack: Stack
     collector: Collector
@@ -268,9 +263,9 @@ class Campaign:
 
 
 def dag_files(items: list[pytest.Item]) -> list[str]:
-    """Return the Dag files that tests need: an Airflow that parses no others starts sooner.
+    """Return the Dag files that the tests need, because parsing fewer files speeds up the start.
 
-    ``test_policy.py`` has those in ``dags`` that begin with ``policy``; an example has the name of its Dag.
+    ``test_policy.py`` uses ``dags/policy*``. An example file is named after its Dag.
     """
     modules = {item.path.stem.removeprefix("test_") for item in items}
     subjects = tuple({name.partition("_")[0] for name in modules})
@@ -360,5 +355,5 @@ def runs(campaign: Campaign, request: pytest.FixtureRequest) -> list[Run]:
 
 @pytest.fixture
 def run(runs: list[Run]) -> Run:
-    """The run that this test's (first) mark names."""
+    """The first run that this test declares."""
     return runs[0]

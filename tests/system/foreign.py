@@ -51,7 +51,7 @@ _FIXTURE = "fixture_coordinator.FixtureCoordinator"
 _OURS = "airflow_handoff.coordinators"
 COORDINATORS = {
     "fixture": {"classpath": _FIXTURE, "kwargs": {"kill_grace": 1.0}},
-    # Long enough for a program to start its children, also where all tasks of a worker start at once.
+    # Long enough for a program to start its children, even if all tasks start at once.
     "impatient": {"classpath": _FIXTURE, "kwargs": {"kill_grace": 1.0, "execution_timeout": 6.0}},
     "misspelt-class": {"classpath": f"{_OURS}.JavaCordinator", "kwargs": {}},
     "misspelt-keyword": {"classpath": _FIXTURE, "kwargs": {"execution_timout": 2.0}},

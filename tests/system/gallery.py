@@ -1,7 +1,6 @@
 """Serve every page from prepared database rows, without a scheduler.
 
-Started as a program of its own: it prints one line of JSON with the addresses of all scenes, and serves them
-until its standard input ends.
+It runs as a separate process, prints the URLs as one line of JSON, and stops when its standard input closes.
 """
 
 from __future__ import annotations

@@ -32,7 +32,7 @@ class NotPublished(Exception):
 def tool(name: str) -> str:
     """Return the path of a tool.
 
-    :raises Unavailable: where there is none.
+    :raises Unavailable: if it is not installed.
     """
     found = shutil.which(name)
     if found is None:
@@ -41,9 +41,9 @@ def tool(name: str) -> str:
 
 
 def run(command: Sequence[str | Path], folder: Path, **environment: str) -> str:
-    """Run a build tool and return what it printed.
+    """Run a build tool and return its output.
 
-    :raises Unavailable: with the end of its output where it fails.
+    :raises Unavailable: with the end of the output, if it fails.
     """
     done = subprocess.run(
         [str(word) for word in command],
@@ -78,9 +78,9 @@ def fresh(language: str) -> tuple[Path, Path]:
 
 
 def built_once(language: str, *more: Path) -> Callable[[Callable[[], None]], Callable[[], None]]:
-    """Let a build run once for what it is built from, also where two runs of the tests want it at once.
+    """Run a build once for each version of its sources, even across concurrent test sessions.
 
-    :param more: folders with sources beside ``tests/languages/<language>``.
+    :param more: source folders in addition to ``tests/languages/<language>``.
     """
 
     def decorate(build: Callable[[], None]) -> Callable[[], None]:
@@ -197,11 +197,10 @@ def fetch(command: Sequence[str | Path], folder: Path) -> None:
 
 
 def available(step: Callable[[], None]) -> None:
-    """Do a step; where it cannot be done, fail in CI and skip elsewhere, with the evidence.
+    """Run a build step. If it is unavailable, fail in CI and skip elsewhere.
 
-    That a registry does not serve a package is no fault of this project and can change over night: it skips
-    in CI, too. Anything after it is: a missing client of the registry fails there, and so does a program that
-    does not build on what was served.
+    A package that its registry does not serve is also skipped in CI, because that is outside this project's
+    control. A missing tool or a failed build is not.
     """
     try:
         step()

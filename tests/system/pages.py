@@ -136,9 +136,9 @@ def race(run: Any) -> None:
 
 
 def walk(browser: Browser, selector: str) -> None:
-    """Press Tab until the control that a selector names has the focus; each stop on the way can be seen.
+    """Press Tab until a control has the focus, and check that the focus is always visible.
 
-    :raises AssertionError: when the focus comes round without it.
+    :raises AssertionError: if the focus wraps around without reaching it.
     """
     look = """
       const here = document.activeElement, style = getComputedStyle(here);

@@ -23,12 +23,12 @@ PARKED = ROOT / "tests" / "parked"
 
 @contextmanager
 def database(name: str, folder: Path) -> Iterator[str]:
-    """Make a database as the Airflow had it that the file names, fill it, and yield its SQLAlchemy URL.
+    """Create and fill a database for a fixture's Airflow version, and yield its SQLAlchemy URL.
 
-    Whoever starts a newer Airflow on it migrates it first, as an upgrade does.
+    Migrate it before starting a newer Airflow.
 
-    :param name: of a file in ``tests/parked``, without its ending.
-    :param folder: for an SQLite file.
+    :param name: the name of the fixture file, without its extension.
+    :param folder: the location of the SQLite file.
     """
     parked = json.loads((PARKED / f"{name}.json").read_text())
     with ExitStack() as services:

@@ -1,11 +1,7 @@
 """Record system test results in docs/features.yaml with ``--record-features``.
 
-A test says which feature it proves, on each version that it runs on::
-
-    @pytest.mark.proves("waiting")
-
-What passed and failed replaces the earlier record of the same feature and version; a feature that was not run
-keeps its own. ``make features`` runs all of them and renders the table.
+A test declares its feature with ``@pytest.mark.proves("waiting")``. Results replace earlier ones for the same
+feature and version, and other features are unchanged. ``make features`` runs all of them.
 """
 
 from __future__ import annotations

@@ -69,7 +69,7 @@ def handoff(
 
 
 def airflows_page(stack: Stack, task_id: str, user: str) -> int:
-    """Approve as Airflow's own page does."""
+    """Approve as the Airflow UI does."""
     return stack.answer(DAG, "run", task_id, "Approve", user=user).status_code
 
 

@@ -35,7 +35,7 @@ def secret_of(run: Any, key: str) -> str:
 
 
 def post(run: Any, key: str, status: str, payload: Any = None, message: str = "", once: str = "") -> Any:
-    """Post by curl and openssl; return the body, or the exit code of curl and the body where it failed."""
+    """Post with curl and openssl. Return the body, with curl's exit code if it failed."""
     url = f"{run.stack.url}/handoff/v1/dags/{DAG}/runs/{run.run_id}/callbacks/{key}"
     values = {"URL": url, "SECRET": secret_of(run, key), "ONCE": once}
     done = subprocess.run(

@@ -1,4 +1,4 @@
-"""Dags that change while one of their tasks waits, and programs that are committed beside their Dags."""
+"""Dags that change while a request is pending, and programs that are versioned with their Dags."""
 
 from __future__ import annotations
 
@@ -251,7 +251,7 @@ def approve(run: Run) -> httpx.Response:
 
 
 def test_no_answer_is_lost_whatever_becomes_of_the_dag(changing: Stack) -> None:
-    """Backfill, a run that waits for the one before, a pause, a Dag file that is gone."""
+    """Covers a backfill, a run that waits for the previous one, a paused Dag and a deleted Dag file."""
     client, folder = changing.client(), changing.dags_folders[0]
     removed, paused = (
         Run(changing, name, changing.trigger(name)) for name in ("moving_removed", "moving_paused")

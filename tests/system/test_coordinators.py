@@ -39,7 +39,7 @@ def wait_until_gone(run: Any, pids: list[int]) -> None:
 
 
 def mark_failed(run: Any, task_id: str) -> None:
-    """Mark a task failed, as the page's button does."""
+    """Mark a task as failed, as the Airflow UI does."""
     answer = run.stack.client().patch(f"{run.api}/taskInstances/{task_id}", json={"new_state": "failed"})
     assert answer.status_code == 200, answer.text
 

@@ -45,7 +45,7 @@ class Terminal:
             time.sleep(0.1)
 
     def until(self, text: str) -> None:
-        """Read until the text is shown, or fail where the program ends before."""
+        """Read until the text appears, and fail if the program exits first."""
         while text not in self.shown:
             assert psutil.Process(self.pid).status() != psutil.STATUS_ZOMBIE, self.shown
             self.read()

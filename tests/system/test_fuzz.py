@@ -43,7 +43,7 @@ def captured() -> list[bytes]:
 
 
 def any_value(chance: random.Random, depth: int = 0) -> Any:
-    """Some value of MessagePack."""
+    """Return a random MessagePack value."""
     kinds = 12 if depth < 4 else 9
     kind = chance.randrange(kinds)
     simple = [

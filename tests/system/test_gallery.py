@@ -1,6 +1,6 @@
 """Every page in a browser, on desktop, on a phone and in dark mode.
 
-The pictures are kept in ``.shots`` (or ``HANDOFF_SHOTS``), to be looked at.
+Screenshots are saved in ``.shots``, or in ``HANDOFF_SHOTS`` if it is set.
 """
 
 from __future__ import annotations

@@ -149,9 +149,9 @@ def test_what_was_cancelled_takes_no_answer(runs: list[Any]) -> None:
 @pytest.mark.proves("pool-slots")
 @pytest.mark.run("operators_pool", until={})
 def test_a_pool_of_one_slot_that_counts_deferred_tasks(run: Any) -> None:
-    """A waiting task holds no slot where Airflow has a state for it; before, it does if the pool says so.
+    """A task that is awaiting input uses no pool slot. A deferred one does if the pool counts them.
 
-    Nor does it hold the one place that its Dag has for tasks at work.
+    Neither counts toward the Dag's limit on active tasks.
     """
     stack = run.stack
     pool = {"name": "operators_one_slot", "slots": 1, "include_deferred": True}

@@ -37,7 +37,7 @@ def row(run: Any, task_id: str = "ask") -> dict[str, Any]:
 def until_body(run: Any, words: str, task_id: str = "ask") -> None:
     """Wait until the HITL row's body contains the text."""
 
-    def says() -> bool:  # from Airflow 3.4 on a next try has no row before it asks
+    def says() -> bool:  # on Airflow 3.4+, a retry has no row until it creates its request
         found = [one["body"] or "" for one in run.hitl() if one["task_instance"]["task_id"] == task_id]
         return any(words in body for body in found)
 
@@ -144,7 +144,7 @@ def test_who_people_are(run: Any) -> None:
     until = (datetime.now(timezone.utc) + timedelta(hours=1)).isoformat()
     made = client.post("/handoff/v1/delegations", json={"from": "dora", "to": "operator", "until": until})
     assert (made.status_code, made.json()["open_requests"]) == (200, 1), made.text
-    # Airflow's own page lets them answer now, too: the row names them.
+    # The row now lists them, so they can also answer in the Airflow UI.
     assert [user["id"] for user in row(run, "delegated")["assigned_users"]] == ["dora", "operator"]
     assert run.answer("delegated", "Approve", user="operator").status_code == 200
     taken(run, "by_variable", "alice")

@@ -1,4 +1,4 @@
-"""Programs in other languages inside of Python tasks."""
+"""Non-Python programs that run inside Python tasks."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_every_way_to_end(run: Any) -> None:
     assert (run.xcom("retry"), run.xcom("reschedule")) == (2, 1)
     assert run.xcom("defer") == ["after_the_wait", [1, 2], True]
     assert run.xcom("question") == [3, ["yes"]]
-    # An XCom backend keeps what the program reads, and what it returns.
+    # The program's inputs and results go through the XCom backend.
     assert (run.xcom("double"), run.xcom("total")) == (list(range(0, 120, 2)), 3540)
     for task_id, said in {
         "double": "printed by the runtime",
@@ -65,9 +65,9 @@ def test_nothing_of_a_program_outlives_its_task(run: Any) -> None:
 
 @pytest.mark.run("runtime_values")
 def test_values_of_a_program_are_values_of_a_task(run: Any) -> None:
-    """``multiple_outputs``, instances with arguments of their own, a list to expand over, an asset event.
+    """Covers ``multiple_outputs``, mapped arguments, expanding over a result, and asset events.
 
-    What a program says of a connection's password or of a sensitive Variable is masked.
+    Passwords and sensitive Variables are masked in the program's log.
     """
     assert run.wait_run() == "success", run.describe()
     assert run.xcom("pair") == {"first": 1, "second": "two"}
@@ -109,6 +109,6 @@ def noted(language: str) -> Any:
 @pytest.mark.since("3.4")
 @pytest.mark.parametrize("language", [noted("python"), noted("rust"), noted("go")])
 def test_a_program_writes_the_note_of_its_run(run: Any, language: str) -> None:
-    """Airflow's page shows it."""
+    """The Airflow UI shows the note."""
     assert run.wait_run() == "success", run.describe()
     assert run.stack.client().get(run.api).json()["note"] == f"approved by {language}"

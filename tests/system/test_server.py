@@ -11,7 +11,7 @@ import pytest
 
 
 def by_curl(run: Any, path: str, body: dict[str, Any] | None = None, *extra: str) -> tuple[int, Any]:
-    """Call a route with curl; return the status and the JSON."""
+    """Call an endpoint with curl and return the status and JSON body."""
     command = ["curl", "-sS", "-w", "\n%{http_code}", run.stack.url + path, *extra]
     if not extra:
         command += ["-H", "Authorization: " + run.stack.client().headers["authorization"]]
@@ -23,7 +23,7 @@ def by_curl(run: Any, path: str, body: dict[str, Any] | None = None, *extra: str
 
 
 def choose(run: Any, *options: str, user: str = "admin", **body: Any) -> Any:
-    """Answer the task ``choose`` through the answer route."""
+    """Answer the task ``choose`` through the answer endpoint."""
     return run.stack.client(user).post(f"{run.route}/answer/choose", json={"options": list(options), **body})
 
 

@@ -19,7 +19,8 @@ TASKS = ("answered", "both", "late")
 def test_case_deadline_race_and_default_replayed_while_nobody_looks(stack):
     """Answers are delivered and take precedence over the deadline. Defaults have no respondent.
 
-    What looks after the deadline comes back when it has long passed and finds one row answered, one not.
+    The component restarts after the deadline, with one answered and one unanswered request. The default that
+    it applies has no respondent.
     """
     keeper = "scheduler" if stack.parked_state == "awaiting_input" else "triggerer"
     parked_state = stack.parked_state

@@ -42,7 +42,7 @@ def build_rust(example: str = "sales") -> None:
 
 @functools.cache
 def build_go(example: str = "sales") -> None:
-    """Pack the example with the command of the package."""
+    """Pack the example with ``handoff bundle pack``."""
     folder, program = SDKS / "go" / "examples" / example, CACHE / f"{example}_go"
     built([tool("go"), "build", "-o", program, "."], folder, CGO_ENABLED="0")
     metadata = program.with_suffix(".yaml")
@@ -59,7 +59,7 @@ def build_python(example: str = "sales") -> None:
 
 
 def packed(*command: Any, name: str) -> None:
-    """Run a packer, and put what it writes into the Dags folder at once."""
+    """Run a packer and move its output into the Dags folder atomically."""
     half = CACHE / f"{name}.half"
     half.unlink(missing_ok=True)
     env = {**os.environ, "PYTHONPATH": str(python_sdk_path())}

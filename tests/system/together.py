@@ -1,8 +1,8 @@
 """Run system tests concurrently, because they mostly wait for their own Dag runs.
 
-A test takes part that asks for ``run`` or ``runs`` and nothing of its own, unless it is marked ``alone``. The
-first of them that pytest calls starts all of them on a few threads; pytest then collects the outcomes one by
-one, as if it had called each itself. What remains runs after them, one at a time.
+A test is eligible if its only per-test fixture is ``run`` or ``runs`` and it is not marked ``alone``. The
+first one starts them all on a thread pool, and pytest then collects each outcome. The other tests run
+afterwards, one at a time.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Run this suite with every CPython from 3.8 that the machine has, and say which.
+"""Run this suite with every installed CPython 3.8 or later.
 
-``python run_all.py`` looks at ``PATH``, at pyenv's folder and at what ``uv`` manages. It needs nothing
-installed and exits 1 where one interpreter fails, or where there is none but too old ones.
+It searches ``PATH``, pyenv and uv, and has no dependencies. It exits with 1 if the suite fails in any
+interpreter, or if no supported interpreter exists.
 """
 
 from __future__ import annotations

@@ -103,7 +103,7 @@ def write_frame(sock, frame):
 
 
 def answer(sock, ident, body, script):
-    """Reply to one request as the script says."""
+    """Send the scripted reply to one request."""
     reply = script.get(body["type"])
     if callable(reply):
         reply = reply(body)

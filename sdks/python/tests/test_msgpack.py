@@ -72,13 +72,13 @@ class Vectors(unittest.TestCase):
                 self.assertEqual(plain(unpackb(packb(value))), plain(value), name)
 
     def test_malformed_payloads_raise(self):
-        """A payload that is no MessagePack is a WireError with an offset, never a crash."""
+        """Invalid MessagePack raises a WireError with an offset."""
         with self.assertRaisesRegex(WireError, "offset 0"):
             unpackb(bytes.fromhex("c1c1c1"))
 
 
 class Limits(unittest.TestCase):
-    """The edges of each type."""
+    """Boundary values of each type."""
 
     def test_integers(self):
         """Integers of every width round-trip, and wider ones raise an error."""
@@ -95,7 +95,7 @@ class Limits(unittest.TestCase):
             for value in ("é" * size, b"x" * size, [1] * size, {str(n): n for n in range(size)}):
                 self.assertEqual(unpackb(packb(value)), value)
 
-    def test_moments(self):
+    def test_timestamps(self):
         """Timestamps of all three widths round-trip, and naive ones raise an error."""
         for moment in (
             datetime(2026, 11, 30, tzinfo=timezone.utc),
@@ -120,7 +120,7 @@ class Limits(unittest.TestCase):
             with self.assertRaises(WireError, msg=data[:8]):
                 unpackb(data)
 
-    def test_values_that_hold_themselves(self):
+    def test_circular_values(self):
         """A list that contains itself raises an error."""
         loop = []
         loop.append(loop)
@@ -132,7 +132,7 @@ class WithoutThePackage:
     """The same tests without the ``msgpack`` package."""
 
     def setUp(self):
-        """Forget the package, if there is one."""
+        """Disable the msgpack package."""
         if msgpack._package is None:
             self.skipTest("the package msgpack is not installed: the other tests did the same")
         self.addCleanup(setattr, msgpack, "_package", msgpack._package)
@@ -140,11 +140,11 @@ class WithoutThePackage:
 
 
 class VectorsWithoutThePackage(WithoutThePackage, Vectors):
-    """Captured frames, in Python alone."""
+    """Captured frames, with the pure Python codec."""
 
 
 class LimitsWithoutThePackage(WithoutThePackage, Limits):
-    """The edges of each type, in Python alone."""
+    """Boundary values, with the pure Python codec."""
 
 
 if __name__ == "__main__":

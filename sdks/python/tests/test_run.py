@@ -26,10 +26,10 @@ ANSWER = {
 
 
 class Terminal(unittest.TestCase):
-    """Every way to end a task."""
+    """Terminal messages."""
 
-    def test_success_names_its_empty_lists(self):
-        """A task that returns nothing succeeds without an XCom and with the lists Airflow insists on."""
+    def test_success_includes_empty_lists(self):
+        """A task that returns nothing stores no XCom, and sends the lists that Airflow requires."""
         run = run_program(startup("nothing"))
         self.assertEqual([b["type"] for b in run.bodies], ["SucceedTask"])
         self.assertEqual((run.last["task_outlets"], run.last["outlet_events"], run.code), ([], [], 0))
@@ -49,7 +49,7 @@ class Terminal(unittest.TestCase):
         self.assertEqual(pushed["map_index"], 2)
 
     def test_long_list_is_pushed_without_length(self):
-        """A list longer than Airflow lets anybody expand over is still a fine result."""
+        """A list that exceeds max_map_length is still stored."""
         detail = {"reason": "unmappable_return_value_length"}
         refusal = Refuse("API_SERVER_ERROR", status_code=400, detail=detail)
         run = run_program(
@@ -63,11 +63,11 @@ class Terminal(unittest.TestCase):
         self.assertEqual((run.last["type"], run.last["state"], run.code), ("TaskState", "skipped", 0))
 
     def test_fail_ignores_retries(self):
-        """Fail is failed although a retry is left."""
+        """Fail fails the task even if it has retries left."""
         run = run_program(startup("fails", should_retry=True))
         self.assertEqual((run.last["type"], run.last["state"], run.code), ("TaskState", "failed", 0))
 
-    def test_retry_says_when_and_why(self):
+    def test_retry_includes_delay_and_reason(self):
         """Retry carries its delay in seconds and its reason."""
         last = run_program(startup("retries", should_retry=True)).last
         self.assertEqual(
@@ -79,8 +79,8 @@ class Terminal(unittest.TestCase):
         last = run_program(startup("retries")).last
         self.assertEqual((last["type"], last["state"]), ("TaskState", "failed"))
 
-    def test_case_retries(self):
-        """A task body that raises is retried while it may be, with the reason, and fails when it may not."""
+    def test_exception_is_retried(self):
+        """An exception causes a retry with its reason, or a failure if no retries are left."""
         run = run_program(startup("breaks", should_retry=True))
         self.assertEqual(run.last["type"], "RetryTask")
         self.assertIn("ValueError: broken", run.last["retry_reason"])
@@ -92,7 +92,7 @@ class Terminal(unittest.TestCase):
         self.assertEqual((run.last["state"], run.code), ("failed", 0))
 
     def test_every_error_ends_in_a_message(self):
-        """An error without words, a policy that exits and a last message that cannot be sent are reported."""
+        """An unprintable error, a policy that exits and an unencodable terminal message are all reported."""
         expected = {
             "raises_unspeakable": "Unspeakable",
             "retries_with_an_error": "busy",
@@ -131,15 +131,15 @@ class Terminal(unittest.TestCase):
         self.assertEqual(run.last["type"], "RetryTask")
         self.assertIn("not_a_module_of_anybody", run.last["retry_reason"])
 
-    def test_a_start_that_cannot_be_read(self):
-        """A first frame without what a task needs ends in one sentence, not in a traceback."""
+    def test_invalid_startup_message(self):
+        """A startup message with missing fields produces a clear error."""
         first = startup("nothing")
         del first["ti"]["run_id"]
         run = run_program(first)
         self.assertEqual((run.code, run.stderr), (1, ""))
         self.assertIn("invalid StartupDetails", str(run.logs))
 
-    def test_refused_end_is_an_exit_code(self):
+    def test_denied_terminal_message_sets_exit_code(self):
         """The exit code is non-zero if the terminal message is denied."""
         run = run_program(startup("nothing"), {"SucceedTask": Refuse("API_SERVER_ERROR", status_code=409)})
         self.assertEqual(run.code, 1)
@@ -147,7 +147,7 @@ class Terminal(unittest.TestCase):
 
 
 class Parking(unittest.TestCase):
-    """Ending the process while the task waits, and waking up."""
+    """Suspending and resuming a task."""
 
     def test_defer(self):
         """A deferral names its trigger, what resumes, and its timeout; a bare except cannot stop it."""
@@ -160,18 +160,18 @@ class Parking(unittest.TestCase):
         self.assertEqual((run.last, run.code), (expected, 0))
 
     def test_resume(self):
-        """The event and the kept arguments reach the function that resumes, by name."""
+        """The resume function receives the event and the saved arguments by name."""
         run = run_program(startup("defers", next_method="woken", next_kwargs={"a": 1, "event": {"ok": True}}))
         self.assertEqual(run.of("SetXCom")[0]["value"], [{"ok": True}, 1, "woken"])
 
-    def test_resume_nobody_registered(self):
+    def test_unregistered_resume_function(self):
         """The error names the resume function to register."""
         run = run_program(startup("defers_bare", next_method="missing", next_kwargs={"event": 1}))
         self.assertEqual(run.last["state"], "failed")
         self.assertIn(".resume('missing')", run.logs[-2]["exception"][0]["exc_value"])
 
     def test_failed_trigger(self):
-        """A trigger that failed is an error of the attempt: retried while it may be."""
+        """A failed trigger fails the try, which is retried if possible."""
         kwargs = {"error": "Trigger timeout"}
         run = run_program(startup("defers", next_method="__fail__", next_kwargs=kwargs, should_retry=True))
         self.assertEqual(run.last["retry_reason"], "TriggerFailed: Trigger timeout")
@@ -182,13 +182,13 @@ class Parking(unittest.TestCase):
         self.assertEqual((run.last["type"], run.code), ("RescheduleTask", 0))
         self.assertGreater(run.last["reschedule_date"], run.last["end_date"])
 
-    def test_a_closed_output_does_not_undo_a_wait(self):
-        """A task that closed its stdout still leaves with 0 when it waits."""
+    def test_suspending_with_closed_stdout(self):
+        """A task that closed stdout still exits with 0 when it suspends."""
         run = run_program(startup("closes_its_output"))
         self.assertEqual((run.last["type"], run.code), ("RescheduleTask", 0))
 
     def test_two_questions(self):
-        """Each answer runs the function again; earlier answers are handed out again."""
+        """Each answer runs the function again and replays the earlier answers."""
         run = run_program(startup("asks"))
         question, parked = run.bodies
         self.assertEqual((question["subject"], question["options"]), ("Publish?", ["yes", "no"]))
@@ -217,14 +217,14 @@ class Parking(unittest.TestCase):
             parked = run.last
         self.assertEqual(run.of("SetXCom")[0]["value"], [{"ok": True}, 1, "yes", "yes"])
 
-    def test_nobody_answered(self):
+    def test_request_timeout(self):
         """``ask_human`` raises if a request without defaults times out."""
         parked = run_program(startup("asks_in_vain")).last
         kept = {**parked["next_kwargs"], "event": {"error": "too late", "error_type": "timeout"}}
         run = run_program(startup("asks_in_vain", next_method=parked["next_method"], next_kwargs=kept))
         self.assertEqual(run.of("SetXCom")[0]["value"], "'Anybody?': too late")
 
-    def test_nobody_answered_is_final(self):
+    def test_request_timeout_is_not_retried(self):
         """An uncaught timeout fails without retries, unless the policy returns Retry."""
         for task_id, kind in (("asks_to_the_end", "TaskState"), ("asks_until_somebody_answers", "RetryTask")):
             parked = run_program(startup(task_id)).last
@@ -234,7 +234,7 @@ class Parking(unittest.TestCase):
             self.assertEqual(run.last["type"], kind)
             self.assertNotEqual(run.last.get("state"), "skipped")
 
-    def test_a_question_nobody_could_answer(self):
+    def test_invalid_question(self):
         """Empty or duplicate options and invalid defaults fail before the request is created."""
         run = run_program(startup("asks_badly"))
         self.assertEqual(run.of("CreateHITLDetailPayload"), [])
@@ -249,7 +249,7 @@ class Parking(unittest.TestCase):
 
 
 class Requests(unittest.TestCase):
-    """What a task asks for."""
+    """Requests to the supervisor."""
 
     def test_arguments_have_the_types_of_the_parameters(self):
         """Arguments are bound by folded name, converted to the annotations, XComs fetched."""
@@ -262,7 +262,7 @@ class Requests(unittest.TestCase):
         run = run_program(startup("typed", arg_bindings=bindings), script)
         self.assertEqual(run.of("SetXCom")[0]["value"], ["datetime", 1, ["a"], 0.5, "typed"])
 
-    def test_arguments_that_do_not_fit(self):
+    def test_invalid_arguments(self):
         """The error names a mistyped, unknown or missing argument."""
         good = {"name": "fromDate", "kind": "literal", "value": "2026-11-30T10:00:00Z"}
         cases = [
@@ -275,7 +275,7 @@ class Requests(unittest.TestCase):
             self.assertEqual(run.last["state"], "failed")
             self.assertIn(said, str(run.logs))
 
-    def test_a_call_that_only_says_what_comes_first(self):
+    def test_arguments_that_only_declare_dependencies(self):
         """A function without parameters ignores XComs and defaults, but not literals."""
         first = {"name": "rows", "kind": "xcom", "task_id": "up"}
         limit = {"name": "limit", "kind": "literal", "value": 5}
@@ -295,7 +295,7 @@ class Requests(unittest.TestCase):
         wrong = [{**bindings[0], "value": "three"}]
         self.assertEqual(run_program(startup("wrapped", arg_bindings=wrong)).last["state"], "failed")
 
-    def test_everything_that_can_be_asked(self):
+    def test_all_request_types(self):
         """XComs, variables, connections, stores and assets use the requests of the schema."""
         connection = {
             "type": "ConnectionResult", "conn_id": "db", "conn_type": "postgres", "host": "h", "schema": None,
@@ -357,8 +357,8 @@ class Requests(unittest.TestCase):
         outlet = {"name": "every", "uri": None, "type": "AssetAlias"}
         self.assertEqual(run.last["task_outlets"], [outlet])
 
-    def test_refusals_are_raised_in_the_function(self):
-        """Both ways of saying no reach the function as exceptions."""
+    def test_error_responses_raise(self):
+        """Errors in the body and in the third element both raise in the function."""
         script = {
             "GetVariable": missing("VARIABLE_NOT_FOUND"),
             "TriggerDagRun": Refuse("API_SERVER_ERROR", status_code=404),
@@ -366,8 +366,8 @@ class Requests(unittest.TestCase):
         run = run_program(startup("raises_in_the_task"), script)
         self.assertEqual(run.of("SetXCom")[0]["value"], ["VARIABLE_NOT_FOUND", 404])
 
-    def test_any_error_beside_the_body_is_a_refusal(self):
-        """A third element that is no ErrorResponse is one all the same."""
+    def test_malformed_error_response_raises(self):
+        """Any third element counts as an error, even if it is not an ErrorResponse."""
         for said in ("no", {"error": "NO"}, [1]):
             refusal = Refuse("")
             refusal.body = said
@@ -381,8 +381,8 @@ class Requests(unittest.TestCase):
         self.assertEqual(run.of("SetXCom"), [])
         self.assertIn("$.when[0] is a datetime", str(run.logs))
 
-    def test_threads_ask_at_the_same_time(self):
-        """Eight threads ask at once, and each gets its own reply."""
+    def test_concurrent_requests(self):
+        """Eight threads send requests at once, and each receives its own reply."""
         script = {
             "GetVariable": lambda b: {
                 "type": "VariableResult",
@@ -394,7 +394,7 @@ class Requests(unittest.TestCase):
         self.assertIs(run.of("SetXCom")[0]["value"] if run.of("SetXCom") else None, True)
 
     def test_interrupted_request_leaves_the_channel_usable(self):
-        """A request that a signal interrupts in the middle of its reply harms none that comes after it."""
+        """A signal in the middle of a reply does not affect later requests."""
         import signal
         import time
 
@@ -414,16 +414,16 @@ class Requests(unittest.TestCase):
         kinds = [body["type"] for body in run.bodies]
         self.assertEqual(kinds, ["DeleteXCom", "DeleteXCom", "SetXCom", "SucceedTask"])
 
-    def test_trace_context_travels_along(self):
+    def test_trace_context_is_propagated(self):
         """Requests carry the trace context of the task instance."""
         carrier = {"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}
         self.assertEqual(run_program(startup("nothing", context_carrier=carrier)).frames[0][2], carrier)
 
 
 class Logging(unittest.TestCase):
-    """Records on their way into the task log."""
+    """Delivery of records to the task log."""
 
-    def test_case_early_log(self):
+    def test_early_records_are_buffered(self):
         """A record made before the socket was connected comes first."""
         run = run_program(startup("numbers"))
         self.assertEqual(run.events("programs.tasks"), ["loading", "numbers"])
@@ -438,8 +438,8 @@ class Logging(unittest.TestCase):
         run = run_program(startup("logs"), env=env)
         self.assertEqual(run.events(), ["loading", "kept", "shown", "between", "worst", "late"])
 
-    def test_case_log_levels(self):
-        """A level between two is the nearest one below; names that would end the supervisor are renamed."""
+    def test_custom_levels_and_reserved_fields(self):
+        """A custom level is rounded down, and reserved field names are renamed."""
         run = run_program(startup("logs"))
         lines = {line["event"]: line for line in run.logs}
         self.assertEqual(lines["between"]["level"], "info")
@@ -451,8 +451,8 @@ class Logging(unittest.TestCase):
         """A record made after the end of the task was reported still arrives."""
         self.assertEqual(run_program(startup("logs")).events()[-1], "late")
 
-    def test_thresholds_that_cannot_be_read(self):
-        """Zero and NOTSET let everything through; what is neither a name nor a number counts as not set."""
+    def test_invalid_thresholds(self):
+        """Zero and NOTSET enable all levels, and invalid values are ignored."""
         from airflow_handoff_sdk.logs import thresholds
 
         for text, expected in (("0", 0), ("notset", 0), ("", 20), ("\u00b2", 20), ("loud", 20), ("35", 35)):
@@ -464,7 +464,7 @@ class Logging(unittest.TestCase):
 
     @unittest.skipUnless(hasattr(os, "fork"), "this system has no fork")
     def test_a_forked_child_writes_to_stderr(self):
-        """Its lines never come between the bytes of its parent's."""
+        """Its output does not interleave with its parent's."""
         run = run_program(startup("forks"))
         self.assertEqual(run.events(), ["loading", "of the parent"])
         self.assertIn("of the child", run.stderr)
@@ -475,7 +475,7 @@ class Logging(unittest.TestCase):
         self.assertEqual(run_program(startup("prints_without_end")).stdout, "no newline")
 
     def test_exceptions_keep_their_cause(self):
-        """A traceback arrives as Airflow's log page reads it, and text that is no UTF-8 harms nothing."""
+        """A traceback has the format that the Airflow UI expects, even with invalid UTF-8."""
         run = run_program(startup("breaks"))
         chain = next(line["exception"] for line in run.logs if "exception" in line)
         self.assertEqual(
@@ -485,7 +485,7 @@ class Logging(unittest.TestCase):
 
 
 class Command(unittest.TestCase):
-    """The program started by hand."""
+    """The command line."""
 
     def call(self, *arguments):
         """Run the program without a supervisor."""
@@ -522,8 +522,8 @@ class Command(unittest.TestCase):
             run = run_program(startup("numbers"), command=[str(bundle)], env=env)
             self.assertEqual(run.of("SetXCom")[0]["value"], [1, 2, 3])
 
-    def test_script_says_what_it_holds(self):
-        """A packed .py is the file with a comment, packs again to the same, and runs."""
+    def test_packed_script_contains_manifest(self):
+        """A packed .py file has its manifest in a comment, repacks identically, and runs."""
         with tempfile.TemporaryDirectory() as folder:
             first, second = Path(folder) / "first.py", Path(folder) / "second.py"
             self.call("airflow_handoff_sdk.pack", str(HERE / "programs" / "tasks.py"), "-o", str(first))
@@ -534,8 +534,8 @@ class Command(unittest.TestCase):
             run = run_program(startup("numbers"), program=str(second))
             self.assertEqual(run.last["type"], "SucceedTask")
 
-    def test_manifest_goes_where_a_comment_can_be(self):
-        """A byte order mark, and a first line that only talks of coding, do not spoil the packed source."""
+    def test_manifest_comment_placement(self):
+        """Packing handles a byte order mark, and a first line that merely mentions "coding"."""
         from airflow_handoff_sdk.pack import script
 
         sources = [

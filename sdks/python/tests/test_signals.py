@@ -1,4 +1,4 @@
-"""A signal handler that raises, logs or asks in the middle of a frame harms nothing that comes after it."""
+"""Signal handlers that raise, log or send requests in the middle of a frame."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Signals(unittest.TestCase):
         self.threads = []
 
     def tearDown(self):
-        """Leave no timer, no thread and no socket."""
+        """Clean up the timer, threads and sockets."""
         signal.setitimer(signal.ITIMER_REAL, 0)
         signal.signal(signal.SIGALRM, self.before)
         self.near.close()
@@ -50,12 +50,12 @@ class Signals(unittest.TestCase):
         self.threads.append(thread)
 
     def ring(self, handler, delay):
-        """Call a handler once, after so many seconds."""
+        """Call a handler once after a delay."""
         signal.signal(signal.SIGALRM, handler)
         signal.setitimer(signal.ITIMER_REAL, delay)
 
     def interrupted(self, call, delay):
-        """Call a function and say whether a handler that raises has interrupted it."""
+        """Call a function and return whether a signal handler interrupted it."""
         try:
             self.ring(self.raising, delay)
             call()
@@ -65,9 +65,9 @@ class Signals(unittest.TestCase):
         return False
 
     def interrupt_everywhere(self, call, wanted):
-        """Interrupt a function at each fortieth of its length until that has hit often enough.
+        """Interrupt a function repeatedly, at forty evenly spaced points.
 
-        Its length is measured first, so that a fast machine is interrupted as well.
+        Its duration is measured first, so that this also works on a fast machine.
         """
         began = time.monotonic()
         call()
@@ -83,7 +83,7 @@ class Signals(unittest.TestCase):
         """Raise."""
         raise TooLate
 
-    def test_frames_stay_whole(self):
+    def test_frames_stay_intact(self):
         """Interrupting a large request neither truncates frames nor mixes up replies."""
         frames = []
 
@@ -106,7 +106,7 @@ class Signals(unittest.TestCase):
         self.assertEqual(frames[-1][1], {"type": "SucceedTask", "n": -1})
         self.assertTrue(all(len(frame[1]["value"]) == len(BIG) for frame in frames[:-1]))
 
-    def test_an_interrupted_request_gives_its_turn_back(self):
+    def test_interrupted_request_releases_lock(self):
         """The lock is released even if a signal handler raises while it is held."""
         client = Client(self.near)
         self.assertTrue(self.interrupted(lambda: client.request({"type": "GetVariable", "n": 1}), 0.02))
@@ -121,7 +121,7 @@ class Signals(unittest.TestCase):
         other.join(20)
         self.assertFalse(other.is_alive())
 
-    def test_a_handler_that_asks_is_refused(self):
+    def test_request_from_signal_handler_raises(self):
         """A nested request raises an error instead of deadlocking."""
         seen = []
 
@@ -144,14 +144,14 @@ class Signals(unittest.TestCase):
         self.assertIn("signal handler", seen[0])
 
     def test_a_handler_that_logs(self):
-        """Its record follows the one that it interrupted; none is torn, and the last one is kept."""
+        """The handler's record follows the interrupted one, and no record is truncated or lost."""
         lines = []
 
         def collect():
             with self.far.makefile("rb") as stream:
                 for line in stream:
                     lines.append(json.loads(line)["event"])
-                    # So that the next line is still on its way when the signal comes.
+                    # Ensure that the next line is still being sent when the signal arrives.
                     time.sleep(0.06)
 
         self.start(collect)
@@ -169,8 +169,8 @@ class Signals(unittest.TestCase):
         self.assertEqual((lines[-1], lines.count(BIG)), ("last", 20))
         self.assertIn("in the handler", lines)
 
-    def test_a_handler_that_raises_tears_no_line(self):
-        """What it interrupted is sent before the next record, or when the handler is flushed."""
+    def test_raising_handler_does_not_truncate_line(self):
+        """The interrupted record is completed before the next one, or on flush."""
         lines = []
 
         def collect():

@@ -31,8 +31,8 @@ class Json(unittest.TestCase):
         value = {"a": [1, 2.5, None, True, "x", {"b": ()}]}
         self.assertIs(check(value), value)
 
-    def test_values_that_are_not_are_named(self):
-        """The message names the place and the type of what is not JSON."""
+    def test_invalid_values_are_named(self):
+        """The error includes the path and type of the invalid value."""
         cases = {
             "$.a[1]": {"a": [1, b"x"]},
             "$": {1: 2},
@@ -77,7 +77,7 @@ class Conversion(unittest.TestCase):
     """JSON values as annotated types."""
 
     def test_types(self):
-        """Every type that is promised is made from its JSON form."""
+        """Every supported type is converted from its JSON form."""
         key = uuid.UUID(int=5)
         cases = [
             ("2026-01-02T03:04:05Z", datetime, datetime(2026, 1, 2, 3, 4, 5, tzinfo=timezone.utc)),
@@ -120,7 +120,7 @@ class Names(unittest.TestCase):
     """Parameters and the registry."""
 
     def test_parameters(self):
-        """Names, defaults and open ends are read without inspect."""
+        """Names, defaults and ``**kwargs`` are detected without inspect."""
 
         def function(a, b=2, *args, c, d=4, **rest):
             local = a
@@ -155,13 +155,13 @@ class Text(unittest.TestCase):
             [iso_duration(d) for d in (5, 2.5, timedelta(minutes=1))], ["PT5S", "PT2.5S", "PT60S"]
         )
 
-    def test_moments_have_a_zone(self):
+    def test_timestamps_require_time_zone(self):
         """A naive datetime raises an error."""
         with self.assertRaises(ValueError):
             iso_moment(datetime(2026, 1, 1))
 
     def test_levels(self):
-        """Numbers become the nearest level below; settings that say nothing are ignored."""
+        """Numeric levels are rounded down, and invalid settings are ignored."""
         self.assertEqual([level_name(n) for n in (5, 10, 25, 35, 50, 99)],
                          ["debug", "debug", "info", "warning", "critical", "critical"])  # fmt: skip
         env = {

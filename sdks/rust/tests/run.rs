@@ -164,7 +164,7 @@ fn simple(first: Json) -> Run {
 }
 
 #[test]
-fn success_names_its_empty_lists() {
+fn success_includes_empty_lists() {
     let run = simple(plain("nothing"));
     assert_eq!(run.kinds(), ["SucceedTask"]);
     assert_eq!((&run.last()["task_outlets"], &run.last()["outlet_events"]), (&json!([]), &json!([])));
@@ -197,7 +197,7 @@ fn skip_and_fail_are_states() {
 }
 
 #[test]
-fn retry_says_when_and_why_while_retries_remain() {
+fn retry_includes_delay_and_reason() {
     let run = simple(retried("retries"));
     let last = run.last();
     assert_eq!(last["type"], "RetryTask");
@@ -206,13 +206,13 @@ fn retry_says_when_and_why_while_retries_remain() {
 }
 
 #[test]
-fn case_retries() {
+fn errors_are_retried() {
     assert_eq!(simple(retried("breaks")).last()["retry_reason"], "invalid digit found in string");
     assert_eq!(simple(plain("breaks")).last()["state"], "failed");
 }
 
 #[test]
-fn a_panic_is_reported_with_its_place() {
+fn a_panic_is_reported_with_its_location() {
     let run = simple(retried("panics"));
     let reason = run.last()["retry_reason"].as_str().unwrap();
     assert!(reason.contains("index 5 is out of bounds") && reason.contains("examples/tasks.rs:"), "{reason}");
@@ -255,7 +255,7 @@ fn a_failed_trigger_is_an_error_of_the_try() {
 }
 
 #[test]
-fn a_reschedule_ends_the_process_beside_a_thread() {
+fn reschedule_exits_despite_running_threads() {
     let run = simple(plain("reschedules"));
     assert_eq!((run.last()["type"].as_str(), run.code), (Some("RescheduleTask"), Some(0)));
     assert!(run.last()["reschedule_date"].as_str() > run.last()["end_date"].as_str());
@@ -291,7 +291,7 @@ fn each_answer_runs_the_function_again() {
 }
 
 #[test]
-fn a_question_nobody_could_answer_is_never_asked() {
+fn an_invalid_question_creates_no_request() {
     let run = simple(plain("asks_badly"));
     assert!(run.of("CreateHITLDetailPayload").is_empty());
     assert_eq!(run.of("SetXCom")[0]["value"], json!([true, true, true, true]));
@@ -338,7 +338,7 @@ fn arguments_that_do_not_fit_fail_before_the_function() {
 }
 
 #[test]
-fn a_call_may_only_say_what_comes_first() {
+fn arguments_may_only_declare_dependencies() {
     let first = json!({"name": "rows", "kind": "xcom", "task_id": "up"});
     for (default, kind) in [(true, "SucceedTask"), (false, "TaskState")] {
         let limit = json!({"name": "limit", "kind": "literal", "value": 5, "from_default": default});
@@ -350,7 +350,7 @@ fn a_call_may_only_say_what_comes_first() {
 }
 
 #[test]
-fn everything_that_can_be_asked() {
+fn all_request_types() {
     let mut replies = script(json!({
         "GetXCom": {"type": "XComResult", "key": "k", "value": 5},
         "GetXComSequenceSlice": {"type": "XComSequenceSliceResult", "root": [1, 2]},
@@ -382,7 +382,7 @@ fn everything_that_can_be_asked() {
 }
 
 #[test]
-fn what_is_json_is_read_into_types() {
+fn json_is_deserialized() {
     let mut replies = script(json!({"GetConnection": {"type": "ConnectionResult", "conn_id": "db",
         "conn_type": "postgres", "host": null, "schema": null, "login": null, "password": null, "port": null,
         "extra": "{\"low\": 3}"}}));
@@ -402,7 +402,7 @@ fn what_is_json_is_read_into_types() {
 }
 
 #[test]
-fn moments_are_given_as_such() {
+fn absolute_times_are_accepted() {
     let run = simple(plain("reschedules_at"));
     assert_eq!(run.last()["reschedule_date"], "2096-10-02T07:06:40.000000+00:00");
     let trigger = json!({"moment": {"__type": "datetime", "__var": 90.5},
@@ -457,7 +457,7 @@ fn xcoms_of_airflows_own_serialization_are_restored() {
 }
 
 #[test]
-fn a_moment_in_the_event_is_restored_for_the_resuming_function() {
+fn event_timestamps_are_decoded() {
     let server = json!({"next_method": "woken", "next_kwargs": {"a": 1, "event": moment(0.0)}});
     let run = simple(startup("defers", json!({}), server));
     assert_eq!(run.of("SetXCom")[0]["value"], json!(["1970-01-01T00:00:00.000000+00:00", 1, 1]));
@@ -465,7 +465,7 @@ fn a_moment_in_the_event_is_restored_for_the_resuming_function() {
 }
 
 #[test]
-fn a_form_has_schemas_and_an_answer_its_moment() {
+fn form_schemas_and_answer_timestamp() {
     let parked = simple(plain("asks_a_form"));
     let form = json!({
         "amount": {"value": 5, "description": "in **euros**", "schema": {"type": "integer"}},
@@ -507,14 +507,14 @@ fn xcoms_of_an_earlier_try_are_cleared_first() {
 }
 
 #[test]
-fn the_trace_context_travels_along() {
+fn trace_context_is_propagated() {
     let carrier = json!({"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"});
     let run = simple(startup("nothing", json!({"context_carrier": carrier}), json!({})));
     assert_eq!(run.frames[0][2], carrier);
 }
 
 #[test]
-fn case_early_log() {
+fn early_records_are_buffered() {
     let run = simple(plain("numbers"));
     assert_eq!(run.events(), ["loading", "numbers"]);
     assert_eq!((&run.logs[1]["rows"], &run.logs[1]["msg_"]), (&json!(3), &json!("x")));
@@ -522,7 +522,7 @@ fn case_early_log() {
 }
 
 #[test]
-fn case_log_levels() {
+fn log_levels_are_applied() {
     let environment = [
         ("AIRFLOW__LOGGING__LOGGING_LEVEL", "INFO"),
         ("AIRFLOW__LOGGING__NAMESPACE_LEVELS", "noisy=ERROR, quiet=debug"),
@@ -541,7 +541,7 @@ fn a_late_record_is_kept() {
 }
 
 #[test]
-fn a_refused_end_is_an_exit_code() {
+fn denied_terminal_message_sets_exit_code() {
     let refusal = json!({"$refuse": {"type": "ErrorResponse", "error": "API_SERVER_ERROR", "detail": {}}});
     let run = run(plain("nothing"), script(json!({"SucceedTask": refusal})), 1, &[]);
     assert_eq!(run.code, Some(1));
@@ -549,7 +549,7 @@ fn a_refused_end_is_an_exit_code() {
 }
 
 #[test]
-fn any_error_beside_the_body_is_a_refusal() {
+fn malformed_error_response_is_an_error() {
     for refusal in [json!("no"), json!({"error": "NO"}), json!([1])] {
         let run = run(plain("numbers"), script(json!({"SetXCom": {"$refuse": refusal}})), 1, &[]);
         assert_eq!(run.last()["state"], "failed", "{refusal}");

@@ -1,6 +1,6 @@
-"""Requests to people who are known by id, by name, by a number, or as a group.
+"""Requests that are assigned by ID, name, number or group.
 
-What a Dag author writes has the word MARKER in it: the test looks for it where it must not be.
+All user-provided text contains the word MARKER, so that the test can detect leaks.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ with DAG("auth_requests", schedule=None, start_date=datetime(2026, 1, 1)):
 
 
 def keep_links(context: Any) -> None:
-    """Keep the signed link that each person would be mailed."""
+    """Store the signed link of each assignee."""
     addresses = {name: f"{name}@example.org" for name in ("alice", "carol")}
     links = {letter.address: letter.link for letter in letters(context, addresses)}
     context["ti"].xcom_push(key="links", value=links)

@@ -1,4 +1,4 @@
-"""The standard provider's operator beside ours, for comparisons."""
+"""The standard provider's operator and Handoff's, for comparison."""
 
 from __future__ import annotations
 

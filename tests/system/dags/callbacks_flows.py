@@ -1,4 +1,4 @@
-"""Callbacks of another system: each task is one way for them to end."""
+"""One task for each outcome of an external callback."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ with DAG("callbacks_flows", schedule=None, start_date=datetime(2026, 1, 1, tzinf
 
     @task
     def start(**context):
-        """Hand on where to post, before anybody waits there; the secret goes to the system alone."""
+        """Publish the callback URL before the task waits. Only the external system gets the secret."""
         secret = early.callback_secret(context)
         return {"url": early.callback_url(context), "digest": hashlib.sha256(secret.encode()).hexdigest()}
 

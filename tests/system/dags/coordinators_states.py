@@ -1,4 +1,4 @@
-"""Foreign tasks: one for each way in which a task can end, and one that stays."""
+"""Non-Python tasks for each terminal state, and one that keeps running."""
 
 from __future__ import annotations
 

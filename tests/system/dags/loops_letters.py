@@ -1,4 +1,4 @@
-"""A letter that is written twice, and read each time: a loop with requests in it, which Airflow 3.4 has."""
+"""An Airflow 3.4 loop that drafts a letter twice and requests a review each time."""
 
 from __future__ import annotations
 

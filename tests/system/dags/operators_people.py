@@ -1,4 +1,4 @@
-"""Requests for the tests of the operators: each Dag is one situation, as small as it can be."""
+"""Minimal Dags for the operator tests, one for each scenario."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ from airflow_handoff.operators.hitl import (
 )
 
 START = datetime(2026, 1, 1, tzinfo=timezone.utc)
-# Several times what a scheduler needs to see the end of a process, on a machine with much to do.
+# Several times as long as a busy scheduler needs to notice that a process has exited.
 SHORT = timedelta(seconds=20)
 
 
 class Slow(BaseNotifier):
-    """Takes longer than the task may, then leaves a trace."""
+    """Runs longer than the task's timeout, and then records that it finished."""
 
     def notify(self, context):
-        """Tell that it is done."""
+        """Record completion."""
         time.sleep(11)
         context["ti"].xcom_push(key="told", value=True)
 
@@ -50,7 +50,7 @@ with DAG("operators_forms", schedule=None, start_date=START, params={"a": 1}):
 
     @task
     def offer():
-        """Options that are known only when the run is on its way."""
+        """Options that are known only at run time."""
         return ["red", "green", "blue"]
 
     HITLOperator(

@@ -1,4 +1,4 @@
-"""Requests for the pages: one with links, one that is asked again, one that is sent to people."""
+"""Requests for the page tests: with links, with a second round, and with notifications."""
 
 from __future__ import annotations
 

@@ -14,19 +14,19 @@ START = datetime(2026, 1, 1, tzinfo=timezone.utc)
 
 
 def note(context):
-    """Write into the task log what a notifier is told."""
+    """Write a notifier's input to the task log."""
     told = context.get("handoff", {"event": "asked"})
     print("TOLD", told["event"], told.get("outcome"), told.get("by"), told.get("level"))  # noqa: T201
 
 
 def crew(kind, name):
-    """Say who belongs to a crew that grows."""
+    """Resolve a group whose membership changes."""
     return Variable.get("policy_crew", default="alice").split()
 
 
 @task
 def work():
-    """Go on."""
+    """A downstream task."""
 
 
 class DyingOnce(ApprovalOperator):
@@ -55,7 +55,7 @@ with DAG("policies_quorum", schedule=None, start_date=START):
     ask >> work()
 
 with DAG("policy_clock", schedule=None, start_date=START):
-    # The time begins when the test does.
+    # The timer starts with the test.
     begin = ApprovalOperator(task_id="begin", subject="Ready?")
     begin >> ApprovalOperator(
         task_id="ask", subject="Now?", notifiers=note, remind_after=timedelta(seconds=15)
@@ -79,7 +79,7 @@ with DAG("policy_people", schedule=None, start_date=START):
     )
     # Another Variable, which a test writes while this waits.
     ApprovalOperator(task_id="joined", subject="Who is new?", assigned_users="group:crew", resolver=crew)
-    # Nobody of this name has an account: somebody answers for them.
+    # This assignee has no account, so a delegate answers.
     ApprovalOperator(task_id="delegated", subject="While I am away?", assigned_users=["dora"])
     each = ApprovalOperator.partial(task_id="each").expand(subject=["a", "b", "c"])
     each >> ApprovalSummaryOperator(task_id="count", of="each", require="majority") >> work()

@@ -22,7 +22,7 @@ def runtime_arguments():
         def hosted(region, limit, ratio=0.25): ...
 
         hosted(given, 3)
-        if installed_airflow() < (3, 4):  # a stub's arguments reach nobody
+        if installed_airflow() < (3, 4):  # stubs do not pass arguments
             continue
 
         @task.stub(task_id=language, queue=runtime)

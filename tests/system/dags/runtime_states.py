@@ -22,7 +22,7 @@ def runtime_states():
 
     @task
     def numbers():
-        return list(range(60))  # so many that an XCom backend keeps them
+        return list(range(60))  # large enough for the XCom backend to offload
 
     @task
     def total(values):

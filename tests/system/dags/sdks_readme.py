@@ -1,4 +1,4 @@
-"""The Airflow Dags of the READMEs of both SDKs (airflow.sdk), word for word but for name and queue."""
+"""The Dags from the SDK READMEs (airflow.sdk), with only their names and queues changed."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def readme_dag(language, dag_id, queue):
     block = next(b for b in re.findall(r"```python\n(.*?)```", text, re.DOTALL) if "@task.stub" in b)
     block = block.replace("numbers()", f"{dag_id}()")
     block = re.sub(r'queue="\w+"', f'queue="{queue}"', block)
-    # A stub looks at its own source, which is in no file.
+    # A stub inspects its own source, which is not in a file here.
     name = str(Path(__file__).with_name(f"{dag_id}_block.py"))
     linecache.cache[name] = (len(block), None, block.splitlines(True), name)
     exec(compile(block, name, "exec"), {"__name__": dag_id})

@@ -37,7 +37,7 @@ def sdk_dag(language):
         queues = {"rust": "stock-executable"} if installed_airflow() < (3, 4) else {}
         doubled.expand(number=stub("listed", queue=queues.get(language, f"sdk-{language}")))
         report = Asset(name=f"sdks_{language}_report", uri=f"x-report://sdks/{language}")
-        # The delay is longer than any test waits: only what the task says itself can be in time.
+        # The delay exceeds every test's timeout, so only the task's custom delay can pass.
         later = {"retries": 2, "retry_delay": timedelta(hours=1)}
         everything = stub("everything", outlets=[report], **later)
         stub("emit", outlets=[report]) >> everything

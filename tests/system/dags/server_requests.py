@@ -45,7 +45,7 @@ with DAG("server_entry", schedule=None, start_date=START):
 
 
 class Rounds(HITLOperator):
-    """Asks something else when told so, and fails when told so."""
+    """Asks another question or fails, depending on the answer."""
 
     def execute_complete(self, context, event):
         """Ask once more in the same attempt, fail it, or be done."""

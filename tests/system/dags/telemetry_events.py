@@ -1,6 +1,6 @@
-"""Requests to which everything happens that a trace can tell of.
+"""Requests that produce every traced event.
 
-Every text that somebody can write has the word MARKER in it.
+All user-provided text contains the word MARKER.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, HIT
 
 
 def note(context):
-    """Write into the task log what a notifier is told."""
+    """Write a notifier's input to the task log."""
     print("TOLD", context.get("handoff", {}).get("event", "asked"))  # noqa: T201
 
 
@@ -30,7 +30,7 @@ with DAG("telemetry_events", schedule=None, start_date=datetime(2026, 1, 1, tzin
         comment="optional",
         notifiers=note,
     )
-    # Not the gate: where both were due, on a busy machine, the reminder would be left out.
+    # A separate task, because the reminder is skipped if an escalation is due at the same time.
     ApprovalOperator(
         task_id="slow",
         subject="MARKER slow",

@@ -1,4 +1,4 @@
-"""Requests that wait while nothing looks after them."""
+"""Requests that are pending while the triggerer or scheduler is down."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""Tests of the conformance kit."""
+"""Tests of the conformance test suite."""

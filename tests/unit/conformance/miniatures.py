@@ -1,4 +1,4 @@
-"""The reference target, wrong in exactly one place each time, and the case that must notice."""
+"""Mutants of the reference target, each with one defect and the case that must detect it."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ REFERENCE = Path(__file__).with_name("reference.py")
 
 
 class Miniature(NamedTuple):
-    """One fault.
+    """One defect.
 
-    :param what: in words.
-    :param caught_by: the case that names it.
-    :param old: a text of the reference target, or of its manifest.
-    :param new: what stands there instead.
-    :param hangs: it does not end by itself.
+    :param what: its description.
+    :param caught_by: the case that detects it.
+    :param old: a string in the reference target or its manifest.
+    :param new: its replacement.
+    :param hangs: whether the program fails to exit.
     """
 
     what: str
@@ -47,7 +47,7 @@ def manifest_line(text):
 
 
 def write(folder, manifest, text):
-    """Write a bundle, and beside it a file that a careless program needs."""
+    """Write a bundle, and an adjacent file that a mutant depends on."""
     (folder / "beside").write_text("", encoding="utf-8")
     path = folder / "target.py"
     path.write_text(manifest + text, encoding="utf-8")
@@ -269,7 +269,7 @@ MINIATURES = (
         "the failure is not told", "logging/failure-is-told",
         '        log(f"the task failed: {error!r}", "error")\n', "",
     ),
-    # mixed-lang-stub-target: how it ends when it is to
+    # mixed-lang-stub-target: termination
     Miniature(
         "a task whose supervisor has gone ends as if all were well", "cancellation/channel-closed",
         "    except ConnectionError:\n        raise\n", "    except ConnectionError:\n        sys.exit(0)\n",

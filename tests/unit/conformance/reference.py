@@ -1,6 +1,6 @@
-"""A target without an SDK, the smallest that passes every case; the miniatures are this file, wrong in one place.
+"""A minimal conforming target without an SDK, from which the mutants are derived.
 
-It needs msgpack and nothing else, and shares no code with the kit.
+It depends only on msgpack and shares no code with the conformance suite.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""Twenty programs, each wrong in an ordinary way: the kit is as strict as Airflow's own supervisor."""
+"""The conformance suite is as strict as Airflow's supervisor, for twenty programs with typical defects."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ _LAST = "request(ended.type, **ended.body, **dated)"
 _ENDED = '{"type": ended.type, **ended.body, **dated}'
 _LOCAL = "datetime.now().isoformat()"
 
-#: What it does; whether Airflow has the same as of the right program; the case; what is changed to what.
+#: The description, whether Airflow's result is unchanged, the case, and the replacement.
 ORDINARY = (
     ("levels in capitals", False, "logging/fields", _LEVEL, '"level": level.upper(),'),
     ("levels as numbers", False, "logging/fields", _LEVEL, '"level": 30,'),
@@ -59,7 +59,7 @@ ORDINARY = (
 
 
 def as_shown(found: dict[str, Any]) -> dict[str, Any]:
-    """Return a record or report without what differs from run to run; of a moment, whether it is now."""
+    """Remove run-specific data from a record, and reduce timestamps to whether they are current."""
     kept = {key: value for key, value in found.items() if key not in ("loc", "ti_id")}
     for key in {"timestamp", "end_date"} & kept.keys():
         moment = datetime.fromisoformat(kept[key].replace("Z", "+00:00"))
@@ -69,7 +69,7 @@ def as_shown(found: dict[str, Any]) -> dict[str, Any]:
 
 
 def in_airflow(stage: Stage, program: Path, task: str) -> Any:
-    """Run a task by Airflow's own coordinator: what the API server was told, the XComs and the task log."""
+    """Run a task with Airflow's coordinator, and return the API calls, XComs and task log."""
     from airflow.sdk.coordinators.executable import ExecutableCoordinator
 
     starter = program.with_name("start")
@@ -86,8 +86,8 @@ def in_airflow(stage: Stage, program: Path, task: str) -> Any:
     return json.dumps([reports, stage.api.xcoms, [as_shown(line) for line in result.log]], sort_keys=True)
 
 
-def test_the_kit_and_airflow_agree(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Where Airflow has something else than of the right program the kit is red, and only there."""
+def test_suite_agrees_with_airflow(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A case fails if and only if the defect changes Airflow's result."""
     bundle = {
         "name": "b", "classpath": "airflow.dag_processing.bundles.local.LocalDagBundle",
         "kwargs": {"path": str(tmp_path / "bundles")},
@@ -96,7 +96,7 @@ def test_the_kit_and_airflow_agree(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     monkeypatch.setenv("TZ", ZONE)
 
     def airflow_has(program: Path, task: str) -> Any:
-        # Airflow never answers what it does not understand: the program has to give up.
+        # Airflow never replies to an invalid request, so the program must time out.
         patient = program.read_text()
         program.write_text(patient.replace("import sys\n", "import sys, signal; signal.alarm(10)\n", 1))
         stage = Stage(tmp_path, monkeypatch)

@@ -1,4 +1,4 @@
-"""Cases are data, and the list of them is long enough."""
+"""Loading, selection and coverage of the conformance cases."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ def test_every_area_has_cases_and_there_are_enough():
     assert len(cases) >= 120
 
 
-def test_every_dimension_that_a_runtime_can_show_has_three_cases_and_a_negative_one():
-    """What a runtime shows are all states and all runtime dimensions; whole Dags have a case each."""
+def test_dimension_coverage():
+    """Runtime dimensions have three cases, including a negative one. Native ones have at least one."""
     cases = load_cases()
     proven = Counter(case.proves for case in cases)
     negative = Counter(case.proves for case in cases if case.negative)
@@ -42,14 +42,14 @@ def test_every_dimension_that_a_runtime_can_show_has_three_cases_and_a_negative_
     assert set(proven) == {*shown, *native} - {"object-store", "trigger-dag-run"}
 
 
-def test_every_task_of_a_case_is_described_and_every_described_task_is_used():
-    """The guide of the target is complete, and asks for nothing that no case runs."""
+def test_target_tasks_match_cases():
+    """Every task that a case uses is described, and every described task is used."""
     used = {case.task for case in load_cases() if case.task and "dag_id" not in case.start} - {"no_such_task"}
     assert used == set(TASKS)
 
 
 def test_a_case_takes_its_tier_from_its_dimension():
-    """Only where it says so a case has another tier."""
+    """A case can override the tier."""
     assert parse_case("a/b", SOUND).tier == "MUST"
     assert parse_case("a/b", {**SOUND, "tier": "MAY"}).tier == "MAY"
 
@@ -63,14 +63,14 @@ def test_a_case_takes_its_tier_from_its_dimension():
         ({"misbehave": [{"on": "GetXCom", "do": "explode"}]}, "`misbehave.0.do`"),
     ],
 )
-def test_what_is_no_case_is_refused_with_its_place(change, says):
-    """A typing error in a case does not make a case that passes."""
+def test_invalid_case_reports_location(change, says):
+    """A typo in a case is an error."""
     with pytest.raises(ConformanceError, match=says):
         parse_case("a/b", {**SOUND, **change})
 
 
-def test_a_choice_is_an_area_a_dimension_a_tier_or_a_name():
-    """What matches nothing is an error that lists the areas."""
+def test_filter_by_area_dimension_tier_or_name():
+    """A filter that matches nothing raises an error that lists the areas."""
     cases = load_cases()
     assert {case.area for case in choose(cases, ["xcom"])} == {"xcom"}
     assert {case.proves for case in choose(cases, ["skipped"])} == {"skipped"}
@@ -80,8 +80,8 @@ def test_a_choice_is_an_area_a_dimension_a_tier_or_a_name():
         choose(cases, ["xcoms"])
 
 
-def test_every_duty_of_an_sdk_has_its_cases():
-    """The table of the conformance page: each line names cases that there are."""
+def test_documented_requirements_have_cases():
+    """The table in the conformance docs refers only to existing cases."""
     page = (Path(__file__).parents[3] / "docs" / "language-sdks/conformance.md").read_text()
     table = page.partition("## SDK responsibilities")[2]
     lines = [line for line in table.splitlines() if line.startswith("| ") and "`" in line]
@@ -93,8 +93,8 @@ def test_every_duty_of_an_sdk_has_its_cases():
         assert set(named) <= known, (line, set(named) - known)
 
 
-def test_patience_allows_longer_and_expects_the_same():
-    """On a slow machine only times change: the limit, and how soon the process has to end."""
+def test_patience_scales_only_timeouts():
+    """Only the overall timeout and the exit timeout change."""
     case = next(case for case in load_cases() if case.name == "deadline/while-it-works")
     patient = case.with_patience(4)
     assert (patient.limit, patient.expect.exits_within) == (4 * case.limit, 20)

@@ -29,7 +29,7 @@ def test_list_shows_every_case():
     }  # fmt: skip
 
 
-def test_explain_says_why_and_what_the_task_does():
+def test_explain_describes_case_and_task():
     """The file of the case is shown, too."""
     shown = run("explain", "xcom/text").output
     assert "xcom-read-write (MUST)" in shown
@@ -38,7 +38,7 @@ def test_explain_says_why_and_what_the_task_does():
     assert run("explain", "xcom").exit_code == 2
 
 
-def test_tasks_says_what_a_target_is():
+def test_tasks_describes_the_target():
     """An SDK's author starts from this list."""
     shown = json.loads(run("tasks", "--json").output)
     assert "variable_roundtrip" in shown["tasks"]
@@ -59,15 +59,15 @@ def test_tasks_says_what_a_target_is():
         (["run", "--only", "xcom", "--known", __file__, "--", sys.executable], "no case matches"),
     ],
 )
-def test_what_cannot_be_run_is_one_sentence_and_exit_code_2(arguments, says):
+def test_invalid_usage_exits_with_2(arguments, says):
     """No traceback reaches a user."""
     done = run(*arguments)
     assert done.exit_code == 2
     assert says in done.output
 
 
-def test_a_program_that_is_no_target_fails_with_its_own_words(tmp_path):
-    """What it printed is in the report, once; no second one is started."""
+def test_startup_failure_reports_program_output(tmp_path):
+    """The output is reported once, and no further process is started."""
     starts = tmp_path / "starts"
     wrong = f"import sys; open({str(starts)!r}, 'a').write('.'); sys.exit('no runtime at all')"
     done = run("run", "--", sys.executable, "-c", wrong)
@@ -77,7 +77,7 @@ def test_a_program_that_is_no_target_fails_with_its_own_words(tmp_path):
     assert starts.read_text() == "."
 
 
-def test_a_known_failure_that_fits_no_case_stops_the_run(tmp_path):
+def test_unmatched_known_failure_stops_the_run(tmp_path):
     """Exit code 2 and the line that is wrong, before anything runs."""
     known = tmp_path / "known_failing.txt"
     known.write_text("states/skiped  # no such case\n")
@@ -86,8 +86,8 @@ def test_a_known_failure_that_fits_no_case_stops_the_run(tmp_path):
     assert "known_failing.txt:1: no case matches 'states/skiped'" in done.output
 
 
-def test_the_release_is_that_of_the_bundle_where_nothing_else_says_one(tmp_path):
-    """A manifest and a build file without a release leave it to what was packed."""
+def test_sdk_version_falls_back_to_bundle(tmp_path):
+    """The bundle's version is used if the manifest and build file have none."""
     (tmp_path / "capabilities.yaml").write_text("sdk: zig\nsupervisor_schema_version: '2026-06-16'\n")
     script, bundle = tmp_path / "script", tmp_path / "target"
     script.write_text("#!/bin/sh\nexit 1\n")

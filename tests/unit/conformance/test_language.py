@@ -34,7 +34,7 @@ FILES = [
 
 @pytest.fixture
 def checkout(tmp_path, monkeypatch):
-    """Stand in a checkout with one language."""
+    """Change to a checkout with one language."""
     (tmp_path / "provider" / "airflow_handoff" / "coordinators").mkdir(parents=True)
     shutil.copytree(ROOT / "sdks" / "go", tmp_path / "sdks" / "go")
     (tmp_path / "README.md").write_text("<!-- handoff:begin matrix -->\n<!-- handoff:end -->\n")
@@ -50,8 +50,8 @@ def run(*arguments):
     return CliRunner().invoke(handoff, [str(argument) for argument in arguments])
 
 
-def test_a_language_costs_four_files(checkout):
-    """The tables have it at once, its gaps are admitted, and what its author has to write is named."""
+def test_new_language_creates_four_files(checkout):
+    """The language appears in the tables, and the remaining work is listed."""
     done = run("new-language", "cpp", "--title", "C++")
     assert done.exit_code == 0, done.output
     assert done.output.splitlines() == [
@@ -80,8 +80,8 @@ def test_a_language_costs_four_files(checkout):
     assert [line.split(": ")[0] for line in told] == [f"missing  {path}" for path in FILES]
 
 
-def test_a_target_begins_with_what_every_sdk_has(checkout):
-    """Each task once, by the tier that needs it; what no Airflow 3.3 can show comes last."""
+def test_target_lists_tasks_by_tier(checkout):
+    """Each task appears once. Tasks that need a newer schema come last."""
     run("new-language", "cpp")
     listed = (checkout / "sdks/cpp/conformance/TARGET.md").read_text()
     every, should, may, later, dags = listed.split("\n## ")[1:]
@@ -93,33 +93,33 @@ def test_a_target_begins_with_what_every_sdk_has(checkout):
     assert sorted(re.findall(r"^- \[ \] `(\w+)`", listed, re.M)) == sorted(TASKS)
 
 
-def test_go_has_come_by_this_road(monkeypatch):
-    """Nothing that a language needs is missing of the one that was added last."""
+def test_go_scaffold_is_complete(monkeypatch):
+    """The Go SDK has every file that a new language needs."""
     monkeypatch.chdir(ROOT)
     done = run("new-language", "--check", "go")
     assert done.exit_code == 0, done.output
 
 
-def test_the_system_test_is_in_the_house_style(checkout):
-    """An author's first `make lint` finds nothing in what is not theirs."""
+def test_generated_system_test_passes_lint(checkout):
+    """Generated files do not fail an author's first `make lint`."""
     run("new-language", "cpp", "--title", 'C"""')
     ruff = Path(sys.executable).parent / "ruff"
     for verb in (["check", "--ignore", "I001"], ["format", "--check"]) if ruff.exists() else ():
-        # Which imports are the project's own is told by folders that are not there.
+        # Import sorting depends on folders that do not exist here.
         command = [ruff, *verb, "--no-cache", "--config", ROOT / "pyproject.toml", FILES[-1]]
         checked = subprocess.run(command, capture_output=True, text=True, check=False)
         assert checked.returncode == 0, checked.stdout + checked.stderr
 
 
 @pytest.mark.parametrize("name", ["Zig", "c++", "", "my-lang"])
-def test_a_name_that_is_none_is_refused(checkout, name):
+def test_invalid_language_name(checkout, name):
     """Exit code 2."""
     done = run("new-language", "--", name)
     assert done.exit_code == 2
     assert "lowercase" in done.output
 
 
-def test_outside_of_a_checkout_it_says_so(tmp_path, monkeypatch):
+def test_requires_a_checkout(tmp_path, monkeypatch):
     """Exit code 2."""
     monkeypatch.chdir(tmp_path)
     assert "not in a checkout of airflow-provider-handoff" in run("new-language", "zig").output
@@ -134,7 +134,7 @@ def doubled(command, dag="numbers", **more):
 
 
 def test_a_starter_in_python_runs(tmp_path):
-    """As it was written."""
+    """The generated project runs unchanged."""
     assert run("init", "python", tmp_path / "numbers").exit_code == 0
     command = [sys.executable, "-m", "airflow_handoff_sdk.run", tmp_path / "numbers" / "tasks.py"]
     assert doubled(command, env={"PYTHONPATH": str(python_sdk_path())}) == [2, 4, 6]
@@ -143,8 +143,8 @@ def test_a_starter_in_python_runs(tmp_path):
 
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="Airflow before 3.3 has no coordinators")
 @pytest.mark.parametrize("language", ["python", "rust", "go"])
-def test_a_starter_says_who_runs_it(tmp_path, language):
-    """The configuration in its README makes a coordinator, and its path is there or its commands write it."""
+def test_starter_configuration_is_valid(tmp_path, language):
+    """The README configures a coordinator whose path exists or is created by its commands."""
     folder = tmp_path / "numbers"
     assert run("init", language, folder).exit_code == 0
     shown = (folder / "README.md").read_text()
@@ -181,7 +181,7 @@ def test_a_starter_in_a_compiled_language_runs(tmp_path, language, tool, name):
 
 
 def test_a_starter_needs_a_language_and_an_empty_folder(tmp_path):
-    """Exit code 2, and what there is."""
+    """The exit code is 2, and the error lists the languages."""
     assert "python, rust, go" in run("init", "cobol", tmp_path / "x").output
     (tmp_path / "full").mkdir()
     (tmp_path / "full" / "file").touch()

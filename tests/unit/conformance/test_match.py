@@ -1,4 +1,4 @@
-"""What came is compared with what was expected."""
+"""Matching of received values against expectations."""
 
 from __future__ import annotations
 
@@ -30,8 +30,8 @@ NOW = datetime.now(timezone.utc)
         ({"$lacks": ["c"]}, ["b", "a"]),
     ],
 )
-def test_what_fits(expected, found):
-    """These fit."""
+def test_matching_values(expected, found):
+    """These values match."""
     assert mismatch(expected, found) is None
 
 
@@ -53,13 +53,13 @@ def test_what_fits(expected, found):
         ({"a": 1}, "text", "expected a map"),
     ],
 )
-def test_what_does_not_fit_is_told_with_its_place(expected, found, says):
-    """These do not, and the line says where."""
+def test_mismatch_reports_path(expected, found, says):
+    """The message locates the difference."""
     assert says in (mismatch(expected, found) or "it fits")
 
 
 def test_expectations_are_met_in_order_with_others_between():
-    """The first that is not met is told, with the reason of the nearest."""
+    """The first unmet expectation is reported with the closest mismatch."""
     found = [{"type": "A"}, {"type": "B", "n": 1}, {"type": "A"}]
     assert missing_from([{"type": "A"}, {"type": "A"}], found) is None
     assert missing_from([{"type": "A"}, {"type": "A"}, {"type": "B"}], found) == (
@@ -73,7 +73,7 @@ def test_expectations_are_met_in_order_with_others_between():
     assert missing_from([{"event": "end"}], records) == (0, 'event: expected "end", got "done"')
 
 
-def test_a_question_is_written_as_words():
-    """Whoever reads a failure need not know how cases are written."""
+def test_matchers_are_described_in_words():
+    """A failure is readable without knowing the case syntax."""
     (told,) = [mismatch({"people": {"$any": 1}}, {"people": None})]
     assert told == "people: expected (anything), got null"

@@ -1,4 +1,4 @@
-"""The kit itself is tried: on a target that is right, and on targets that are wrong in exactly one place."""
+"""Mutation tests of the conformance suite."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ pytestmark = [
 #: The reference target has no native Dags, typed values or cancellation.
 OMITTED = [case for case in load_cases() if case.area == "dags" or case.task in ("typed_values", "clean_up")]
 CASES = {case.name: case for case in load_cases() if case not in OMITTED}
-#: Arguments are part of the next schema; the reference target speaks it.
+#: Task arguments require this schema.
 SCHEMA = "2026-10-30"
 #: How many cases of other dimensions each miniature must pass; all of them with HANDOFF_MINIATURES=all.
 OTHERS = 2
-#: A busy machine is no fault. Programs that stay where they should end stay for 60 s, twice what this allows.
+#: Allows for a busy machine. A hanging mutant waits 60 s, which is twice the resulting limit.
 PATIENCE = 6.0
 
 
@@ -38,7 +38,7 @@ def target_of(path):
 
 
 def run_patiently(case, target, *, hangs=False):
-    """Run a case; what never ends by itself is waited for only briefly, but always until it has begun."""
+    """Run a case. A mutant that hangs gets a short timeout, provided that it has started."""
     case = case.with_patience(PATIENCE)
     if hangs:
         result = run_case(case.model_copy(update={"limit": 6.0}), target)
@@ -48,7 +48,7 @@ def run_patiently(case, target, *, hangs=False):
 
 
 def test_the_reference_target_passes_every_case(tmp_path):
-    """What is right is found right, in every case of every area."""
+    """A correct target passes in every area."""
     target = target_of(write_reference(tmp_path))
     results = run_cases([case.with_patience(PATIENCE) for case in CASES.values()], target)
     wrong = {result.case.name: result.problems for result in results if result.outcome != "passed"}
@@ -89,7 +89,7 @@ def tried(request, tmp_path_factory):
         named = CASES[miniature.caught_by]
         others = [case for case in CASES.values() if case.proves != named.proves]
         if os.environ.get("HANDOFF_MINIATURES") != "all":
-            # Another part of them for each miniature, so that all are in it somewhere.
+            # Each mutant gets a different sample, to cover more cases overall.
             others = [others[(number * OTHERS + n) % len(others)] for n in range(OTHERS)]
         jobs.append((number, partial(run_patiently, named, target, hangs=miniature.hangs)))
         jobs.extend((number, partial(run_patiently, case, target)) for case in others)
@@ -102,16 +102,16 @@ def tried(request, tmp_path_factory):
 
 
 @pytest.mark.parametrize("number", range(len(MINIATURES)), ids=lambda n: MINIATURES[n].what.replace(" ", "-"))
-def test_a_miniature_is_caught_by_the_case_that_names_it_and_by_no_other_dimension(number, tried):
-    """A fault is found where it is, and only there."""
+def test_mutant_fails_only_its_dimension(number, tried):
+    """The expected case detects the defect, and cases of other dimensions pass."""
     caught, *others = tried[number]
     assert caught.outcome == "failed", MINIATURES[number].what
     wrong = {result.case.name: result.problems for result in others if result.outcome != "passed"}
     assert wrong == {}
 
 
-def test_every_area_and_every_dimension_is_killed():
-    """No area and no dimension lets everything pass."""
+def test_every_area_and_dimension_has_a_mutant():
+    """Each of them detects at least one defect."""
     assert len(MINIATURES) >= 40
     assert len({miniature.what for miniature in MINIATURES}) == len(MINIATURES)
     killed = [CASES[miniature.caught_by] for miniature in MINIATURES]

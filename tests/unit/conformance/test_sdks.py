@@ -1,4 +1,4 @@
-"""Our SDKs prove what their manifests claim; once, since there is no Airflow in it."""
+"""Handoff's SDKs conform to their capability manifests."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="once is enough: wi
 
 
 def assert_conforms(report, manifest):
-    """All claims hold, and the evidence beside the manifest says what this run showed."""
+    """Assert that all claims hold and that the recorded evidence matches this run."""
     red = "\n".join(line for one in report.red for line in case_lines(one))
     assert report.exit_code == 0, red + "\n" + "\n".join(summary_lines(report))
     recorded = read_evidence_beside(manifest)

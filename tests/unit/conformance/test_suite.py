@@ -1,4 +1,4 @@
-"""The kit as somebody else's tests: five lines of pytest, and the snippet for CI in a fresh repository."""
+"""The pytest integration of the conformance suite, and the documented CI snippet."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="once is enough: wi
 PAGE = (Path(__file__).parents[3] / "docs" / "language-sdks/conformance.md").read_text(encoding="utf-8")
 SKIP = next(each for each in MINIATURES if each.caught_by == "states/skipped-exits-with-zero")
 
-#: What an SDK author's evidence says before the kit has run.
+#: The evidence before the suite has run.
 EARLIER = "an earlier run"
 
 
@@ -32,16 +32,16 @@ def five_lines(folder: Path, only: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(run, cwd=folder, capture_output=True, text=True, check=False)
 
 
-def test_five_lines_make_each_case_a_test(tmp_path):
-    """A target that is right is green."""
+def test_each_case_becomes_a_test(tmp_path):
+    """A correct target passes."""
     write_reference(tmp_path)
     done = five_lines(tmp_path, "skipped")
     assert done.returncode == 0, done.stdout
     assert re.search(r"\d{3} passed", done.stdout)
 
 
-def test_five_lines_show_the_wire_of_what_fails(tmp_path):
-    """A target that is wrong is red, with the case's name and the wire."""
+def test_failure_shows_the_trace(tmp_path):
+    """A failure includes the name of the case and the protocol trace."""
     SKIP.write(tmp_path)
     done = five_lines(tmp_path, "skipped")
     assert done.returncode == 1

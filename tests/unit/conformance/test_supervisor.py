@@ -1,4 +1,4 @@
-"""The fake supervisor says what the real one said: compared with frames captured from Airflow 3.3.2."""
+"""Compares the fake supervisor with frames captured from Airflow 3.3.2."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from airflow_handoff.conformance.supervisor import FakeSupervisor
 from airflow_handoff.wire.messages import parse_response
 from airflow_handoff.wire.requests import TERMINAL
 
-#: What the fake supervisor is not asked for by any case, and what only an Airflow can answer.
+#: Requests that no case uses, or that require a real Airflow.
 ELSEWHERE = {"GetDag", "GetDagRun", "ResendLoggingFD", "GetHITLDetailResponse", "UpdateHITLDetail"}
 HAS = Holdings(
     variables={"v1": "value_one"},
@@ -30,7 +30,7 @@ HAS = Holdings(
 
 
 def exchanges():
-    """Yield each captured request and the reply that the real supervisor gave, where it fulfilled it."""
+    """Yield each successful captured request with the real supervisor's reply."""
     for path in sorted(VECTORS.glob("*.json")):
         if path.name.startswith("_"):
             continue
@@ -45,7 +45,7 @@ def exchanges():
 
 @pytest.mark.parametrize(("asked", "told"), list(exchanges()))
 def test_a_reply_has_the_shape_of_the_real_one(asked, told):
-    """The same type, the same keys, the same kind of value; what is missing is missing in the same way."""
+    """The type, keys and value types match, including for missing objects."""
     if asked["type"] in ELSEWHERE:
         return
     stores = Stores(HAS, "allmsgs")
@@ -84,7 +84,7 @@ def test_every_request_of_a_case_can_be_answered():
 
 
 def test_a_byte_is_sent_only_when_the_one_before_was_read(tmp_path):
-    """However busy the machine is: what comes in one read is one byte."""
+    """Each read returns one byte, even on a busy machine."""
     program = tmp_path / "reader.py"
     program.write_text(
         "import socket, sys, time\n"
@@ -139,8 +139,8 @@ print(json.dumps(came))
     ],
     ids=lambda given: given["do"] if isinstance(given, dict) else "",
 )
-def test_it_misbehaves_as_it_is_told(wrong, expected):
-    """The start comes twice, a reply never, in another order, or as another one."""
+def test_fault_injection(wrong, expected):
+    """Covers a duplicate startup message, and missing, reordered and replaced replies."""
     stores = Stores(Holdings(variables={"v1": "one", "v2": "two"}), "task")
     supervisor = FakeSupervisor(startup_details("task"), stores, [Misbehaviour(**wrong)])
     command = [sys.executable, "-c", ASKS_TWICE, str(len(expected))]
@@ -149,8 +149,8 @@ def test_it_misbehaves_as_it_is_told(wrong, expected):
     assert json.loads(printed["event"]) == expected
 
 
-def test_a_program_that_never_stops_talking_is_ended(monkeypatch):
-    """What is kept has a limit, also where little text makes many objects."""
+def test_endless_output_is_terminated(monkeypatch):
+    """The recorded data is bounded, even if a small frame decodes to many objects."""
     monkeypatch.setattr(record, "MOST", 2**20)
     line = {"event": "much", "level": "info", "a": [[]] * 1000}
     talks = f"{CONNECTS}\nwhile True: logs.sendall({json.dumps(line).encode()} + b'\\n')"
@@ -160,8 +160,8 @@ def test_a_program_that_never_stops_talking_is_ended(monkeypatch):
     assert len(found.logs("logs")) < 2**20 / (1000 * record.CONTAINER) + 1
 
 
-def test_the_trace_of_a_start_tells_what_it_goes_on_with():
-    """A line shows only so much: what this process is started with comes first."""
+def test_startup_trace_shows_resume_data():
+    """Trace lines are truncated, so the resume data comes first."""
     details = {"type": "StartupDetails", "ti": {"task_id": "x" * 400}}
     details["ti_context"] = {"dag_run": {}, "next_method": "woken", "next_kwargs": {"event": "done"}}
     told = frame_text([0, details, None])

@@ -36,8 +36,8 @@ def test_a_task_runs_with_what_it_is_given():
     assert "The task ended: up_for_retry." in done.output
 
 
-def test_a_program_that_says_nothing_is_told_as_such():
-    """Exit code 1, and its exit code."""
+def test_silent_program_is_reported():
+    """The command exits with 1 and shows the program's exit code."""
     done = run("--task", "a.b", "--limit", "5", "--", sys.executable, "-c", "import sys; sys.exit(3)")
     assert done.exit_code == 1
     assert "ended with exit code 3 before it connected" in done.output
@@ -52,8 +52,8 @@ comm = channel(sys.argv[-2])
 """
 
 
-def test_a_task_that_the_program_does_not_have():
-    """Exit code 1, and the nearest that it has, where the program can say it."""
+def test_unknown_task():
+    """The command exits with 1 and suggests the closest task, if the program lists its tasks."""
     target = Path(__file__).parents[3] / "sdks" / "python" / "conformance" / "target.py"
     path = f"PYTHONPATH={target.parents[1] / 'src'}"
     program = ["--", sys.executable, "-m", "airflow_handoff_sdk.run", target]
@@ -62,8 +62,8 @@ def test_a_task_that_the_program_does_not_have():
     assert "does not have conformance.suceed; did you mean conformance.succeed?" in done.output
 
 
-def test_after_a_broken_frame_nobody_waits_for_the_limit():
-    """The reason comes after a second; the exit code of a process that was ended is no second one."""
+def test_invalid_frame_fails_early():
+    """The error appears after a second, and the resulting exit code is not reported as another."""
     program = (
         CLUMSY
         + "logs = channel(sys.argv[-1]); comm.sendall(b'\\0\\0\\0\\1\\x80'); comm.recv(9); logs.recv(9)"
@@ -76,8 +76,8 @@ def test_after_a_broken_frame_nobody_waits_for_the_limit():
     assert "no terminal message" in silent
 
 
-def test_the_channel_that_was_forgotten_is_named():
-    """And no option of a coordinator."""
+def test_unconnected_socket_is_named():
+    """The error does not mention coordinator options."""
     case = next(case for case in load_cases() if case.name == "handshake/succeeds")
     target = make_target([sys.executable, "-c", CLUMSY + "comm.recv(9)"])
     result = run_case(case.model_copy(update={"limit": 3.0}), target)
@@ -87,8 +87,8 @@ def test_the_channel_that_was_forgotten_is_named():
     assert len(result.problems) == 2
 
 
-def test_a_task_that_the_target_does_not_have_is_said_in_one_line(tmp_path):
-    """Not as a state that was not expected, with the wire below it."""
+def test_missing_target_task_is_reported_briefly(tmp_path):
+    """It is not reported as an unexpected state with a trace."""
     program = tmp_path / "target.py"
     program.write_text(REFERENCE.read_text().replace('"retry_later"', '"other"'))
     case = next(case for case in load_cases() if case.name == "retries/asked-for")
@@ -98,15 +98,15 @@ def test_a_task_that_the_target_does_not_have_is_said_in_one_line(tmp_path):
 
 
 def test_the_fields_of_a_record_are_in_the_trace():
-    """Whoever looks for one sees what came."""
+    """The trace includes structured log fields."""
     done = run("--task", "conformance.log_fields", "--", sys.executable, REFERENCE)
     assert 'logs  info: fields {"rows": 3, "who": "Grüße"}' in done.output
 
 
-def test_a_trace_is_replayed_and_a_difference_is_told(tmp_path):
-    """The same program asks the same; another one does not, and the place is named."""
+def test_replay_reports_differences(tmp_path):
+    """The same program matches its trace, and the difference of another is located."""
     trace = tmp_path / "trace.jsonl"
-    # Other readers of lines end one at this sign.
+    # Some line readers treat this character as a line break.
     task = ["--task", "conformance.variable_roundtrip", "--variable", "source=e\N{LINE SEPARATOR}u"]
     assert run(*task, "--trace", trace, "--", sys.executable, REFERENCE).exit_code == 0
     assert run("--replay", trace, "--", sys.executable, REFERENCE).exit_code == 0
@@ -118,8 +118,8 @@ def test_a_trace_is_replayed_and_a_difference_is_told(tmp_path):
     assert "task: #1 GetVariable" in decoded.output
 
 
-def test_what_makes_no_sense_is_one_sentence(tmp_path):
-    """Exit code 2, and what to write instead."""
+def test_invalid_arguments_exit_with_2(tmp_path):
+    """The error explains the expected form."""
     program = ["--", sys.executable, REFERENCE]
     assert "--task DAG.TASK or --replay TRACE" in run(*program).output
     assert "DAG.TASK, got 'double'" in run("--task", "double", *program).output

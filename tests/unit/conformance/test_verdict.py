@@ -1,4 +1,4 @@
-"""What results say of claims."""
+"""Verdicts from case results and claims."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def verdicts(report, dimension):
 
 
 def test_claimed_and_passing_is_a_pass():
-    """All is well, and the exit code says it."""
+    """The exit code is 0."""
     report = judge(results(), claims={"skipped": True, "failed": True})
     assert {one.verdict for one in report.judged} == {Verdict.PASS}
     assert report.exit_code == 0
@@ -54,28 +54,28 @@ def test_an_opt_in_dimension_is_stale_only_if_it_is_declared_unsupported():
 
 
 def test_claimed_and_failing_is_a_failure():
-    """A claim that does not hold is red."""
+    """A false claim fails the run."""
     report = judge(results(skipped="failed"), claims={"skipped": True, "failed": True})
     assert verdicts(report, "skipped") == {Verdict.FAIL}
     assert report.exit_code == 1
 
 
-def test_unclaimed_and_failing_is_as_it_should_be():
-    """What nobody claims may fail."""
+def test_unclaimed_and_failing_is_allowed():
+    """Cases of an unclaimed dimension may fail."""
     report = judge(results(skipped="failed"), claims={"skipped": False, "failed": True})
     assert verdicts(report, "skipped") == {Verdict.UNCLAIMED}
     assert report.exit_code == 0
 
 
 def test_unclaimed_and_passing_is_a_stale_claim():
-    """A manifest that says too little is wrong, too."""
+    """A manifest must claim what passes."""
     report = judge(results(), claims={"skipped": False, "failed": True})
     assert verdicts(report, "skipped") == {Verdict.STALE}
     assert report.exit_code == 1
 
 
 def test_claimed_and_not_shown_is_unproven():
-    """A claim without a case that ran is told by name."""
+    """A claim for which no case ran is reported by name."""
     report = judge(results(skipped="absent"), claims={"skipped": True, "failed": True})
     assert report.unproven == ("skipped",)
     assert report.exit_code == 1
@@ -83,8 +83,8 @@ def test_claimed_and_not_shown_is_unproven():
     assert told.endswith(": why")
 
 
-def test_why_nothing_could_be_shown_is_said():
-    """A bundle that was not named, another schema, or a dimension that no case is about."""
+def test_unproven_claim_has_a_reason():
+    """The reason is a missing bundle, another schema, or a dimension without cases."""
     report = judge(
         results(skipped="absent"), claims={"skipped": True, "failed": True, "native-dag-authoring": True}
     )
@@ -92,8 +92,8 @@ def test_why_nothing_could_be_shown_is_said():
     assert "`native-dag-authoring` is claimed but no case verified it: no case covers it" in told
 
 
-def test_without_a_manifest_nothing_is_said_of_claims():
-    """Only what passes and what fails."""
+def test_claims_are_not_checked_without_manifest():
+    """Cases only pass or fail."""
     last = list(summary_lines(judge(results(), schema="2026-06-16")))[-1]
     assert "6 passed. No manifest" in last
     last = list(summary_lines(judge(results(skipped="failed"), schema="2026-06-16")))[-1]
@@ -101,22 +101,22 @@ def test_without_a_manifest_nothing_is_said_of_claims():
     assert "conform" not in last
 
 
-def test_a_part_of_the_cases_says_nothing_of_what_is_missing():
+def test_partial_run_skips_claim_checks():
     """With --only nothing is stale or unproven."""
     report = judge(results(skipped="absent"), claims={"skipped": True, "failed": False}, complete=False)
     assert report.unproven == ()
     assert report.exit_code == 0
 
 
-def test_a_fault_of_the_kit_is_the_kits():
-    """It has an exit code of its own, and the traceback is shown."""
+def test_internal_error_has_own_exit_code():
+    """The report includes the traceback."""
     report = judge(results(skipped="fault"), claims={"skipped": True, "failed": True})
     assert verdicts(report, "skipped") == {Verdict.FAULT}
     assert report.exit_code == 3
 
 
 def test_a_known_failure_must_fail():
-    """A line that is no longer true is a failure itself."""
+    """An outdated entry fails the run."""
     known = [Known("states/skipped*", "not yet")]
     report = judge(results(skipped="failed"), claims={"skipped": True, "failed": True}, known=known)
     assert verdicts(report, "skipped") == {Verdict.KNOWN}
@@ -126,7 +126,7 @@ def test_a_known_failure_must_fail():
 
 
 def test_a_known_failure_must_name_a_case(tmp_path):
-    """A typing error in the list is told with its line."""
+    """A typo in the list is reported with its line number."""
     path = tmp_path / "known_failing.txt"
     path.write_text("# the list\nstates/skipped  # no skip yet\n")
     assert read_known(path, CASES) == (Known("states/skipped", "no skip yet"),)
@@ -141,8 +141,8 @@ def test_a_known_failure_must_name_a_case(tmp_path):
         read_known(path, CASES)
 
 
-def test_tasks_that_are_to_be_written_are_a_list():
-    """One line for each, whatever the number of cases; a known failure stays what it is."""
+def test_missing_tasks_are_listed():
+    """Each task gets one line, and known failures are unaffected."""
     lacking = [replace(one, lacks_task=one.case.task == "skip") for one in results(skipped="failed")]
     told = list(red_lines(judge(lacking)))
     assert told == ["FAIL  3 cases: the target does not have the task `skip`. Skips itself."]
@@ -152,7 +152,7 @@ def test_tasks_that_are_to_be_written_are_a_list():
 
 
 def test_the_report_in_four_forms():
-    """Text, JSON, JUnit and HTML say the same."""
+    """The text, JSON, JUnit and HTML reports agree."""
     report = judge(
         results(skipped="failed"),
         claims={"skipped": True, "failed": True},
@@ -173,8 +173,8 @@ def test_the_report_in_four_forms():
     assert "does not conform" in "\n".join(summary_lines(report))
 
 
-def test_case_junit_control_characters():
-    """What a program printed is readable in the report, whatever it was."""
+def test_junit_escapes_control_characters():
+    """The report stays readable for any program output."""
     odd = [
         replace(
             one, outcome="failed", problems=("bell \a, none \uffff, half \ud83d, whole \U0001f600, <tab>\t",)

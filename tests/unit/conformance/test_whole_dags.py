@@ -1,4 +1,4 @@
-"""The cases about whole Dags find the answer of a right program right, and each finds what is wrong in it."""
+"""Mutation tests of the conformance cases for native Dags."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from airflow_handoff_sdk.dags import answer
 load({str(TARGET)!r})
 print(json.dumps(answer({PARSE_REQUEST!r}, None)))
 """
-#: Case to what a wrong program has in place of what.
+#: For each case, a string in the correct result and its defective replacement.
 WRONG = {
     "dags/sets-options": ("@daily", "@hourly"),
     "dags/orders-explicitly": ('["end.close"]', "[]"),
@@ -42,14 +42,14 @@ CASES = {case.name: case for case in load_cases() if case.kind == "dags"}
 
 @pytest.fixture(scope="module")
 def told() -> str:
-    """What the target of the Python SDK answers a Dag processor."""
+    """The parsing result of the Python SDK's target."""
     command, env = [sys.executable, "-c", ANSWER], {"PYTHONPATH": str(python_sdk_path())}
     return subprocess.run(command, env=env, check=True, capture_output=True, text=True).stdout
 
 
 @pytest.mark.parametrize("name", sorted({*CASES, *WRONG}))
-def test_a_case_is_green_for_the_right_answer_and_red_for_a_wrong_one(told: str, name: str) -> None:
-    """Nothing but the one fault differs."""
+def test_case_detects_its_defect(told: str, name: str) -> None:
+    """The correct result passes, and the mutated one fails."""
     right, wrong = WRONG[name]
     assert right in told
     for text, is_right in ((told, True), (told.replace(right, wrong), False)):

@@ -1,4 +1,4 @@
-"""What is made of code: pages, and the types of the SDKs."""
+"""Generated documentation and SDK types."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ ROOT = Path(__file__).resolve().parents[3]
 
 @pytest.fixture
 def script(monkeypatch):
-    """The script that writes it all."""
+    """The generator script."""
     monkeypatch.syspath_prepend(str(ROOT / "scripts"))
     import generate
 
@@ -41,7 +41,9 @@ def test_a_new_message_is_one_class(script, monkeypatch):
         room: str
         litres: float | None = None
 
-    WaterPlants.__annotations__.update(room=str, litres=float | None)  # it is no class of a module
+    WaterPlants.__annotations__.update(
+        room=str, litres=float | None
+    )  # annotations of a local class cannot be resolved
     for module in (script, reference):
         monkeypatch.setattr(module, "REQUESTS", {**reference.REQUESTS, "WaterPlants": WaterPlants})
     made = {path.name: text for path, text in script.outputs().items() if path.read_text() != text}
@@ -63,8 +65,8 @@ def test_rust_structs_do_not_gain_fields(script):
 
 
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="older Airflows know fewer messages")
-def test_a_built_request_is_one_that_the_supervisor_reads(monkeypatch):
-    """What the Python builders make passes the supervisor's own models."""
+def test_supervisor_accepts_built_requests(monkeypatch):
+    """The Python builders' output is valid for the supervisor's models."""
     from airflow.sdk.execution_time import comms
     from pydantic import TypeAdapter
 

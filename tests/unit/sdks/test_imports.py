@@ -19,8 +19,8 @@ SDKS = Path(__file__).resolve().parents[3] / "sdks"
     ],
     ids=["python", "rust"],
 )
-def test_no_file_imports_what_imports_it(files, imported):
-    """Not even in a function, or for types only. The package itself only names what is public."""
+def test_no_import_cycles(files, imported):
+    """This includes local and type-only imports. The package root only re-exports names."""
     paths = [path for path in SDKS.glob(files) if path.stem not in ("__init__", "lib")]
     graph = {path.stem: {*re.findall(imported, path.read_text(), re.M)} - {path.stem} for path in paths}
     assert len(graph) > 15

@@ -1,4 +1,4 @@
-"""Both SDKs reach equally far: one list of operations, and each SDK has each of them."""
+"""The list of operations matches the public API of each SDK."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import yaml
 SDKS = Path(__file__).resolve().parents[3] / "sdks"
 OPERATIONS = yaml.safe_load((SDKS / "operations.yaml").read_text())
 PACKAGE = SDKS / "python" / "src" / "airflow_handoff_sdk"
-#: What a class of the context holds together, and what a class is only made to be raised or returned.
+#: Attributes of the context that are not operations.
 HOLDERS = {"xcom", "variables", "assets", "client", "replay", "next_method", "next_kwargs", "map_index_label"}
 
 
@@ -54,7 +54,7 @@ def rust_names() -> set[str]:
 
 
 def test_every_operation_has_names_in_both():
-    """A line without a name in one SDK would say that it cannot do that."""
+    """Python and Rust support every operation, with the listed exception."""
     assert len(OPERATIONS) > 35
     assert [line["do"] for line in OPERATIONS if not (line.get("python") and line.get("rust"))] == [
         "Clean up after cancellation"  # a Python task uses the signal module
@@ -72,13 +72,13 @@ def test_go_names_exist():
 
 @pytest.mark.parametrize("sdk", ["python", "rust"])
 def test_the_names_exist(sdk):
-    """No line names what the SDK has not."""
+    """Every listed name exists in the SDK."""
     names = python_names() if sdk == "python" else rust_names() | {"ConnectionResult"}
     assert sorted({name for line in OPERATIONS for name in line[sdk]} - names) == []
 
 
-def test_no_public_name_of_python_is_on_no_line():
-    """What the Python SDK can do, the list has; plain data of a class goes with the class."""
+def test_all_public_python_names_are_listed():
+    """Data attributes are covered by their class."""
     listed = {name for line in OPERATIONS for name in line["python"]}
     data = ("Connection.", "Answer.", "Task.", "Assets.outlet")
     missing = {
@@ -89,8 +89,8 @@ def test_no_public_name_of_python_is_on_no_line():
     assert missing == {"AssetStore", "Assets", "TaskStore", "Variables", "XComs"}
 
 
-def test_no_public_name_of_rust_is_on_no_line():
-    """What the Rust SDK can do, the list has; a type goes with its functions."""
+def test_all_public_rust_names_are_listed():
+    """A type is covered by its functions."""
     listed = {name for line in OPERATIONS for name in line["rust"]}
     types = {name.partition("::")[0] for name in listed}
     plumbing = {"Adapted", "BoxedBody", "FromValue", "Handler", "Plain", "WithArguments", "Parked", "Result"}

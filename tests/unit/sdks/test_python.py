@@ -27,8 +27,8 @@ def test_an_editable_install_finds_the_source_tree():
     assert python_sdk_path() == SDK / "src"
 
 
-def test_nothing_to_be_found_is_said_in_one_sentence(monkeypatch, tmp_path):
-    """Where the SDK is in neither place the error names both."""
+def test_missing_sdk_error(monkeypatch, tmp_path):
+    """The error names both locations that were searched."""
     monkeypatch.setattr("airflow_handoff.sdk_path._HERE", tmp_path)
     monkeypatch.setattr("airflow_handoff.sdk_path._SDKS", tmp_path)
     with pytest.raises(EnvironmentUnfit, match="reinstall Handoff"):
@@ -37,7 +37,7 @@ def test_nothing_to_be_found_is_said_in_one_sentence(monkeypatch, tmp_path):
 
 @pytest.mark.skipif(not BUILDS, reason="wheels are built in the default environment only")
 def test_the_wheel_of_the_provider_runs_tasks_without_the_checkout(tmp_path):
-    """Out of the unpacked wheel the SDK's program starts in an interpreter with nothing installed."""
+    """The SDK starts from the unpacked wheel in an interpreter with no packages."""
     build = [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", str(tmp_path)]
     subprocess.run(build, cwd=ROOT, check=True, capture_output=True)
     (wheel,) = tmp_path.glob("*.whl")
@@ -104,7 +104,7 @@ def test_the_installed_wheel_starts_a_task(tmp_path, monkeypatch):
 
 @pytest.mark.skipif(not BUILDS, reason="packages are built in the default environment only")
 def test_the_packages_build(tmp_path):
-    """Wheel and sdist of the SDK hold its modules and no claims."""
+    """The wheel and sdist contain the modules, but not the capability manifest."""
     build = [sys.executable, "-m", "hatchling", "build", "-d", str(tmp_path)]
     subprocess.run(build, cwd=SDK, check=True, capture_output=True)
     (wheel,) = tmp_path.glob("*.whl")
@@ -148,19 +148,19 @@ def test_the_start_imports_nothing_that_is_not_needed():
     assert heavy.isdisjoint(loaded)
 
 
-def test_the_readme_shows_what_is_so(monkeypatch, tmp_path):
+def test_readme_examples_run(monkeypatch, tmp_path):
     """Every Python block of the README runs, in the interpreter of the tests."""
     monkeypatch.syspath_prepend(str(SDK / "src"))
     blocks = re.findall(r"^```python\n(.*?)^```", (SDK / "README.md").read_text(), re.DOTALL | re.MULTILINE)
     assert len(blocks) == 3
     for number, block in enumerate(blocks):
-        # A stub looks at its own source: it needs a file.
+        # A stub inspects its own source, so it needs a file.
         path = tmp_path / f"block_{number}.py"
         path.write_text(block)
         runpy.run_path(str(path))
 
 
-def test_the_readmes_configuration_is_what_a_coordinator_takes():
+def test_readme_configuration_is_valid():
     """The coordinator of the README exists and takes these keywords."""
     import json
 
@@ -173,8 +173,8 @@ def test_the_readmes_configuration_is_what_a_coordinator_takes():
 
 
 @pytest.mark.parametrize("language", ["python", "rust"])
-def test_the_claims_are_well_formed(language):
-    """Each SDK's claim file passes the checks."""
+def test_capability_manifests_are_valid(language):
+    """Each SDK's manifest passes the checks."""
     done = subprocess.run(
         [sys.executable, "-m", "airflow_handoff.cli", "capabilities", "check",
          str(ROOT / "sdks" / language / "capabilities.yaml")],

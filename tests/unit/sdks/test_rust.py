@@ -76,7 +76,7 @@ def test_programs_for_version_0_1_compile(tmp_path):
 
 
 def test_the_api_docs_build_without_a_warning():
-    """Every public item is documented, and every link in the text leads somewhere."""
+    """Every public item is documented, and all links resolve."""
     cargo("doc", "--no-deps", RUSTDOCFLAGS="-D warnings")
     target = Path(os.environ.get("CARGO_TARGET_DIR", SDK / "target"))
     assert (target / "doc" / "airflow_handoff_sdk" / "struct.Context.html").is_file()
@@ -84,18 +84,18 @@ def test_the_api_docs_build_without_a_warning():
 
 @pytest.mark.full
 def test_the_crate_can_be_packaged():
-    """The crate packs with what it needs and without claims, and what is packed builds."""
+    """The packaged crate builds, and does not contain the capability manifest."""
     files = cargo("package", "--list", "--allow-dirty").splitlines()
     assert {"src/lib.rs", "src/messages.rs", "README.md", "src/bin/airflow-handoff-pack.rs"} <= set(files)
     assert "capabilities.yaml" not in files
-    # In a folder that stays, what it depends on is built once. In the SDK's own cargo would take the packed
-    # sources for the SDK's from then on, and build no later change.
+    # A persistent target directory caches the dependencies. It must not be the SDK's own, or cargo would
+    # confuse the packaged sources with the SDK's and miss later changes.
     built = Path(os.environ.get("CARGO_TARGET_DIR", SDK / "target")) / "packed"
     cargo("package", "--allow-dirty", "--quiet", CARGO_TARGET_DIR=str(built))
 
 
 def test_a_packed_program_is_a_bundle_for_every_reader(tmp_path):
-    """Our reader and Airflow's take what the packer makes, and find the tasks in it."""
+    """Handoff and Airflow both read the bundle and find its tasks."""
     from airflow.sdk.coordinators.executable.coordinator import _Bundle
 
     cargo("build", "--example", "states", "--bin", "airflow-handoff-pack")
@@ -110,7 +110,7 @@ def test_a_packed_program_is_a_bundle_for_every_reader(tmp_path):
     assert _Bundle.find([tmp_path], "sdks_rust").schema_version == "2026-06-16"
 
 
-def test_the_readmes_configuration_is_what_a_coordinator_takes():
+def test_readme_configuration_is_valid():
     """The coordinator of the README exists and takes these keywords."""
     from airflow_handoff.coordinators.languages import Executables
 

@@ -1,4 +1,4 @@
-"""The trigger: what it tells the task, and that it neither loses nor repeats an answer."""
+"""The HITL trigger delivers each answer exactly once."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ ALICE = {"id": "alice", "name": "Alice"}
 
 
 class Row:
-    """A request's row behind the execution API, with the API's rules."""
+    """A fake request row that follows the rules of the execution API."""
 
     def __init__(self) -> None:
         self.stored: StoredAnswer | None = None
@@ -35,7 +35,7 @@ class Row:
         self.before_read: Callable[[], None] = lambda: None
 
     def answer(self, *options: str, user: dict[str, str] | None = ALICE, **params: Any) -> None:
-        """Store an answer, as Airflow does when somebody responds."""
+        """Store an answer, as Airflow does when a user responds."""
         self.stored = StoredAnswer(list(options), params, clock(), user)
 
     async def read_answer(self, ti_id: uuid.UUID) -> StoredAnswer | None:
@@ -49,7 +49,7 @@ class Row:
     async def record_default(
         self, ti_id: uuid.UUID, options: list[str], params: dict[str, Any]
     ) -> StoredAnswer | None:
-        """Write a default, unless somebody was faster."""
+        """Write the default, unless the request is already answered."""
         self.before_write()
         if self.stored is not None:
             raise AlreadyAnswered("already answered")
@@ -65,7 +65,7 @@ def clock() -> datetime:
 
 @pytest.fixture
 def row(monkeypatch: pytest.MonkeyPatch) -> Iterator[Row]:
-    """Put a row behind the trigger's channel, and virtual time before its eyes."""
+    """Connect the trigger to a fake row and to virtual time."""
     stored = Row()
     monkeypatch.setattr(channel, "read_answer", stored.read_answer)
     monkeypatch.setattr(channel, "record_default", stored.record_default)
@@ -97,7 +97,7 @@ def answered_after(row: Row, seconds: float, trigger: HITLTrigger, **answer: Any
 
 
 def test_an_answer_becomes_one_event_with_the_standard_keys(row: Row) -> None:
-    """The event is the same that Airflow 3.3's scheduler hands over."""
+    """The event matches the one from Airflow 3.3's scheduler."""
     event = answered_after(row, 40, a_trigger(), amount=5)
     assert event == {
         "chosen_options": ["yes"],
@@ -109,8 +109,8 @@ def test_an_answer_becomes_one_event_with_the_standard_keys(row: Row) -> None:
     assert abs(event["responded_at"] - (START + timedelta(seconds=40))) < timedelta(seconds=1)
 
 
-def test_the_answer_is_not_judged(row: Row) -> None:
-    """An option that was never offered reaches the operator, which re-opens the request and says why."""
+def test_trigger_does_not_validate_answer(row: Row) -> None:
+    """An invalid option reaches the operator, which reopens the request with a reason."""
 
     async def scene() -> dict[str, Any]:
         row.answer("maybe", zzz=1)
@@ -119,8 +119,8 @@ def test_the_answer_is_not_judged(row: Row) -> None:
     assert run(scene())["chosen_options"] == ["maybe"]
 
 
-def test_case_reserved_keys(row: Row) -> None:
-    """Form input that Airflow cannot serialize travels as text, so that the operator can refuse it."""
+def test_reserved_keys_in_form_input(row: Row) -> None:
+    """Input that Airflow cannot serialize is passed as a string for the operator to validate."""
 
     async def scene() -> dict[str, Any]:
         row.answer("yes", data={"__classname__": "x"})
@@ -129,15 +129,15 @@ def test_case_reserved_keys(row: Row) -> None:
     assert run(scene())["params_input"] == '{"data": {"__classname__": "x"}}'
 
 
-def test_case_deadline_race(row: Row) -> None:
+def test_answer_just_before_deadline_wins(row: Row) -> None:
     """An answer at 9.9 s of a 10 s timeout wins over the default, though it is read after the deadline."""
     trigger = a_trigger(defaults=["no"], timeout_datetime=START + timedelta(seconds=10))
     event = answered_after(row, 9.9, trigger)
     assert (event["chosen_options"], event["timedout"], row.writes) == (["yes"], False, 0)
 
 
-def test_case_deadline_race_between_the_last_look_and_the_default(row: Row) -> None:
-    """A person who answers while the default is being written wins, or is told 409."""
+def test_answer_races_with_default(row: Row) -> None:
+    """An answer that arrives while the default is being written either wins or gets a 409."""
     trigger = a_trigger(defaults=["no"], timeout_datetime=START + timedelta(seconds=10))
 
     async def scene() -> dict[str, Any]:
@@ -148,8 +148,8 @@ def test_case_deadline_race_between_the_last_look_and_the_default(row: Row) -> N
     assert (event["chosen_options"], event["responded_by_user"], event["timedout"]) == (["yes"], ALICE, False)
 
 
-def test_a_timeout_applies_the_default_with_the_form_s_values(row: Row) -> None:
-    """The default is recorded in nobody's name, with the values the form showed."""
+def test_timeout_applies_default_with_form_values(row: Row) -> None:
+    """The default has no respondent, and uses the form's initial values."""
     params = {"n": {"value": 7, "description": "how many", "schema": {"type": "integer"}}, "bare": "x"}
     trigger = a_trigger(defaults=["no"], params=params, timeout_datetime=START + timedelta(seconds=10))
     event = run(event_of(trigger))
@@ -158,8 +158,8 @@ def test_a_timeout_applies_the_default_with_the_form_s_values(row: Row) -> None:
     assert (event["responded_by_user"], event["timedout"]) == (None, True)
 
 
-def test_case_default_replayed(row: Row) -> None:
-    """A triggerer that died after it wrote the default resumes with it, and nobody has responded."""
+def test_default_survives_triggerer_crash(row: Row) -> None:
+    """After a restart, the stored default is delivered without a respondent."""
     trigger = a_trigger(defaults=["no"], timeout_datetime=START - timedelta(hours=1))
 
     async def scene() -> dict[str, Any]:
@@ -171,14 +171,14 @@ def test_case_default_replayed(row: Row) -> None:
 
 
 def test_a_timeout_without_default_is_an_error_event(row: Row) -> None:
-    """The task hears of the timeout and nothing is written to the row."""
+    """The task receives the timeout, and the row is unchanged."""
     event = run(event_of(a_trigger(timeout_datetime=START + timedelta(seconds=10))))
     assert event["error_type"] == "timeout"
     assert (row.stored, row.writes) == (None, 0)
 
 
-def test_a_default_is_never_applied_without_a_look_at_the_row(row: Row) -> None:
-    """While the API is away at the deadline, nothing is decided; the answer that was there still counts."""
+def test_default_requires_successful_poll(row: Row) -> None:
+    """An API outage at the deadline delays the decision, so an existing answer still counts."""
     trigger = a_trigger(defaults=["no"], timeout_datetime=START + timedelta(seconds=10))
 
     def away() -> None:
@@ -212,7 +212,7 @@ def test_a_restart_at_any_point_loses_and_repeats_nothing(row: Row, die_after: f
     assert (event["chosen_options"], event["responded_by_user"], row.writes) == (["yes"], ALICE, 0)
 
 
-def test_case_cancel_is_not_approve(row: Row) -> None:
+def test_cancelled_trigger_yields_no_event(row: Row) -> None:
     """A trigger that is cancelled while it reads an answer yields no event."""
 
     async def scene() -> list[Any]:
@@ -233,7 +233,7 @@ def test_case_cancel_is_not_approve(row: Row) -> None:
     assert run(scene()) == []
 
 
-def test_a_row_that_is_gone_for_a_moment_is_no_end(row: Row) -> None:
+def test_briefly_missing_row_is_tolerated(row: Row) -> None:
     """A clear removes the row before it cancels the trigger: that must not fail the task."""
 
     async def scene() -> dict[str, Any]:
@@ -246,7 +246,7 @@ def test_a_row_that_is_gone_for_a_moment_is_no_end(row: Row) -> None:
     assert run(scene())["chosen_options"] == ["yes"]
 
 
-def test_a_row_that_stays_gone_ends_the_wait_with_an_error(row: Row) -> None:
+def test_deleted_row_fails_the_task(row: Row) -> None:
     """A task whose request was deleted would otherwise wait for ever, even with a default."""
     row.exists = False
     event = run(event_of(a_trigger(defaults=["no"], timeout_datetime=START + timedelta(seconds=1))))
@@ -269,8 +269,8 @@ def test_failing_reads_are_logged_once(row: Row, caplog: pytest.LogCaptureFixtur
     ]
 
 
-def test_the_trigger_takes_what_the_standard_one_serializes(row: Row) -> None:
-    """A row that was parked by the standard operator can be moved over by its path alone."""
+def test_accepts_standard_trigger_arguments(row: Row) -> None:
+    """A trigger of the standard operator can be migrated by changing only its class path."""
     standard = pytest.importorskip("airflow.providers.standard.triggers.hitl").HITLTrigger
     params = {"n": {"value": 7, "description": None, "schema": {"type": "integer"}}}
     _, kwargs = standard(
@@ -296,7 +296,7 @@ def test_unknown_keywords_and_naive_times_are_tolerated() -> None:
     assert trigger.timeout_datetime == START
 
 
-def test_the_pace_is_configurable(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_polling_is_configurable(monkeypatch: pytest.MonkeyPatch) -> None:
     """The three settings of the section reach the loop; the rate can never be zero."""
     monkeypatch.setenv("AIRFLOW__HANDOFF__POKE_INTERVAL", "7")
     monkeypatch.setenv("AIRFLOW__HANDOFF__POKE_INTERVAL_MAX", "70")
@@ -307,18 +307,18 @@ def test_the_pace_is_configurable(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("value", ["often", "nan", "inf", "-1"])
-def test_a_setting_that_is_no_number_fails_no_waiting_task(
+def test_invalid_setting_uses_default(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, value: str
 ) -> None:
-    """The default is taken instead, and the log names the setting."""
+    """The log names the invalid setting."""
     monkeypatch.setenv("AIRFLOW__HANDOFF__POKE_INTERVAL", value)
     pace = hitl.configured_pace()
     assert pace.shortest == hitl.Pace().shortest
     assert "poke_interval" in caplog.text
 
 
-def test_a_trigger_is_a_safety_net_where_the_api_server_resumes(row: Row, caplog: Any) -> None:
-    """It looks seldom; an answer that lay there for long says that nobody resumes, and all go faster."""
+def test_fallback_polling_if_api_server_resumes(row: Row, caplog: Any) -> None:
+    """It polls rarely. Finding an old answer switches all triggers to the normal rate."""
 
     async def scenario() -> None:
         poll = hitl.poller(hitl.configured_pace)

@@ -1,4 +1,4 @@
-"""The one loop that reads for all waiting requests."""
+"""The shared polling loop for all pending requests."""
 
 from __future__ import annotations
 
@@ -75,11 +75,11 @@ class ScriptedRequest:
         return "timed out" if self.deadline is not None and self.deadline <= now() else None
 
     def read_hangs(self, seconds: float) -> None:
-        """Remember what was heard."""
+        """Record the reported failure."""
         self.hung.append(seconds)
 
     def read_failed(self, error: Exception, failures: int) -> None:
-        """Remember what was heard, and in whose name."""
+        """Record the reported failure and its context."""
         self.failures.append(failures)
         self.heard_in.append(WHO.get())
 
@@ -97,18 +97,18 @@ async def waiting_for(seconds: float, *requests: ScriptedRequest, pace: Pace = P
     await asyncio.gather(*tasks, return_exceptions=True)
 
 
-def test_the_pace_is_a_fifteenth_of_the_age_between_its_bounds() -> None:
-    """Often soon after asking, seldom later."""
+def test_interval_is_a_bounded_fifteenth_of_age() -> None:
+    """New requests are polled more often than old ones."""
     assert [PACE.interval(age) for age in (0, 45, 90, 180, 86_400)] == [3.0, 3.0, 6.0, 12.0, 30.0]
 
 
-def test_failures_slow_the_pace_down_to_its_longest() -> None:
-    """Each failed read doubles the pause, and no pause grows without end."""
+def test_failures_back_off_to_maximum() -> None:
+    """Each failure doubles the interval, up to the maximum."""
     assert [PACE.interval(0, failures) for failures in (0, 1, 2, 3, 4, 5000)] == [3, 6, 12, 24, 30, 30]
 
 
-def test_a_longest_below_the_shortest_is_taken_as_the_shortest() -> None:
-    """A poke_interval above poke_interval_max still means what it says."""
+def test_minimum_interval_overrides_maximum() -> None:
+    """A poke_interval above poke_interval_max is honored."""
     assert Pace(shortest=60.0, longest=30.0).interval(10_000) == 60.0
 
 
@@ -122,12 +122,12 @@ def test_many_requests_stay_below_the_rate() -> None:
 
 
 class BusyAfterwards(ScriptedRequest):
-    """A request on a channel that answers at once, and then does something else before it takes the next."""
+    """A request whose channel replies immediately, but is then busy for a while."""
 
     free_at = 0.0
 
     async def read(self) -> str | None:
-        """Wait until the channel listens; no read is ever seen to take what it causes."""
+        """Wait until the channel is free, so a poll's duration does not reveal its cost."""
         await asyncio.sleep(max(BusyAfterwards.free_at - now(), 0.0))
         BusyAfterwards.free_at = now() + self.takes
         self.ledger.reads.append((now(), self.name))
@@ -137,7 +137,7 @@ class BusyAfterwards(ScriptedRequest):
 @pytest.mark.parametrize(("takes", "per_second"), [(0.001, 8), (0.02, 4), (0.1, 2)])
 @pytest.mark.parametrize("kind", [ScriptedRequest, BusyAfterwards])
 def test_expensive_reads_are_fewer(kind: type[ScriptedRequest], takes: float, per_second: float) -> None:
-    """They take no more than their share of the triggerer's time, what Airflow does after each included."""
+    """Polling stays within its share of the triggerer's time, including Airflow's overhead."""
     BusyAfterwards.free_at = 0.0
     ledger = Ledger()
     run(waiting_for(120, *(kind(ledger, f"r{n}", takes=takes) for n in range(200))))
@@ -145,7 +145,7 @@ def test_expensive_reads_are_fewer(kind: type[ScriptedRequest], takes: float, pe
 
 
 def test_many_requests_are_read_fairly() -> None:
-    """Nobody is read twice as often as anybody else of the same age."""
+    """No request is polled twice as often as another of the same age."""
     ledger = Ledger()
     run(waiting_for(600, *(ScriptedRequest(ledger, f"r{n}") for n in range(200))))
     counts = ledger.counts()
@@ -153,7 +153,7 @@ def test_many_requests_are_read_fairly() -> None:
     assert max(counts.values()) <= 2 * min(counts.values())
 
 
-def test_a_young_request_is_not_held_up_by_many_old_ones() -> None:
+def test_old_requests_do_not_delay_new_one() -> None:
     """A fresh request among 400 that have waited for an hour is read within a few of its intervals."""
     ledger = Ledger()
 
@@ -170,16 +170,16 @@ def test_a_young_request_is_not_held_up_by_many_old_ones() -> None:
     assert run(scene()) < 3 * PACE.shortest
 
 
-def test_requests_that_were_asked_together_do_not_stay_together() -> None:
-    """Jitter: after some minutes, ten requests that began as one are spread."""
+def test_jitter_spreads_polls() -> None:
+    """Ten requests that start together are spread out after a few minutes."""
     ledger = Ledger()
     run(waiting_for(600, *(ScriptedRequest(ledger, f"r{n}") for n in range(10)), pace=Pace(per_second=1e9)))
     last = sorted(ledger.times(f"r{n}")[-1] for n in range(10))
     assert last[-1] - last[0] > 3
 
 
-def test_an_answer_is_noticed_at_the_young_pace() -> None:
-    """An answer 30 s after the park is noticed within one short interval."""
+def test_early_answer_is_noticed_quickly() -> None:
+    """An answer 30 s after deferral is noticed within one short interval."""
     ledger = Ledger()
 
     async def scene() -> float:
@@ -204,8 +204,8 @@ def test_a_deadline_is_met_though_the_next_read_would_be_later() -> None:
     assert late < 0.2
 
 
-def test_a_deadline_goes_before_what_is_only_due() -> None:
-    """With more waiting than the rate allows, the request whose time is up is read next."""
+def test_deadline_has_priority() -> None:
+    """If the rate limit is reached, a request that has timed out is polled next."""
     ledger = Ledger()
 
     async def scene() -> float:
@@ -221,7 +221,7 @@ def test_a_deadline_goes_before_what_is_only_due() -> None:
 
 
 def test_a_failing_read_at_the_deadline_does_not_starve_the_others() -> None:
-    """A request whose time is up and that cannot be read waits for its turn like everybody."""
+    """A timed-out request whose poll fails loses its priority."""
     ledger = Ledger()
     broken = ScriptedRequest(ledger, "broken", deadline=1001.0, broken_until=1e9)
     run(waiting_for(120, broken, *(ScriptedRequest(ledger, f"r{n}") for n in range(20))))
@@ -229,8 +229,8 @@ def test_a_failing_read_at_the_deadline_does_not_starve_the_others() -> None:
     assert min(ledger.counts()[f"r{n}"] for n in range(20)) > 10
 
 
-def test_a_failing_read_is_retried_with_growing_pauses_and_told_each_time_with_its_number() -> None:
-    """An outage of the server costs nobody an answer."""
+def test_failed_polls_back_off_and_are_counted() -> None:
+    """No answer is lost during a server outage."""
     ledger = Ledger()
 
     async def scene() -> str:
@@ -245,8 +245,8 @@ def test_a_failing_read_is_retried_with_growing_pauses_and_told_each_time_with_i
     assert max(pauses) <= 36.1
 
 
-def test_a_failure_is_heard_in_the_context_of_its_own_request() -> None:
-    """Log lines about a request carry its task's name, not that of whoever started the loop."""
+def test_failure_is_logged_in_request_context() -> None:
+    """Log records name the request's task, not the task that started the loop."""
     ledger = Ledger()
     first = ScriptedRequest(ledger, "first", broken_until=1e9)
     second = ScriptedRequest(ledger, "second", broken_until=1e9)
@@ -269,7 +269,7 @@ def test_a_failure_is_heard_in_the_context_of_its_own_request() -> None:
 
 
 def test_cancelling_a_wait_never_interrupts_its_read() -> None:
-    """A read cut short would leave its reply to be taken for somebody else's."""
+    """The reply to an interrupted poll could be mistaken for another request's."""
     ledger = Ledger()
 
     async def scene() -> ScriptedRequest:
@@ -287,7 +287,7 @@ def test_cancelling_a_wait_never_interrupts_its_read() -> None:
     assert run(scene()).interrupted == 0
 
 
-def test_who_gave_up_during_the_read_before_is_not_read_for() -> None:
+def test_cancelled_request_is_not_polled() -> None:
     """Two are due; while the first is read, the second is cancelled."""
 
     async def scenario() -> None:
@@ -310,7 +310,7 @@ def test_who_gave_up_during_the_read_before_is_not_read_for() -> None:
     run(scenario())
 
 
-def test_the_loop_ends_when_nobody_waits_and_starts_again() -> None:
+def test_loop_stops_when_idle_and_restarts() -> None:
     """An idle triggerer does nothing at all."""
     ledger = Ledger()
 
@@ -324,8 +324,8 @@ def test_the_loop_ends_when_nobody_waits_and_starts_again() -> None:
     run(scene())
 
 
-def test_nobody_is_forgotten_when_the_loop_is_killed() -> None:
-    """Whatever cancels the loop's own task, those who wait are read again."""
+def test_polling_survives_loop_cancellation() -> None:
+    """Pending requests are polled again after the loop's task is cancelled."""
     ledger = Ledger()
 
     async def scene() -> str:
@@ -339,7 +339,7 @@ def test_nobody_is_forgotten_when_the_loop_is_killed() -> None:
     assert run(scene()) == "answered"
 
 
-def test_a_request_s_own_interval_overrides_the_configured_one() -> None:
+def test_per_request_interval() -> None:
     """poke_interval of one trigger concerns that trigger only."""
     ledger = Ledger()
 
@@ -368,8 +368,8 @@ def test_all_triggers_of_a_loop_share_one_poller_and_other_loops_have_their_own(
     assert run(both())[0] is not first
 
 
-def test_a_read_that_never_returns_is_told_and_harms_only_itself() -> None:
-    """Others are read as before, it is read no more, and it is never interrupted."""
+def test_stuck_poll_is_reported_and_isolated() -> None:
+    """The stuck poll is neither repeated nor interrupted, and other requests are unaffected."""
 
     async def scenario() -> None:
         ledger = Ledger()
@@ -390,7 +390,7 @@ def test_a_read_that_never_returns_is_told_and_harms_only_itself() -> None:
 
 
 def test_a_read_that_returns_late_still_counts() -> None:
-    """What it brings is the outcome; a read that brings nothing is followed by others."""
+    """A late answer is delivered, and a late empty result resumes polling."""
 
     async def scenario() -> None:
         ledger = Ledger()
@@ -402,8 +402,8 @@ def test_a_read_that_returns_late_still_counts() -> None:
     run(scenario())
 
 
-def test_reads_do_not_pile_up_behind_a_channel_that_is_stuck() -> None:
-    """Only so many hang; when one returns the others are read again."""
+def test_stuck_polls_are_limited() -> None:
+    """Polling continues when one of the stuck polls returns."""
 
     async def scenario() -> None:
         ledger = Ledger()
@@ -419,8 +419,8 @@ def test_reads_do_not_pile_up_behind_a_channel_that_is_stuck() -> None:
     run(scenario())
 
 
-def test_a_safety_net_is_read_seldom_until_it_catches_something() -> None:
-    """Whoever else resumes what is answered did not: everybody is read at the usual pace from then on."""
+def test_fallback_polling_speeds_up_after_missed_answer() -> None:
+    """If the API server did not resume a task, all requests return to the normal rate."""
 
     async def scenario() -> None:
         ledger = Ledger()
@@ -440,8 +440,8 @@ def test_a_safety_net_is_read_seldom_until_it_catches_something() -> None:
     run(scenario())
 
 
-def test_a_thousand_safety_nets_are_read_at_a_rate_of_their_own() -> None:
-    """However many wait for the api-server, they cost the same; whoever has no safety net is not held up."""
+def test_fallback_polling_has_separate_rate_limit() -> None:
+    """Its cost does not grow with the number of requests, and it does not delay other polls."""
 
     async def scenario() -> None:
         ledger = Ledger()
@@ -466,8 +466,8 @@ def test_a_thousand_safety_nets_are_read_at_a_rate_of_their_own() -> None:
     run(scenario())
 
 
-def test_a_deadline_waits_for_no_safety_net_and_is_tried_again_soon() -> None:
-    """A time-out is acted on when it comes, among a thousand; where that fails, not five minutes later."""
+def test_deadline_bypasses_fallback_interval() -> None:
+    """A timeout is handled on time among a thousand requests, and retried soon if that fails."""
 
     async def scenario() -> None:
         ledger = Ledger()

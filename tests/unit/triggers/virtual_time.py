@@ -1,4 +1,4 @@
-"""An event loop whose clock jumps: hours of waiting pass at once, and always in the same way."""
+"""An event loop with a deterministic virtual clock."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ T = TypeVar("T")
 
 
 class _JumpingSelector(selectors.SelectSelector):
-    """Waits for nothing; remembers how long the loop would have slept."""
+    """Advances the clock instead of sleeping."""
 
     def __init__(self) -> None:
         super().__init__()
