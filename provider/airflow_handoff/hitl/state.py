@@ -169,7 +169,7 @@ class RequestState(_Part):
     :param slack_members: The Slack members who can answer, each with their user's ID or name.
     """
 
-    version: int = STATE_VERSION
+    version: int = 1
     approval_key: str
     kind: Kind
     question: Question
@@ -207,8 +207,17 @@ class RequestState(_Part):
 
     def to_kwargs(self) -> dict[str, Any]:
         """Return the resume kwargs: JSON values only, under the key ``handoff``."""
+        rules = self.policy
+        # Write the oldest version that fits. Earlier releases can read it, and reject what they would ignore.
+        version = 2 if self.slack_members or (rules and (rules.business_hours or rules.supersede)) else 1
         # PostgreSQL does not keep the order of a mapping.
-        return {HANDOFF_KEY: {**self.model_dump(mode="json"), "fields": list(self.question.form)}}
+        return {
+            HANDOFF_KEY: {
+                **self.model_dump(mode="json"),
+                "version": version,
+                "fields": list(self.question.form),
+            }
+        }
 
     @classmethod
     def from_kwargs(cls, next_kwargs: Mapping[str, Any] | None) -> RequestState | None:

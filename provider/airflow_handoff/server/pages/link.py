@@ -103,7 +103,7 @@ def _asked(link: Opened) -> OpenRequest:
     if record is None:
         raise ApiError(410, _GONE)
     if reason := link_denial(link.person, record.dag_id):
-        raise ApiError(403, reason, code="link_denial")
+        raise ApiError(403, reason, code="barred")
     asked = OpenRequest.of(record)
     if asked.state is not None:
         if not asked.state.signed_links:

@@ -98,7 +98,7 @@ def evaluate_answer(request: OpenRequest, given: Submission) -> Decision | None:
 def _require_permission(user: Any, dag_id: str) -> None:
     if isinstance(user, SignedUser):
         if reason := link_denial(user, dag_id):
-            raise ApiError(403, reason, code="link_denial")
+            raise ApiError(403, reason, code="barred")
     elif not apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id):
         raise ApiError(403, f"You may not answer requests of the Dag {dag_id}.")
 

@@ -158,7 +158,7 @@ def _authorize(interaction: Interaction) -> tuple[OpenRequest, SignedUser]:
         LinkClaim(record.ti_id, click.digest, person, now, made_at=state.asked_at or record.row.created_at)
     )
     if reason := link_denial(user, record.dag_id):
-        raise ApiError(403, reason, code="link_denial")
+        raise ApiError(403, reason, code="barred")
     if (click.digest, click.round) != (request.digest, state.round):
         raise ApiError(409, _OUTDATED)
     require_pending(request)
