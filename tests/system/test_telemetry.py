@@ -140,5 +140,9 @@ def check_nothing_is_told(run: Any, collector: Collector) -> None:
     assert {"handoff_answer", "handoff_callback"} <= {line["event"] for line in lines}
     for line in lines:
         told = json.loads(line["extra"] or "{}")
+        # A snapshot has the Dag's text and a user's form input, but nothing that a callback sent.
+        snapshot = json.dumps(told.pop("question", None))
+        for sent in ("name", "early", "payload", "reason", "message"):
+            assert f"{MARKER} {sent}" not in snapshot, line
         allowed = DOCUMENTED.get(line["event"], set()) if line["task_id"] == "gate" else set()
         assert MARKER not in json.dumps({key: told[key] for key in told if key not in allowed}), line

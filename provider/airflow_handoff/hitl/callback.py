@@ -30,6 +30,9 @@ from airflow_handoff.hitl.token import LinkKeys, NoKey, key_id
 SYSTEM = Respondent(id=CALLBACK_ID, name="callback")
 #: The option that a callback chooses.
 RECEIVED = "Received"
+#: These precede the sender's text in a request body. The first is part of stored digests.
+FATAL_PREFIX = "The callback reported a fatal result:"
+PROGRESS_PREFIX = "**Progress** at "
 #: Maximum difference, in seconds, between a signature's timestamp and the API server's clock.
 MAX_SKEW = 300
 _SALT = "airflow_handoff.hitl.callback"

@@ -258,7 +258,7 @@ class ExternalCallbackOperator(HITLOperator):
     def _escalated(self, state: RequestState, post: Post) -> RequestState:
         """Return the approval request for a fatal result. Its body is part of stored digests."""
         shown = text.of_value(post.payload)
-        body = f"The callback reported a fatal result:\n\n{shown}\n\nGo on all the same?"
+        body = f"{callback.FATAL_PREFIX}\n\n{shown}\n\nGo on all the same?"
         question = Question(
             subject=state.question.subject,
             body=body,

@@ -27,7 +27,7 @@ from airflow_handoff.hitl.state import CallbackSettings, RequestState
 from airflow_handoff.hitl.token import LinkKeys
 from airflow_handoff.server import plugin
 from airflow_handoff.server.pages.html import markdown
-from airflow_handoff.server.services import callbacks
+from airflow_handoff.server.services import audit, callbacks
 
 pytestmark = pytest.mark.asyncio
 KEY = "a key for callbacks that is long enough"
@@ -103,6 +103,20 @@ async def test_a_signed_success_ends_the_wait(api: Api, dag_id: str) -> None:
     (line,) = audit_log.read_audit(("handoff_answer",), dag_ids=[dag_id], limit=10)
     facts = json.loads(line.extra or "")
     assert (facts["channel"], facts["params_input"], facts["status"]) == ("callback", {}, "success")
+
+
+async def test_audit_snapshots_omit_sender_text(api: Api, dag_id: str) -> None:
+    """Progress messages and fatal payloads appear in the request body, but not in its snapshot."""
+    wait_for_callback(dag_id)
+    assert (await post(api, dag_id, {"status": "progress", "message": "private"})).status_code == 200
+    rows.add_task(dag_id, "run", "fatal", asked=rows.question(body=f"{callback.FATAL_PREFIX}\n\nprivate"))
+    for task_id in ("paid", "fatal"):
+        record = records.read_request(dag_id, "run", task_id, -1)
+        assert "private" in record.row.body
+        audit.record_request(record)
+    entries = audit_log.read_audit((keys.Event.REQUESTED,), dag_ids=[dag_id], limit=10)
+    bodies = {entry.facts["question"]["body"] for entry in entries}
+    assert bodies == {"A machine.", f"{callback.FATAL_PREFIX} (payload omitted)"}
 
 
 async def test_callback_idempotency(api: Api, dag_id: str) -> None:

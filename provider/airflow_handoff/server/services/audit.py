@@ -14,6 +14,7 @@ from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store import audit_log, keys, requesters
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import secrets, settings
+from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.people import MayAnswer, eligibility
 from airflow_handoff.hitl.question import COMMENT, Question
 from airflow_handoff.hitl.state import unwrapped
@@ -210,6 +211,15 @@ def _last_event(record: RequestRecord) -> str | None:
     return next((one.event for one in reversed(entries) if one.facts.get("ti_id") == record.ti_id), None)
 
 
+def _audited_body(question: Question) -> str:
+    """Return the body without a callback's payload or progress message, which are never audited."""
+    body = question.body or ""
+    if callback.RECEIVED in question.options:
+        return body.partition(callback.PROGRESS_PREFIX)[0].rstrip()
+    before, fatal, _ = body.partition(callback.FATAL_PREFIX)
+    return f"{before}{fatal} (payload omitted)" if fatal else body
+
+
 def _context(record: RequestRecord, question: Question | None, values: Mapping[str, Any]) -> dict[str, Any]:
     """Return what makes an entry readable after its run is deleted."""
     account = requesters.recorded(record) if record.started_by else None
@@ -225,7 +235,7 @@ def _context(record: RequestRecord, question: Question | None, values: Mapping[s
         form = {
             name: values.get(name, field.value) for name, field in question.form.items() if name != COMMENT
         }
-        shown = masked({"subject": question.subject, "body": question.body or "", "values": form})
+        shown = masked({"subject": question.subject, "body": _audited_body(question), "values": form})
         text = json.dumps(shown["values"], ensure_ascii=False)
         facts["question"] = {
             "subject": shortened(shown["subject"], MAX_SUBJECT_CHARS),

@@ -234,7 +234,7 @@ def _progress(asked: OpenRequest, posted: Posted) -> bool:
     progress = (at.isoformat(), post.message or "")
     changed = RequestState.amended(record.next_kwargs, progress=progress, event=event, deadline=deadline)
     message = escaped(" ".join((post.message or "no message").split()))
-    line = f"**Progress** at {at.strftime('%H:%M:%S')} UTC: {message}"
+    line = f"{callback.PROGRESS_PREFIX}{at.strftime('%H:%M:%S')} UTC: {message}"
     body = "\n\n".join(filter(None, (state.question.body, line)))
     return answers.note_progress(record, changed, body, keys.Event.CALLBACK, posted.facts())
 
