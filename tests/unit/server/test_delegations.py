@@ -223,3 +223,15 @@ async def test_case_nobody_is_left(api, dag_id):
     assert given.status_code == 200, given.text
     assert [key.dag_id for key in abandoned()].count(dag_id) == 0
     assert (await api.approve(dag_id, "gate", user="bob")).status_code == 200
+
+
+async def test_delegation_does_not_wait_for_a_long_running_task(api, dag_id):
+    """Otherwise one stuck task would delay every delegation of its assignees."""
+    from airflow_handoff.server.services import delegations
+
+    rows.add_task(dag_id, "run", "gate", state="running", asked=rows.question(assigned_users=["admin"]))
+    record = records.read_request(dag_id, "run", "gate", -1)
+    assert not delegations._is_suspending(record, rows.utcnow())
+    rows.change_task(dag_id, "run", "gate", queued_dttm=rows.utcnow())
+    assert delegations._is_suspending(records.read_request(dag_id, "run", "gate", -1), rows.utcnow())
+    rows.remove_task(dag_id, "run", "gate")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Callable
-from datetime import datetime, timezone
+from datetime import datetime, timedelta, timezone
 from typing import Any
 
 from airflow_handoff._airflow import accounts, apiserver
@@ -247,14 +247,18 @@ def _change(
     )
     names = {name for one in affected for name in one.giver_names}
     # A running task may have read the Variable just before the change, so let it suspend first.
-    give_up = time.monotonic() + RUNNING_WAIT
-    while (
-        any(one.row and not one.row.responded_at for one in answers.pending(names, running=True))
-        and time.monotonic() < give_up
-    ):
+    changed_at = datetime.now(timezone.utc)
+    while any(_is_suspending(one, changed_at) for one in answers.pending(names, running=True)):
         time.sleep(POLL_INTERVAL)
     active = listed()
     return sum(_update_request(record, active, who.name) for record in answers.pending(names))
+
+
+def _is_suspending(record: RequestRecord, changed_at: datetime) -> bool:
+    """Return whether a task started shortly before a change. One that runs for longer is not waited for."""
+    if record.row is None or record.row.responded_at or record.queued_at is None:
+        return False
+    return datetime.now(timezone.utc) - timedelta(seconds=RUNNING_WAIT) < record.queued_at <= changed_at
 
 
 def _update_request(record: RequestRecord, active: list[Delegated], who: str) -> bool:
