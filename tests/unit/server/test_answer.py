@@ -131,11 +131,22 @@ async def test_cross_site_form_is_blocked(api, dag_id):
     assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
 
 
+def while_delayed(monkeypatch, action):
+    """Use a long resume delay, and call *action* instead of waiting for it."""
+
+    async def sleep(_):
+        action()
+
+    service = answer.AnswerService(timedelta(minutes=10))
+    monkeypatch.setattr(answer.AnswerService, "configured", lambda: service)
+    monkeypatch.setattr(answer, "asyncio", SimpleNamespace(**{**vars(asyncio), "sleep": sleep}))
+
+
 @pytest.mark.parametrize("channel", CHANNELS)
 async def test_early_answer_is_delayed(api, dag_id, channel):
     """Resuming immediately after suspension could fail the task."""
-    rows.add_task(dag_id, "run", "gate", age=0.0)
     start = time.monotonic()
+    rows.add_task(dag_id, "run", "gate", age=0.0)
     response = await give(api, channel, dag_id, "gate")
     assert response.status_code == 200
     assert time.monotonic() - start > 0.2
@@ -163,13 +174,11 @@ async def test_a_held_answer_holds_no_connection(api, dag_id, channel, monkeypat
     ]
     during = []
 
-    async def end_delay(_):
+    def end_delay():
         during.append(out)
         rows.change_task(dag_id, "run", "gate", updated_at=rows.utcnow() - timedelta(hours=1))
 
-    patched = SimpleNamespace(**{**vars(asyncio), "sleep": end_delay})
-    monkeypatch.setattr("airflow_handoff.server.services.answer.asyncio", patched)
-    monkeypatch.setenv("AIRFLOW__HANDOFF__SETTLE_SECONDS", "15")
+    while_delayed(monkeypatch, end_delay)
     rows.add_task(dag_id, "run", "gate", age=0.0)
     for listener in listeners:
         event.listen(*listener)
@@ -185,20 +194,13 @@ async def test_a_held_answer_holds_no_connection(api, dag_id, channel, monkeypat
 @pytest.mark.parametrize("channel", CHANNELS)
 async def test_a_login_that_expires_while_the_answer_is_held(api, dag_id, channel, monkeypatch):
     """The user was authenticated when the answer arrived, so it is not lost."""
-    from airflow.api_fastapi import app as airflow_app
-    from airflow.api_fastapi.auth.managers.simple.user import SimpleAuthManagerUser
-    from airflow.configuration import conf
+    import time_machine
 
-    ready = answer.AnswerService._ready
-    slow = answer.AnswerService(timedelta(seconds=4))
-    monkeypatch.setattr(answer.AnswerService, "_ready", lambda self, *rest: ready(slow, *rest))
-    left = 2 - conf.getint("api_auth", "jwt_leeway")
-    soon = airflow_app.get_auth_manager().generate_jwt(
-        SimpleAuthManagerUser(username="alice", role="OP"), expiration_time_in_seconds=left
-    )
-    monkeypatch.setitem(api._tokens, "soon", soon)
     rows.add_task(dag_id, "run", "gate", age=0.0)
-    response = await give(api, channel, dag_id, "gate", user="soon")
+    with time_machine.travel(time.time()) as clock:
+        while_delayed(monkeypatch, lambda: clock.shift(timedelta(days=2)))
+        response = await give(api, channel, dag_id, "gate", user="alice")
+        assert (await api.call("GET", "/handoff/v1/service", user="alice")).status_code == 401
     assert response.status_code == 200, response.text
     assert rows.stored(dag_id, "run", "gate")[1].responded_by["id"] == "alice"
 
@@ -217,13 +219,11 @@ async def test_answer_requires_the_dag_file(api, dag_id, channel):
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_clear_discards_delayed_answer(api, dag_id, channel):
+async def test_clear_discards_delayed_answer(api, dag_id, channel, monkeypatch):
     """Its question is no longer open."""
     rows.add_task(dag_id, "run", "gate", age=0.0)
-    pending = asyncio.create_task(give(api, channel, dag_id, "gate"))
-    await asyncio.sleep(0.1)
-    rows.clear_task(dag_id, "run", "gate")
-    response = await pending
+    while_delayed(monkeypatch, lambda: rows.clear_task(dag_id, "run", "gate"))
+    response = await give(api, channel, dag_id, "gate")
     assert response.status_code == 409
     assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
 
