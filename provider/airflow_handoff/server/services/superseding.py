@@ -44,7 +44,7 @@ def newer(record: RequestRecord, key: str) -> Newer | None:
 
 
 def superseded_by(record: RequestRecord, key: str) -> dict[str, str | None]:
-    """Tell a worker which newer run was approved, if any."""
+    """Return the newer run that was approved, if any."""
     found = newer(record, key)
     return {"run_id": found.record.run_id if found and found.approved else None}
 
