@@ -24,7 +24,8 @@ UV_VERSION = "0.13.9"
 
 #: The Airflow pins, oldest first. The constraint files pin all other packages.
 PINS = {
-    "3.1": ["apache-airflow==3.1.8"],
+    # Airflow 3.1 cannot load a Fernet key with later cryptography versions.
+    "3.1": ["apache-airflow==3.1.8", "cryptography<51"],
     # Airflow 3.2.2's API server and Dag processor fail to start with later FastAPI versions.
     "3.2": ["apache-airflow==3.2.2", "fastapi<0.137"],
     "3.3": ["apache-airflow==3.3.2"],
@@ -48,7 +49,7 @@ for _version in SEVERAL["all"]:
 PINS["3.1.0"], PYTHONS["3.1.0"], GROUPS["3.1.0"] = ["apache-airflow==3.1.0"], PYTHONS["3.1"], ["test"]
 # It has no upper bounds for these dependencies, so use the same versions as Airflow 3.1.8.
 PINS["3.1.0"] += ["fastapi<0.118", "cadwyn<6", "aiosqlite<0.22", "universal-pathlib<0.3", "httpx<0.29"]
-PINS["3.1.0"] += ["structlog<25.5", "pyjwt<2.11"]  # Airflow 3.1.0 fails with later versions.
+PINS["3.1.0"] += ["structlog<25.5", "pyjwt<2.11", "cryptography<51"]  # It fails with later versions.
 SEVERAL["minimum"] = ["3.1.0"]
 GROUPS[f"{NEWEST}-fab"].append("sso")
 
