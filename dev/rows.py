@@ -325,13 +325,6 @@ def stored(dag_id: str, run_id: str, task_id: str) -> tuple[str | None, HITLDeta
         return found.state, detail
 
 
-def end_all_tasks() -> None:
-    """Finish the tasks that earlier tests left waiting."""
-    waiting = update(TI).where(TI.state.in_(("deferred", "awaiting_input")))
-    with create_session() as session:
-        session.execute(waiting.values(state="success").execution_options(synchronize_session=False))
-
-
 def remove_task(dag_id: str, run_id: str, task_id: str) -> None:
     """Remove a task instance."""
     with create_session() as session:

@@ -49,15 +49,3 @@ def build() -> Api:
             session.flush()
         found: Any = list(session.scalars(select(User)).unique())
         return Api(app, {user.username: manager.generate_jwt(user) for user in found})
-
-
-@pytest.fixture(autouse=True)
-def no_variables(api: Api) -> Iterator[None]:
-    """Whose links were ended, and who answers for whom, is of one test."""
-    from airflow.models.variable import Variable
-    from airflow.utils.session import create_session
-    from sqlalchemy import delete
-
-    yield
-    with create_session() as session:
-        session.execute(delete(Variable))

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import secrets
+import sqlite3
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -117,11 +118,27 @@ def built(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Api, Mappi
 
 @pytest.fixture
 def api(built: tuple[Api, Mapping[str, str]], monkeypatch: pytest.MonkeyPatch) -> Api:
-    """Airflow's application, in its environment for this test only."""
+    """Airflow's application, with its environment set and nothing left over from earlier tests."""
+    from airflow_handoff.server.limits import Rate
+    from airflow_handoff.server.pages import link
+    from airflow_handoff.server.services import inbox
+
     app, env = built
     for name, value in env.items():
         monkeypatch.setenv(name, value)
+    empty_database()
+    inbox._counted.clear()
+    monkeypatch.setattr(link, "_INVALID_TOKENS", Rate())
     return app
+
+
+def empty_database() -> None:
+    """Delete all rows except FAB's users and roles."""
+    with closing(sqlite3.connect(settings.engine.url.database, timeout=60)) as database, database:
+        database.execute("PRAGMA synchronous = OFF")
+        tables = "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT GLOB 'ab_*'"
+        for (table,) in database.execute(tables).fetchall():
+            database.execute(f'DELETE FROM "{table}"')
 
 
 @pytest.fixture

@@ -26,13 +26,6 @@ pytestmark = pytest.mark.asyncio
 ALICE, BOB = (Respondent(id=name, name=name) for name in ("alice", "bob"))
 
 
-@pytest.fixture(autouse=True)
-def nobody_delegates(api):
-    """Begin without any delegation, and without the open requests of other tests: they would be counted."""
-    rows.end_all_tasks()
-    variables.change(VARIABLE, lambda stored: "[]")
-
-
 async def delegate(api: Any, user: str, **body: Any) -> Any:
     """Ask the route."""
     later = (rows.utcnow() + timedelta(hours=1)).isoformat()

@@ -31,12 +31,9 @@ MONA = Respondent(id="7", name="mona")
 
 @pytest.fixture(autouse=True)
 def _keys(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A key to sign links with, one for the forms, and no tries of an earlier test."""
+    """Set the keys that sign links and forms."""
     from airflow_handoff.compat import secrets
-    from airflow_handoff.server.limits import Rate
-    from airflow_handoff.server.pages import link
 
-    monkeypatch.setattr(link, "_INVALID_TOKENS", Rate())
     monkeypatch.setattr(secrets, "link_keys", lambda: KEY)
     monkeypatch.setattr(secrets, "api_secret", lambda: "the-secret-of-the-api-server")
 

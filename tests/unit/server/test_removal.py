@@ -23,7 +23,6 @@ pytestmark = pytest.mark.asyncio
 
 async def test_case_back_to_the_standard_provider(api, dag_id, capfd):
     """Requests with multiple approvers are not migrated."""
-    rows.end_all_tasks()
     ends = rows.utcnow() + timedelta(days=1)
     rows.add_task(dag_id, "run", "plain", asked=rows.question(form={}), deadline=ends)
     rows.add_task(dag_id, "run", "quorum", policy=Rules(required_approvals=2, first=(Respondent.of("bob"),)))
