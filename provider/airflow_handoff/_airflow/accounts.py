@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 import functools
-import importlib
 import logging
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Collection, Mapping
 from typing import Any, NamedTuple
 
+from airflow_handoff._store import users
 from airflow_handoff.compat.versions import HAS_DISPLAY_NAMES
 
 log = logging.getLogger(__name__)
 
 _FAB = "airflow.providers.fab.auth_manager."
 _KEYCLOAK = "airflow.providers.keycloak."
-#: The largest user ID. PostgreSQL fails on a comparison with a larger number.
-_MAX_ID = 2**31 - 1
 
 
 class NoAccount(LookupError):
@@ -77,23 +75,16 @@ def account(person_id: str, name: str) -> Any:
     :returns: ``None`` if the auth manager cannot look users up, or the simple one does not list this user.
     :raises NoAccount: If the account does not exist or is deactivated.
     """
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
     if not has_directory():
         return next(
             (user for one in (person_id, name) for user in _simple_users() if user.username == one), None
         )
     # An ID must not fall back to the name, which a new account may have taken.
     names = [person_id] if person_id.isdecimal() or name.isdecimal() else [person_id, name]
-    User = _models().User
-    # Bypass the auth manager, which caches users for 30 seconds.
-    with create_session(scoped=False) as session:
-        users = list(session.scalars(select(User).where(_identified_by(User, names))).unique())
-        user = next((user for one in names for user in users if _identifies(one, Account.of(user))), None)
-        if user is not None and user.is_active:
-            _ = user.perms  # Load them while the session is open.
-            return user
+    found = users.load(names)
+    user = next((user for one in names for user in found if _identifies(one, Account.of(user))), None)
+    if user is not None and user.is_active:
+        return user
     manager = _manager()
     is_gone = _compares_ids(manager) and not _may_register(manager, person_id)
     raise NoAccount(person_id, certain=user is not None or is_gone)
@@ -101,7 +92,7 @@ def account(person_id: str, name: str) -> Any:
 
 def find(names: Collection[str]) -> dict[str, Account]:
     """Map IDs, usernames and email addresses to their FAB accounts, whether active or not."""
-    found = _fab_accounts(lambda User: _identified_by(User, names)) if names and has_directory() else []
+    found = _accounts(users.identified_by(names)) if names and has_directory() else []
     return {name: one for name in names for one in found if _identifies(name, one)}
 
 
@@ -110,61 +101,40 @@ def active_users(manager: Any, names: Collection[str]) -> frozenset[str] | None:
     if not _compares_ids(manager):
         return None
 
-    def matching(condition: Callable[[Any], Any]) -> set[str]:
-        found = _fab_accounts(lambda User: _identified_by(User, names) & condition(User))
+    def matching(*, active: bool) -> set[str]:
+        found = _accounts(users.identified_by(names, active=active))
         return {name for name in names if any(_identifies(name, one) for one in found)}
 
     new = {name for name in names if _may_register(manager, name)}
-    return frozenset(matching(lambda User: User.active) | (new and new - matching(lambda User: ~User.active)))
+    return frozenset(matching(active=True) | (new and new - matching(active=False)))
 
 
 def called(name: str, usernames: Collection[str]) -> list[Account]:
     """Return the accounts whose username or display name is *name*, and those with the given usernames."""
     if not has_directory():
         return [Account(username, username) for username in sorted(usernames)]
-    return _fab_accounts(lambda User: User.username.in_([name, *usernames]) | (_full_name(User) == name))
+    return _accounts(users.called(name, usernames))
 
 
 def search(text: str, limit: int) -> list[Account]:
     """Return active accounts whose username, display name or email address contains *text*."""
-    from sqlalchemy import func
-
-    def matches(User: Any) -> Any:
-        searched = func.lower(User.username + " " + _full_name(User) + " " + User.email)
-        return User.active & searched.contains(text.lower(), autoescape=True)
-
     if has_directory():
-        return _fab_accounts(matches, limit)
+        return _accounts(users.search(text, limit))
     return [Account.of(user) for user in _simple_users() if text.lower() in user.username.lower()][:limit]
 
 
 def with_role(role: str) -> list[Account]:
     """Return the active accounts that have a FAB role, directly or through a group."""
-    if not has_directory():
-        return []
-    through_group = _models().Group.roles.any(name=role)
-    return _fab_accounts(
-        lambda User: User.active & (User.roles.any(name=role) | User.groups.any(through_group))
-    )
+    return _accounts(users.with_role(role)) if has_directory() else []
 
 
 def roles_without_inbox() -> list[str]:
     """Return the FAB roles that may answer requests but cannot see the inbox in the navigation."""
     from airflow.api_fastapi.app import get_auth_manager_cls
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
 
-    if not _fab_base(get_auth_manager_cls()):
-        return []
-    models = _models()
-    used = select(models.Role).join(models.User.roles).where(models.User.active)
+    roles = users.permissions_by_role() if _fab_base(get_auth_manager_cls()) else {}
     answers, sees = ("can_edit", "HITL Detail"), ("can_read", "Plugins")
-    with create_session(scoped=False) as session:
-        roles = {
-            role.name: {(one.action.name, one.resource.name) for one in role.permissions}
-            for role in session.scalars(used).unique()
-        }
-    return sorted(name for name, may in roles.items() if answers in may and sees not in may)
+    return sorted(name for name, granted in roles.items() if answers in granted and sees not in granted)
 
 
 def has_directory() -> bool:
@@ -198,10 +168,6 @@ def _simple_users() -> list[Any]:
     return [SimpleAuthManagerUser(**one) if isinstance(one, dict) else one for one in _manager().get_users()]
 
 
-def _models() -> Any:
-    return importlib.import_module(f"{_FAB}models")
-
-
 def _fab_base(cls: type) -> Any:
     return next((base for base in cls.__mro__ if base.__module__.startswith(_FAB)), None)
 
@@ -228,27 +194,5 @@ def _identifies(name: str, found: Account) -> bool:
     )
 
 
-def _identified_by(User: Any, names: Collection[str]) -> Any:
-    from sqlalchemy import func
-
-    ids = [min(int(name), _MAX_ID) for name in names if name.isdecimal()]
-    emails = [name.lower() for name in names if "@" in name]
-    return User.id.in_(ids) | User.username.in_(list(names)) | func.lower(User.email).in_(emails)
-
-
-def _full_name(User: Any) -> Any:
-    from sqlalchemy import func
-
-    return func.trim(User.first_name + " " + User.last_name)
-
-
-def _fab_accounts(condition: Callable[[Any], Any], limit: int | None = None) -> list[Account]:
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
-    User = _models().User
-    query = select(User.id, User.username, _full_name(User), User.email).where(condition(User))
-    with create_session(scoped=False) as session:
-        return [
-            Account(*map(str, row)) for row in session.execute(query.order_by(User.username).limit(limit))
-        ]
+def _accounts(rows: list[users.UserRow]) -> list[Account]:
+    return [Account(*row) for row in rows]

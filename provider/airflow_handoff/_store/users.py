@@ -1,0 +1,93 @@
+"""Query the users and roles of the FAB auth manager, bypassing its 30-second cache."""
+
+from __future__ import annotations
+
+import importlib
+from collections.abc import Collection
+from typing import Any
+
+from airflow_handoff._store.sql import fetch
+
+#: The ID, username, full name and email address of a user.
+UserRow = tuple[str, ...]
+#: The largest user ID. PostgreSQL fails on a comparison with a larger number.
+_MAX_ID = 2**31 - 1
+
+
+def load(names: Collection[str]) -> list[Any]:
+    """Return FAB's user objects, with their permissions, for IDs, usernames or email addresses."""
+    from airflow.utils.session import create_session
+    from sqlalchemy import select
+
+    with create_session(scoped=False) as session:
+        users = list(session.scalars(select(_models().User).where(_identified_by(names))).unique())
+        for user in users:
+            _ = user.perms  # Load them while the session is open.
+        return users
+
+
+def identified_by(names: Collection[str], *, active: bool | None = None) -> list[UserRow]:
+    """Find users by ID, username or email address, optionally only active or only deactivated ones."""
+    condition = _identified_by(names)
+    return _rows(condition if active is None else condition & (_models().User.active == active))
+
+
+def called(name: str, usernames: Collection[str]) -> list[UserRow]:
+    """Find the users whose username or full name is *name*, and those with the given usernames."""
+    return _rows(_models().User.username.in_([name, *usernames]) | (_full_name() == name))
+
+
+def search(text: str, limit: int) -> list[UserRow]:
+    """Find active users whose username, full name or email address contains *text*."""
+    from sqlalchemy import func
+
+    User = _models().User
+    searched = func.lower(User.username + " " + _full_name() + " " + User.email)
+    return _rows(User.active & searched.contains(text.lower(), autoescape=True), limit)
+
+
+def with_role(role: str) -> list[UserRow]:
+    """Find the active users who have a role, directly or through a group."""
+    User, through_group = _models().User, _models().Group.roles.any(name=role)
+    return _rows(User.active & (User.roles.any(name=role) | User.groups.any(through_group)))
+
+
+def permissions_by_role() -> dict[str, set[tuple[str, str]]]:
+    """Return the actions and resources of each role that an active user has."""
+    from airflow.utils.session import create_session
+    from sqlalchemy import select
+
+    models = _models()
+    used = select(models.Role).join(models.User.roles).where(models.User.active)
+    with create_session(scoped=False) as session:
+        return {
+            role.name: {(one.action.name, one.resource.name) for one in role.permissions}
+            for role in session.scalars(used).unique()
+        }
+
+
+def _models() -> Any:
+    return importlib.import_module("airflow.providers.fab.auth_manager.models")
+
+
+def _identified_by(names: Collection[str]) -> Any:
+    from sqlalchemy import func
+
+    User = _models().User
+    ids = [min(int(name), _MAX_ID) for name in names if name.isdecimal()]
+    emails = [name.lower() for name in names if "@" in name]
+    return User.id.in_(ids) | User.username.in_(list(names)) | func.lower(User.email).in_(emails)
+
+
+def _full_name() -> Any:
+    from sqlalchemy import func
+
+    return func.trim(_models().User.first_name + " " + _models().User.last_name)
+
+
+def _rows(condition: Any, limit: int | None = None) -> list[UserRow]:
+    from sqlalchemy import select
+
+    User = _models().User
+    query = select(User.id, User.username, _full_name(), User.email).where(condition)
+    return [tuple(map(str, row)) for row in fetch(query.order_by(User.username).limit(limit))]
