@@ -59,7 +59,10 @@ def test_rejection_does_not_hide_earlier_approval(airflow):
 
 def test_record_survives_run_deletion(deleted):
     (row,) = rows(deleted)
-    assert all(part in row for part in ("Pay Müller?", "Approved by ada, bob", "Rita"))
+    assert all(part in row for part in ("Pay Müller?", "Approved by ada, bob"))
+    assert (
+        "rita" in row.lower()
+    )  # Airflow records the display name or the username, depending on its version.
     page = text(request_page(deleted).text)
     assert all(part in page for part in ("was deleted", "Invoice 17", "ada approved", "Quantity 3"))
     assert "deleted" in deleted.airflow.call(None, "GET", deleted.links("ada")[0]).text
@@ -139,3 +142,20 @@ def test_quorum_in_paused_dag_stays_in_the_inbox(airflow):
     assert run.answer("ada").is_success
     assert len(rows(run, "inbox", "bob")) == 1
     assert rows(run, "inbox", "ada") == rows(run) == []
+
+
+@pytest.mark.parametrize("order", ["newest", "oldest", "dag", "subject"])
+def test_capped_pages_interleave_existing_and_deleted_runs(airflow, monkeypatch, order):
+    monkeypatch.setattr("airflow_handoff.server.services.history.MAX_COUNT", 2)
+    runs = [Run(airflow, APPROVAL, subject=f"paged-by-{order} {number}") for number in range(5)]
+    for run in runs:
+        run.approve()
+    for run in runs[1::2]:
+        run.ok("rita", "DELETE", run.path)
+    found = []
+    for page in range(1, 7):
+        query = {"text": f"paged-by-{order}", "order": order, "per_page": 1, "page": page}
+        markup = airflow.call("admin", "GET", "/handoff/history", params=query).text
+        found += set(re.findall(r"dag_id=(\w+)&", markup))
+    dag_ids = [run.dag_id for run in runs]
+    assert found == {"newest": dag_ids[::-1], "dag": sorted(dag_ids)}.get(order, dag_ids)

@@ -7,6 +7,7 @@ attempts and deleted runs.
 
 from __future__ import annotations
 
+import functools
 import heapq
 import json
 from collections.abc import Sequence
@@ -23,6 +24,8 @@ from airflow_handoff.compat.versions import HAS_REGIONS
 #: The events whose entries describe the request.
 _DESCRIBED = (Event.REQUESTED, Event.ANSWER, Event.OUTCOME)
 EVENTS = (*_DESCRIBED, Event.WITHDRAWN, Event.REASSIGNED)
+#: The text that precedes the subject in an entry.
+_SUBJECT = '"question": {"subject": "'
 
 
 class Key(NamedTuple):
@@ -42,13 +45,19 @@ class Key(NamedTuple):
     is_active: bool
 
 
-def keys(filters: Filters, order: Order, limit: int) -> list[Key]:
-    """Return the first *limit* keys in the given order."""
+def keys(filters: Filters, order: Order, limit: int, displayed: int) -> list[Key]:
+    """Return up to *limit* keys in the given order.
 
+    :param displayed: How many closed requests at the start of the list the caller displays. If the limit is
+        reached, the remaining keys can have gaps, and are useful only for counting.
+    """
     answered, query = _sorted(_select_answered(filters), order, limit), _select_logged(filters)
     if len(answered) == limit:
-        # Entries that sort after the last answered request cannot be in the result.
-        query = query.where(_up_to(query, order, answered[-1]))
+        # The audit log is expensive to search, so skip the entries that sort after the displayed requests.
+        closed = [key for key in answered if not key.is_active]
+        query = query.where(
+            _up_to(query, order, closed[displayed] if displayed < len(closed) else answered[-1])
+        )
 
     def sort_key(key: Key) -> tuple[str, datetime]:
         return {"dag": key.dag_id, "subject": key.subject}.get(order, ""), key.at
@@ -99,9 +108,24 @@ def _select_answered(filters: Filters) -> Any:
 
 
 def _select_logged(filters: Filters) -> Any:
+    from airflow.models.log import Log
+    from sqlalchemy import or_
+
+    query = _last_entries(dialect()).where(*filters.conditions(Log))
+    question = text_after(Log.extra, _SUBJECT)
+    for word in filters.words:
+        # Escaped characters have no case in SQL, so try the common spellings.
+        escaped = (json.dumps(one)[1:-1].lower() for one in (word, word.lower(), word.capitalize()))
+        matches = [contains(question, spelling) for spelling in sorted({word, *escaped})]
+        query = query.where(or_(*matches, contains(Log.dag_id, word), contains(Log.run_id, word)))
+    return query
+
+
+@functools.cache
+def _last_entries(database: str) -> Any:
     """Select the last entry of each attempt that has no pending or answered row in ``hitl_detail``."""
     from airflow.models.log import Log
-    from sqlalchemy import false, or_, select
+    from sqlalchemy import false, select
     from sqlalchemy.orm import aliased
 
     other = aliased(Log)
@@ -113,25 +137,20 @@ def _select_logged(filters: Filters) -> Any:
         # A withdrawal has no question, so it is used only if an older version recorded nothing else.
         (other.id > Log.id) | (Log.event == Event.WITHDRAWN),
     )
-    question = text_after(Log.extra, '"question": {"subject": "')
-    subject = text_after(Log.extra, '"question": {"subject": "', 100)
+    subject = text_after(Log.extra, _SUBJECT, 100)
     query = select(_attempt(Log), Log.dag_id, Log.run_id, Log.task_id, Log.dttm, subject, false())
-    for word in filters.words:
-        # Escaped characters have no case in SQL, so try the common spellings.
-        spellings = {word, *(json.dumps(one)[1:-1] for one in (word, word.lower(), word.capitalize()))}
-        matches = [contains(question, spelling) for spelling in sorted(spellings)]
-        query = query.where(or_(*matches, contains(Log.dag_id, word), contains(Log.run_id, word)))
-    query = query.where(Log.event.in_((*_DESCRIBED, Event.WITHDRAWN)), *filters.conditions(Log))
-    return query.where(~_has_row(), ~superseded.exists())
+    return query.where(
+        Log.event.in_((*_DESCRIBED, Event.WITHDRAWN)), ~_has_row(database), ~superseded.exists()
+    )
 
 
-def _has_row() -> Any:
+def _has_row(database: str) -> Any:
     from airflow.models.hitl import HITLDetail
     from airflow.models.log import Log
     from airflow.models.taskinstance import TaskInstance as TI
     from sqlalchemy import Text, cast, func
 
-    ti_id: Any = cast(TI.id, Text) if dialect() == "postgresql" else TI.id
+    ti_id: Any = cast(TI.id, Text) if database == "postgresql" else TI.id
     is_same = func.replace(ti_id, "-", "") == func.replace(_attempt(Log), "-", "")
     is_answered = HITLDetail.responded_at.is_not(None)
     # Before Airflow 3.4, a cleared or retried task gets a new ID and keeps its row until it asks again.

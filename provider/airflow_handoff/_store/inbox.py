@@ -7,7 +7,7 @@ MySQL's sort buffer if a request is large.
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import Any, Literal, NamedTuple
@@ -106,6 +106,11 @@ def load(ti_ids: Sequence[str]) -> dict[str, RequestRecord]:
     """Read requests in the given order, omitting any that have been deleted since."""
     rows = _by_id(request_columns(), ti_ids)
     return {ti_id: as_record(row) for ti_id, row in rows.items() if row.row_id is not None}
+
+
+def stream(ti_ids: Sequence[str]) -> Iterator[RequestRecord]:
+    """Like :func:`load`, but parse each request only when it is needed."""
+    return (as_record(row) for row in _by_id(request_columns(), ti_ids).values() if row.row_id is not None)
 
 
 def votes(ti_ids: Sequence[str]) -> dict[str, Any]:

@@ -6,11 +6,14 @@ Each function opens its own session, so no connection is held between calls.
 from __future__ import annotations
 
 import contextlib
+import functools
 import importlib
+import json
 import uuid
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from types import SimpleNamespace
 from typing import Any, NamedTuple
 
 from pydantic import TypeAdapter
@@ -152,6 +155,7 @@ def raw_next_kwargs() -> Any:
     return literal_column("task_instance.next_kwargs", JSON).label("next_kwargs")
 
 
+@functools.cache
 def map_index_column() -> Any:
     """Select the public map index. On Airflow 3.4 the column also holds loop iterations."""
     from airflow.models.taskinstance import TaskInstance as TI
@@ -161,6 +165,7 @@ def map_index_column() -> Any:
     return importlib.import_module("airflow.models.task_coordinates").public_map_index_expression(TI)
 
 
+@functools.cache
 def iteration_column() -> Any:
     """Select the loop iteration. Instances of a mapped task are in a nested region."""
     from airflow.models.taskinstance import TaskInstance as TI
@@ -209,6 +214,7 @@ def _is_at(map_index: int, iteration: Iteration | None) -> Any:
     return and_(inside, regional.region_index == iteration.region_index)
 
 
+@functools.cache
 def request_columns() -> Any:
     """Select the columns of a :class:`RequestRecord`."""
     from airflow.jobs.job import Job
@@ -216,9 +222,8 @@ def request_columns() -> Any:
     from airflow.models.dagrun import DagRun
     from airflow.models.hitl import HITLDetail
     from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import and_, select
+    from sqlalchemy import Text, and_, cast, select
 
-    stale = select(DagModel.is_stale).where(DagModel.dag_id == TI.dag_id).scalar_subquery()
     of_run = and_(DagRun.dag_id == TI.dag_id, DagRun.run_id == TI.run_id)
     query = select(
         TI.dag_id,
@@ -232,7 +237,8 @@ def request_columns() -> Any:
         TI.state,
         TI.updated_at,
         TI.queued_dttm,
-        raw_next_kwargs(),
+        # Parsing one row at a time, in as_record(), spares the garbage collector in long lists.
+        cast(raw_next_kwargs(), Text).label("next_kwargs"),
         TI.dag_version_id,
         TI.custom_operator_name,
         TI.trigger_timeout,
@@ -250,11 +256,8 @@ def request_columns() -> Any:
         HITLDetail.chosen_options,
         HITLDetail.params_input,
         Job.latest_heartbeat.label("scheduler_seen_at"),
-        stale.label("dag_is_stale"),
-        select(DagModel.is_paused)
-        .where(DagModel.dag_id == TI.dag_id)
-        .scalar_subquery()
-        .label("dag_is_paused"),
+        DagModel.is_stale.label("dag_is_stale"),
+        DagModel.is_paused.label("dag_is_paused"),
         DagRun.triggered_by,
         DagRun.bundle_version,
         DagRun.run_type,
@@ -262,7 +265,11 @@ def request_columns() -> Any:
         DagRun.start_date.label("started_at"),
     ).outerjoin(HITLDetail, HITLDetail.ti_id == TI.id)
     running = and_(Job.id == TI.queued_by_job_id, Job.state == "running")
-    return query.outerjoin(Job, running).outerjoin(DagRun, of_run)
+    return (
+        query.outerjoin(Job, running)
+        .outerjoin(DagRun, of_run)
+        .outerjoin(DagModel, DagModel.dag_id == TI.dag_id)
+    )
 
 
 def as_row(found: Any) -> RequestRow:
@@ -285,6 +292,7 @@ def as_row(found: Any) -> RequestRow:
 
 def as_record(found: Any) -> RequestRecord:
     """Convert a result row of :func:`request_columns`."""
+    found = SimpleNamespace(**dict(zip(found._fields, found, strict=True)))  # Row attributes are slow.
     return RequestRecord(
         dag_id=found.dag_id,
         run_id=found.run_id,
@@ -295,7 +303,7 @@ def as_record(found: Any) -> RequestRecord:
         state=None if found.state is None else str(getattr(found.state, "value", found.state)),
         updated_at=found.updated_at,
         queued_at=found.queued_dttm,
-        next_kwargs=found.next_kwargs,
+        next_kwargs=json.loads(found.next_kwargs or "null"),
         dag_version_id=None if found.dag_version_id is None else str(found.dag_version_id),
         row=None if found.row_id is None else as_row(found),
         dag_paused=bool(found.dag_is_paused),

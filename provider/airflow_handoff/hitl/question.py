@@ -40,7 +40,7 @@ class Respondent(BaseModel):
     @model_validator(mode="before")
     @classmethod
     def _read(cls, value: Any) -> Any:
-        if isinstance(value, Mapping):
+        if isinstance(value, (dict, Mapping)):  # Checking for dict first is much faster.
             person = value.get("id", value.get("name"))
             return {"id": person, "name": value.get("name", person)}
         return value if isinstance(value, Respondent) else {"id": value, "name": value}

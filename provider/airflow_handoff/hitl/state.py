@@ -235,6 +235,8 @@ class RequestState(_Part):
         state = cls.model_validate(raw)
         form = state.question.form
         ordered = {name: form[name] for name in (*(raw.get("fields") or ()), *form) if name in form}
+        if list(ordered) == list(form):
+            return state
         return state.model_copy(update={"question": state.question.model_copy(update={"form": ordered})})
 
     @staticmethod
@@ -301,11 +303,15 @@ class RequestState(_Part):
         }
 
 
+#: Lists unwrap thousands of states, so values of these types are copied without a function call.
+_SCALARS = frozenset({str, int, float, bool, type(None)})
+
+
 def unwrapped(value: Any) -> Any:
     """Strip the envelopes of Airflow's two serializers. Datetimes become RFC 3339 strings."""
     if isinstance(value, (list, tuple)):
-        return [unwrapped(item) for item in value]
-    if not isinstance(value, Mapping):
+        return [item if type(item) in _SCALARS else unwrapped(item) for item in value]
+    if not isinstance(value, (dict, Mapping)):
         return value
     for kind, content in (("__type", "__var"), ("__classname__", "__data__")):
         if kind in value and content in value:
@@ -314,7 +320,7 @@ def unwrapped(value: Any) -> Any:
             if str(value[kind]).lower().endswith("datetime") and isinstance(seconds, (int, float)):
                 return datetime.fromtimestamp(seconds, timezone.utc).isoformat()
             return inner
-    return {key: unwrapped(item) for key, item in value.items()}
+    return {key: item if type(item) in _SCALARS else unwrapped(item) for key, item in value.items()}
 
 
 def _inside(value: Any) -> Any:

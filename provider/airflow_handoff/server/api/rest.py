@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import asdict
 from typing import Annotated, Any, TypeVar
 
-from fastapi import Depends, FastAPI, Query, Request
+from fastapi import Depends, FastAPI, Query, Request, Response
 from fastapi.routing import APIRouter
 from starlette.concurrency import run_in_threadpool
 from starlette.types import ASGIApp
@@ -212,10 +212,10 @@ async def list_requests(request: Request, user: User, airflow: Client) -> models
     return await listing.listed(request.query_params.multi_items(), user, airflow)
 
 
-@router.get("/pending", responses=_READ)
-def list_pending(user: User, query: Annotated[listing.PendingQuery, Query()]) -> models.PendingRequests:
+@router.get("/pending", responses=_READ, response_model=models.PendingRequests)
+def list_pending(user: User, query: Annotated[listing.PendingQuery, Query()]) -> Response:
     """List pending requests by cursor, including those whose latest vote is still being counted."""
-    return listing.pending(user, query)
+    return Response(listing.pending(user, query), media_type="application/json")
 
 
 @router.get("/dags/{dag_id}/runs/{run_id}/requests/{task_id}", responses=_READ)

@@ -9,6 +9,7 @@ from typing import Any, cast
 from uuid import UUID
 
 from pydantic import BaseModel, Field
+from pydantic_core import to_json
 from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow import apiserver
@@ -24,7 +25,7 @@ from airflow_handoff.hitl.votes import describe_vote, progress
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse
-from airflow_handoff.server.models import HandoffFacts, PendingRequests, Person, Requests, Vote
+from airflow_handoff.server.models import HandoffFacts, Person, Requests, Vote
 from airflow_handoff.server.services import shown_question
 from airflow_handoff.server.services.identity import respondent
 from airflow_handoff.server.services.inbox import ANSWER, READ, is_pending
@@ -82,23 +83,26 @@ class PendingQuery(BaseModel):
     cursor: UUID | None = Field(None, description="The `next_cursor` of the previous page.")
 
 
-def pending(user: Any, query: PendingQuery) -> PendingRequests:
-    """List pending requests directly from the database. Blocks on it."""
+def pending(user: Any, query: PendingQuery) -> bytes:
+    """Return a page of pending requests as the JSON of ``PendingRequests``. Blocks on the database.
+
+    Each request is serialized immediately, because holding thousands of them as objects is slow.
+    """
     if not apiserver.may_access(user, *READ, query.dag_id or None):
         raise ApiError(403, "You do not have permission to read these requests.")
     filters = inbox.Filters([query.dag_id] if query.dag_id else None, "", query.run_id, query.task_id)
     keys = inbox.keys_after(filters, str(query.cursor) if query.cursor else None, query.limit)
     readable = permitted_dags(user, {key.dag_id for key in keys}, READ)
     writable = permitted_dags(user, readable, ANSWER)
-    found = inbox.load([key.ti_id for key in keys if key.dag_id in readable])
+    found = inbox.stream([key.ti_id for key in keys if key.dag_id in readable])
     viewer, items = _Viewer(user), []
-    for request in filter(is_pending, map(OpenRequest.leniently, found.values())):
+    for request in filter(is_pending, map(OpenRequest.leniently, found)):
         record, item = request.record, _detail(request.record)
         state = request.once_counted().state
-        items.append(item | _additions(item, state, record.updated_at, viewer, record.dag_id in writable))
-    return PendingRequests(
-        hitl_details=items, next_cursor=keys[-1].ti_id if len(keys) == query.limit else None
-    )
+        item |= _additions(item, state, record.updated_at, viewer, record.dag_id in writable)
+        items.append(to_json(item, inf_nan_mode="null"))
+    cursor = keys[-1].ti_id if len(keys) == query.limit else None
+    return b'{"hitl_details":[%b],"next_cursor":%b}' % (b",".join(items), to_json(cursor))
 
 
 def _detail(record: records.RequestRecord) -> dict[str, Any]:
@@ -124,6 +128,7 @@ class _Viewer:
         self.user, self.respondent = user, respondent(user)
         self.resume_delay = settle_time()
         self.unknown_people = functools.cache(unknown_people)
+        self.decisions: dict[tuple[Respondent, ...], bool] = {}
 
 
 async def shown(
@@ -188,7 +193,7 @@ def _additions(
         ids = [person["id"] for person in item.get("assigned_users") or ()]  # Airflow compares only IDs.
         return {"handoff": None, "mine": may_write and (not ids or apiserver.admits(viewer.user, ids))}
     facts = _facts(state, at, viewer, may_write)
-    return {"handoff": facts.model_dump(mode="json"), "mine": facts.mine}
+    return {"handoff": facts, "mine": facts.mine}
 
 
 def _state(kwargs: Any) -> RequestState | None:
@@ -203,7 +208,7 @@ def _facts(state: RequestState, parked_at: datetime | None, viewer: _Viewer, may
     """Build the ``handoff`` field of a request."""
     now = datetime.now(timezone.utc)
     people = open_to(state, now)
-    found, decision = eligibility_of(viewer.user, state), progress(state, now)
+    found, decision = eligibility_of(viewer.user, state, viewer.decisions), progress(state, now)
     unknown = viewer.unknown_people(tuple(people))
     return HandoffFacts(
         approval_key=state.approval_key,

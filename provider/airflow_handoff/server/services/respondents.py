@@ -72,11 +72,19 @@ def may_answer(user: Any, people: Iterable[Respondent]) -> bool:
     return not people or apiserver.admits(account, ids)
 
 
-def eligibility_of(user: Any, state: RequestState) -> Eligibility:
-    """Apply the rules of the request to *user*, with the auth manager's decision."""
+def eligibility_of(
+    user: Any, state: RequestState, decisions: dict[tuple[Respondent, ...], bool] | None = None
+) -> Eligibility:
+    """Apply the rules of the request to *user*, with the auth manager's decision.
+
+    :param decisions: A cache of those decisions by assignees, for one user and one response.
+    """
     state, now = with_exclusions(user, state), datetime.now(timezone.utc)
-    people = open_to(state, now)
-    return eligibility(state, respondent(user, people), now, admitted=may_answer(user, people))
+    assignees = tuple(open_to(state, now))
+    decisions = {} if decisions is None else decisions
+    if (admitted := decisions.get(assignees)) is None:
+        admitted = decisions[assignees] = may_answer(user, assignees)
+    return eligibility(state, respondent(user, assignees), now, admitted=admitted)
 
 
 def unknown_people(people: Iterable[Respondent]) -> tuple[Respondent, ...] | None:
