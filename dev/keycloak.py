@@ -14,6 +14,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import httpx
+
 from dev.processes import Component, end, free_port
 from dev.services import ToolMissing
 
@@ -27,6 +29,22 @@ class Keycloak(NamedTuple):
 
     url: str
     password: str
+
+    def end_sessions(self) -> None:
+        """Invalidate the access tokens of all users."""
+        login = {
+            "grant_type": "password",
+            "client_id": "admin-cli",
+            "username": "admin",
+            "password": self.password,
+        }
+        with httpx.Client(base_url=self.url, timeout=120, trust_env=False) as client:
+            token = client.post("/realms/master/protocol/openid-connect/token", data=login).json()[
+                "access_token"
+            ]
+            client.post(
+                f"/admin/realms/{REALM}/logout-all", headers={"Authorization": f"Bearer {token}"}
+            ).raise_for_status()
 
 
 @contextlib.contextmanager

@@ -19,7 +19,7 @@ from dev.stack import NEWEST, ROOT
 from tests.chaos.faults import FaultyCluster
 from tests.chaos.users import Users
 from tests.model.scenarios import SCENARIOS, USERS
-from tests.unit.notifications.receivers import mail_server
+from tests.unit.notifications.receivers import mail_server, smtp_environment
 
 PROGRAM = str(Path(__file__).with_name("program.py"))
 CONCURRENT_RUNS = 8
@@ -27,16 +27,13 @@ CONCURRENT_RUNS = 8
 
 def environment(smtp_port):
     """Return the settings. Short timeouts let Airflow notice lost workers quickly."""
-    extra = {"disable_ssl": True, "disable_tls": True, "from_email": "airflow@example.org"}
     coordinator = {
         "classpath": "airflow_handoff.coordinators.PythonCoordinator",
         "kwargs": {"module": PROGRAM},
     }
     return {
         "PYTHONPATH": str(ROOT),
-        "AIRFLOW_CONN_SMTP_DEFAULT": json.dumps(
-            {"conn_type": "smtp", "host": "127.0.0.1", "port": smtp_port, "extra": extra}
-        ),
+        **smtp_environment(smtp_port),
         "AIRFLOW__HANDOFF__SECRET_KEY": secrets.token_hex(32),
         "AIRFLOW__SDK__COORDINATORS": json.dumps({"program": coordinator}),
         "AIRFLOW__SDK__QUEUE_TO_COORDINATOR": json.dumps({"program": "program"}),

@@ -32,7 +32,7 @@ from airflow.utils.session import create_session
 from airflow.utils.state import State
 from sqlalchemy import select
 from starlette.testclient import TestClient
-from tests.unit.notifications.receivers import mail_server
+from tests.unit.notifications.receivers import mail_server, smtp_environment
 from tests.unit.notifications.slack_workspace import SIGNING_SECRET, workspace
 
 BASE_URL = "http://airflow.example"
@@ -56,9 +56,7 @@ def start(database_url: str) -> Iterator[Deployment]:
 
     with pytest.MonkeyPatch.context() as patch, mail_server() as (port, emails), workspace() as slack:
         patch.setenv("AIRFLOW_CONN_SLACK_API_DEFAULT", json.dumps(slack.connection))
-        smtp = {"disable_ssl": True, "disable_tls": True, "from_email": "airflow@example.org"}
-        connection = {"conn_type": "smtp", "host": "127.0.0.1", "port": port, "extra": smtp}
-        patch.setenv("AIRFLOW_CONN_SMTP_DEFAULT", json.dumps(connection))
+        patch.setenv(*smtp_environment(port).popitem())
         for name, value in {
             "CORE__AUTH_MANAGER": "airflow.providers.fab.auth_manager.fab_auth_manager.FabAuthManager",
             "CORE__FERNET_KEY": f"{secrets.token_urlsafe(32)}=",
@@ -224,9 +222,15 @@ class Deployment:
             mock.patch.object(InProcessTestSupervisor, "_api_client", return_value=client),
             # In one long-lived process, the masker would recompile every link that was ever signed.
             mock.patch("airflow.sdk.log.mask_secret"),
-            contextlib.suppress(WorkerKilled),
         ):
-            run_task_in_process(sdk_models.TaskInstance(**fields), self.dags[ti.dag_id].get_task(ti.task_id))
+            try:
+                run_task_in_process(
+                    sdk_models.TaskInstance(**fields), self.dags[ti.dag_id].get_task(ti.task_id)
+                )
+            except (WorkerKilled, Exception):
+                # Airflow's cleanup can raise other errors, but a killed process would never reach it.
+                if kill_after is None or calls <= kill_after:
+                    raise
         return self._fail_if_unfinished(ti.id)
 
     @staticmethod

@@ -14,10 +14,11 @@ import httpx
 import pytest
 from cryptography.fernet import Fernet
 from dev.cluster import Cluster
+from dev.mysql import mysql
 from dev.stack import NEWEST, Stack
 
 from tests.system.keys import LINK_KEY
-from tests.unit.notifications.receivers import mail_server
+from tests.unit.notifications.receivers import mail_server, smtp_environment
 
 pytestmark = pytest.mark.full
 DAG_FILE = Path(__file__).with_name("dags") / "safety_approvals.py"
@@ -28,12 +29,7 @@ UNTIL = "2099-01-01T00:00:00Z"
 def smtp():
     """The environment for a local mail server, and the emails that it receives."""
     with mail_server() as (port, emails):
-        extra = {"disable_ssl": True, "disable_tls": True, "from_email": "airflow@example.org"}
-        connection = {"conn_type": "smtp", "host": "127.0.0.1", "port": port, "extra": extra}
-        yield (
-            {"AIRFLOW_CONN_SMTP_DEFAULT": json.dumps(connection), "AIRFLOW__HANDOFF__SECRET_KEY": LINK_KEY},
-            emails,
-        )
+        yield {**smtp_environment(port), "AIRFLOW__HANDOFF__SECRET_KEY": LINK_KEY}, emails
 
 
 class Run:
@@ -171,6 +167,21 @@ def test_separate_execution_api():
         assert [charge.answer("bob"), charge.wait(), charge.answer("bob")] == [200, 2, 200]
         assert [run.wait(pay="success") for run in (charge, quorum)] == [2, 1]
         assert len(list(airflow.home.glob("charge-*"))) == 1
+
+
+def test_mysql():
+    """Votes survive a retry, and a float that MySQL rounds is approved once."""
+    with (
+        mysql() as url,
+        Stack(
+            NEWEST, DAG_FILE.parent, dag_files=[DAG_FILE.name], database=url, auth_manager="fab"
+        ) as airflow,
+    ):
+        quorum, result = Run(airflow, "quorum", die="resume"), Run(airflow, "result")
+        assert [quorum.answer(user) for user in ("alice", "bob", "carol")] == [403, 200, 200]
+        assert result.answer("bob", comment="Счёт 👍") == 200
+        assert [run.wait(pay="success") for run in (quorum, result)] == [2, 1]
+        assert "Approved by bob, carol" in airflow.client().get("/handoff/history").text
 
 
 class TwoTeams(Stack):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import subprocess
 from pathlib import Path
 
 import httpx
@@ -13,7 +14,7 @@ from dev.stack import NEWEST, Stack
 
 from tests.system.browser import Browser
 from tests.system.keys import LINK_KEY
-from tests.unit.notifications.receivers import mail_server
+from tests.unit.notifications.receivers import mail_server, smtp_environment
 
 pytestmark = [pytest.mark.full, pytest.mark.needs("mvn", "chromium", "chromedriver")]
 DAG = "sso_approval"
@@ -52,10 +53,8 @@ class Site(Stack):
 
     def __init__(self, provider, browser, smtp, env, **options):
         port, self.emails = smtp
-        extra = {"disable_ssl": True, "disable_tls": True, "from_email": "airflow@example.org"}
-        connection = {"conn_type": "smtp", "host": "127.0.0.1", "port": port, "extra": extra}
         env = env | {
-            "AIRFLOW_CONN_SMTP_DEFAULT": json.dumps(connection),
+            **smtp_environment(port),
             "AIRFLOW__HANDOFF__SECRET_KEY": LINK_KEY,
         }
         super().__init__(
@@ -116,9 +115,43 @@ class Site(Stack):
         self.browser.until("the Approve button", lambda: self.browser.run(f"return !!{button}"))
         self.browser.run(f"{button}.click()")
 
+    def handoff(self, *arguments, stdin=""):
+        """Run the CLI."""
+        env = self.env | {"HANDOFF_URL": self.url, "HANDOFF_PROFILES": str(self.home / "profiles.yaml")}
+        return subprocess.run(
+            ["handoff", *arguments], input=stdin, env=env, capture_output=True, text=True, check=False
+        )
+
+    def pending(self):
+        """Return the subjects that the CLI lists for its user."""
+        result = self.handoff("pending", "--mine", "--json")
+        assert result.returncode == 0, result.stderr
+        return [request["subject"] for request in json.loads(result.stdout)]
+
     def status(self, run_id, user):
         """Approve as in the Airflow UI, and return the HTTP status."""
         return self.answer(DAG, run_id, "ask", "Approve", user=user).status_code
+
+
+def check_cli_outlives_its_token(site):
+    """The CLI asks for a login, or runs the token command again."""
+    site.request("rent", ["bob@example.org", "cleo@example.org"])
+    token_file, login = (
+        site.home / "token",
+        {"username": USERNAMES["bob"], "password": site.provider.password},
+    )
+
+    def issue_token():
+        response = httpx.post(f"{site.url}/auth/token", json=login, timeout=120, trust_env=False)
+        token_file.write_text(response.json()["access_token"])
+
+    issue_token()
+    assert site.handoff("login", "--token-command", f"cat {token_file}").returncode == 0
+    assert site.pending() == ["Pay rent?"]
+    site.provider.end_sessions()
+    assert "handoff login" in site.until("the token to be denied", lambda: site.handoff("pending").stderr)
+    issue_token()
+    assert site.pending() == ["Pay rent?"]
 
 
 def test_keycloak_auth_manager(provider):
@@ -162,6 +195,7 @@ def test_keycloak_auth_manager(provider):
         assert (
             site.client().patch(task.replace("invoice", "refund"), json={"new_state": "success"}).is_success
         )
+        check_cli_outlives_its_token(site)
 
 
 def test_fab_with_oauth(provider, tmp_path):
@@ -195,3 +229,11 @@ def test_fab_with_oauth(provider, tmp_path):
 
         site.request("refund", ["role:User"])
         assert set(site.links("refund")) == {"admin", "ada", "bob"}
+        denied = site.handoff(
+            "login", "--username", USERNAMES["bob"], "--password-stdin", stdin=provider.password
+        )
+        assert "--token-stdin" in denied.stderr
+        assert (
+            site.handoff("login", "--token-stdin", stdin=site.client("bob").cookies["_token"]).returncode == 0
+        )
+        assert site.pending() == ["Pay refund?"]

@@ -55,7 +55,7 @@ with dag("result"):
 
     @task.approval(**ASK)
     def invoice():
-        return {"amount": 42}
+        return {"amount": 9 * 1.19}
 
     invoice() >> pay()
 with dag("once"):

@@ -100,3 +100,10 @@ def web_server(*statuses: int, retry_after: str | None = None) -> Iterator[tuple
         thread.start()
         yield f"http://127.0.0.1:{server.server_address[1]}", caught
         server.shutdown()
+
+
+def smtp_environment(port: int) -> dict[str, str]:
+    """Return the environment variable that makes a :func:`mail_server` Airflow's default SMTP connection."""
+    extra = {"disable_ssl": True, "disable_tls": True, "from_email": "airflow@example.org"}
+    connection = {"conn_type": "smtp", "host": "127.0.0.1", "port": port, "extra": extra}
+    return {"AIRFLOW_CONN_SMTP_DEFAULT": json.dumps(connection)}
