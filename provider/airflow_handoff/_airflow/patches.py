@@ -113,7 +113,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "accounts",
-            ("_airflow.accounts",),
+            ("_airflow.accounts", "_store.users"),
             "Reads users from the FAB and simple auth managers.",
             "Invalidates signed links when an account is disabled.",
             requires=(
@@ -191,6 +191,18 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
                 "airflow.sdk.coordinators.java:JavaCoordinator._build_dag_file_command(what, path)",
                 "airflow.sdk.coordinators.java:JavaCoordinator._build_execute_task_command(what)",
                 "airflow.serialization.serialized_objects:DagSerialization.validate_serialized_dag",
+            ),
+        ),
+        Patch(
+            "import-errors",
+            ("_airflow.supervisor.import_errors",),
+            "Wraps the Dag processor's cleanup of import errors if a Handoff coordinator is configured.",
+            "Reports an invalid native Dag without deactivating the other Dags of its program.",
+            versions="3.4+",
+            applies=lambda: HAS_WHOLE_DAGS,
+            requires=(
+                "airflow.dag_processing.manager:DagFileProcessorManager.clear_orphaned_import_errors"
+                "(bundle_name, observed_filelocs)",
             ),
         ),
         Patch(

@@ -7,7 +7,6 @@ processor only accepts subclasses of those. The base module avoids that slow imp
 
 from __future__ import annotations
 
-import functools
 import json
 import os
 import subprocess
@@ -19,7 +18,7 @@ from typing import Any, NoReturn
 
 from airflow.sdk.coordinators import executable, java, node
 
-from airflow_handoff._airflow.supervisor import dagbundles, native
+from airflow_handoff._airflow.supervisor import dagbundles, import_errors, native
 from airflow_handoff._airflow.supervisor.config import (
     host_environment,
     logging_environment,
@@ -64,7 +63,10 @@ class _DagParser(base.SubprocessCoordinator):
         """
         from airflow_handoff._native.dags import finalize_result
 
-        finalize = functools.partial(finalize_result, relative_path=os.path.relpath(path, bundle_path))
+        def finalize(result: Mapping[str, Any]) -> dict[str, Any]:
+            relative_path = os.path.relpath(path, bundle_path)
+            return import_errors.relocate(finalize_result(result, relative_path), relative_path)
+
         relay = ParseRelay(comm_address, logs_address, finalize)
         if not self._may_define_dags(path, bundle_path):
             report_schema_version(None)

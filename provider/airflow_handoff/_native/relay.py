@@ -44,7 +44,7 @@ class ParseRelay:
         """Send an empty result without running a program."""
         self._connect()
         result = {"type": "DagFileParsingResult", "fileloc": fileloc, "serialized_dags": []}
-        self._comm.sendall(encode_frame([1, result]))
+        self._comm.sendall(encode_frame([1, self._finalize(result)]))
         self._read_frame()
 
     def _connect(self) -> bytes:

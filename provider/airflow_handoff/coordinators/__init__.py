@@ -35,12 +35,14 @@ _NAMES = (
 def __getattr__(name: str) -> Any:
     if name not in _NAMES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}; available: {', '.join(_NAMES)}")
-    from airflow_handoff._airflow.supervisor import native
+    from airflow_handoff._airflow.supervisor import import_errors, native
     from airflow_handoff.compat.versions import HAS_WHOLE_DAGS
 
     parses_dags = HAS_WHOLE_DAGS and name in native.PARSERS
     if parses_dags and native.needs_parser_fallback():
         native.install_parser_fallback()
+    if parses_dags:
+        import_errors.retain_on_refresh()
     module = "airflow_handoff._native.coordinators" if parses_dags else f"{__name__}.base"
     return getattr(importlib.import_module(module), name)
 

@@ -1,0 +1,39 @@
+"""
+Report the invalid Dags of a program without deactivating its valid ones.
+
+Airflow deactivates every Dag at the location of an import error. The errors therefore get a separate location
+inside the program, like the modules of a ZIP file.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Mapping
+from typing import Any
+
+_SUFFIX = "/invalid-dags"
+
+
+def relocate(result: Mapping[str, Any], path: str) -> dict[str, Any]:
+    """Return a parse result whose errors do not affect the valid Dags of the program at *path*."""
+    errors = dict(result.get("import_errors") or {})
+    if result["serialized_dags"] and path in errors:
+        errors[path + _SUFFIX] = errors.pop(path)
+    # Airflow deletes the earlier errors of all locations that were parsed.
+    parsed = [*(result.get("parsed_definitions") or ()), path + _SUFFIX]
+    return {**result, "import_errors": errors or None, "parsed_definitions": parsed}
+
+
+def retain_on_refresh() -> None:
+    """Stop the Dag processor's bundle refresh from deleting these errors while their program exists."""
+    manager: Any = getattr(sys.modules.get("airflow.dag_processing.manager"), "DagFileProcessorManager", None)
+    original = getattr(manager, "clear_orphaned_import_errors", None)
+    if original is None or original.__module__ == __name__:
+        return
+
+    def clear(self: Any, bundle_name: str, observed_filelocs: set[str], **kwargs: Any) -> None:
+        original(
+            self, bundle_name, observed_filelocs | {path + _SUFFIX for path in observed_filelocs}, **kwargs
+        )
+
+    manager.clear_orphaned_import_errors = clear
