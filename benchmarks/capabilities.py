@@ -104,7 +104,7 @@ def measure_rendering(sources: list[SdkSource]) -> bool:
     for form in ("md", "rst", "html", "json"):
         began = time.process_time()
         target = Target(Path(f"matrix.{form}"), form)
-        whole = project.whole(target)
+        whole = project.file_renderer(target)
         if whole:
             size = len(whole())
         else:

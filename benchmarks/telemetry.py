@@ -93,7 +93,7 @@ def _server(rounds: int) -> float:
     for _ in range(rounds):
         began = time.perf_counter()
         telemetry.held("settling")
-        telemetry.taken(request, given, None)
+        telemetry.accepted(request, given, None)
         times.append(time.perf_counter() - began)
     return statistics.median(times)
 

@@ -107,7 +107,7 @@ class Clock:
         self.started = time.monotonic()
         self.phases: list[tuple[str, float]] = []
 
-    def say(self, line: str) -> None:
+    def log(self, line: str) -> None:
         """Print one progress line."""
         print(f"{time.monotonic() - self.started:6.1f} s  {line}", flush=True)
 
@@ -131,18 +131,18 @@ class Progress:
         for instance in self.stack.task_instances(DEMO.dag_id, self.run_id):
             name, state = instance["task_id"], instance["state"]
             if self.seen.get(name) != state and state is not None:
-                self.clock.say(f"{name}: {state}")
+                self.clock.log(f"{name}: {state}")
             self.seen[name] = state
         return self.seen
 
 
-def play(stack: Stack, clock: Clock) -> bool:
+def run_demo(stack: Stack, clock: Clock) -> bool:
     """Trigger the run, get an answer, and return whether the run finished as expected."""
     with clock.phase("open the request"):
         run_id = stack.trigger(DEMO.dag_id, DEMO.conf, "demo")
-        clock.say(f"triggered {DEMO.dag_id}, run {run_id}")
-        look = Progress(stack, run_id, clock)
-        stack.until("the question", lambda: _parked(stack, look))
+        clock.log(f"triggered {DEMO.dag_id}, run {run_id}")
+        progress = Progress(stack, run_id, clock)
+        stack.until("the question", lambda: _suspended(stack, progress))
     (request,) = stack.hitl(DEMO.dag_id, run_id)
     with clock.phase("wait for the answer"):
         show(stack, run_id, request, clock)
@@ -153,17 +153,17 @@ def play(stack: Stack, clock: Clock) -> bool:
             answer = stack.answer(DEMO.dag_id, run_id, DEMO.question, chosen, _form(request), user=user)
             if answer.status_code != 200:
                 raise StackError(f"The answer was not accepted: {answer.status_code} {answer.text}")
-            clock.say(f"{user} answered {chosen}")
+            clock.log(f"{user} answered {chosen}")
         stack.until(
-            "the end", lambda: look() and stack.run(DEMO.dag_id, run_id)["state"] in ("success", "failed")
+            "the end", lambda: progress() and stack.run(DEMO.dag_id, run_id)["state"] in ("success", "failed")
         )
     return report(stack, run_id, clock)
 
 
-def _parked(stack: Stack, look: Progress) -> bool:
-    states = look()
+def _suspended(stack: Stack, progress: Progress) -> bool:
+    states = progress()
     if "failed" in states.values():
-        raise StackError(stack.describe(DEMO.dag_id, look.run_id))
+        raise StackError(stack.describe(DEMO.dag_id, progress.run_id))
     return states.get(DEMO.question) == stack.parked_state
 
 
@@ -183,7 +183,7 @@ def show(stack: Stack, run_id: str, request: Mapping[str, Any], clock: Clock) ->
     user = _respondent(stack, request)
     page = answer_page_url(stack.url, dag_id=DEMO.dag_id, run_id=run_id, task_id=DEMO.question)
     path = f"/api/v2/dags/{DEMO.dag_id}/dagRuns/{run_id}/taskInstances/{DEMO.question}/-1/hitlDetails"
-    clock.say("the run is waiting for approval without using a worker slot\n")
+    clock.log("the run is waiting for approval without using a worker slot\n")
     print(f"  {request['subject']}")
     for line in (request.get("body") or "").splitlines():
         print(f"    {line}")
@@ -224,14 +224,14 @@ def decide(stack: Stack, run_id: str, clock: Clock) -> str | None:
     Without a terminal, the answer is Approve.
     """
     if not sys.stdin.isatty():
-        clock.say(f"no terminal: answering {APPROVE}")
+        clock.log(f"no terminal: answering {APPROVE}")
         return APPROVE
     print(f"  {APPROVE}? [y/n] ", end="", flush=True)
     chosen = None
     while chosen is None:
         stack.check()
         if stack.hitl(DEMO.dag_id, run_id)[0]["response_received"]:
-            clock.say("answered elsewhere")
+            clock.log("answered elsewhere")
             return None
         chosen = _typed()
     return chosen
@@ -312,10 +312,10 @@ def main() -> int:
         begun = time.monotonic()
         env = {**DEMO.env, "AIRFLOW__HANDOFF__SECRET_KEY": LINK_KEY}
         users = {"admin": "admin", "manager": "user", "accounting": "user"}
-        with Stack(options.version, folder, users=users, env=env, verbose=clock.say) as stack:
+        with Stack(options.version, folder, users=users, env=env, verbose=clock.log) as stack:
             clock.phases.append(("start Airflow", time.monotonic() - begun))
-            clock.say(f"Airflow {options.version} is up at {stack.url}: {', '.join(stack.component_names)}")
-            good = play(stack, clock)
+            clock.log(f"Airflow {options.version} is up at {stack.url}: {', '.join(stack.component_names)}")
+            good = run_demo(stack, clock)
             if options.keep:
                 keep(stack)
     except KeyboardInterrupt:

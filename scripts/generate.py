@@ -525,8 +525,8 @@ def operations() -> str:
 
 def arguments(cls: type[Any]) -> Iterator[tuple[str, str]]:
     """Yield each parameter that the docstring of a class describes, in Markdown."""
-    said = r":param (\w+): (.*?)(?=\s*:(?:param|raises)|\n\n|\s*\Z)"
-    for name, text in re.findall(said, cls.__doc__ or "", re.DOTALL):
+    pattern = r":param (\w+): (.*?)(?=\s*:(?:param|raises)|\n\n|\s*\Z)"
+    for name, text in re.findall(pattern, cls.__doc__ or "", re.DOTALL):
         yield name, " ".join(text.split()).replace("``", "`").replace("|", "\\|")
 
 

@@ -36,7 +36,7 @@ GO_EXAMPLE = "git.example.org/data/handoff"
 DAGS = ("expense_approval.py", "prices_runtime.py")
 
 
-def say(text: str) -> None:
+def report(text: str) -> None:
     """Print a progress message."""
     print(text, flush=True)
 
@@ -162,20 +162,20 @@ def main() -> int:
     parser = argparse.ArgumentParser(description="Build and test the release artifacts.")
     parser.add_argument("--go-module", metavar="PATH", help="the import path of the published Go module")
     go_module = parser.parse_args().go_module
-    say("building")
+    report("building")
     built = build()
     check(built)
     with tempfile.TemporaryDirectory(prefix="handoff-go-") as name:
         go_tree = DIST / "go" if go_module else Path(name)
         build_go(go_module or GO_EXAMPLE, go_tree)
-        say("testing the starter project of each SDK")
+        report("testing the starter project of each SDK")
         try_sdks(go_module or GO_EXAMPLE, go_tree)
-    ours = [path for path in built if path.name.startswith("airflow_provider_handoff")]
+    provider_files = [path for path in built if path.name.startswith("airflow_provider_handoff")]
     for version in (next(iter(environment.PINS)), environment.NEWEST):
-        for package in ours:
-            say(f"testing {package.name} with Airflow {version}")
+        for package in provider_files:
+            report(f"testing {package.name} with Airflow {version}")
             try_out(package, version)
-    say("ready to publish:\n" + "\n".join(f"  dist/{path.name}" for path in sorted(DIST.glob("[!.]*"))))
+    report("ready to publish:\n" + "\n".join(f"  dist/{path.name}" for path in sorted(DIST.glob("[!.]*"))))
     return 0
 
 

@@ -41,11 +41,11 @@ def read_yaml(path: Path) -> Any:
     try:
         return yaml.safe_load(text)
     except yaml.YAMLError as error:
-        line, problem = yaml_fault(text, error)
+        line, problem = yaml_error(text, error)
         raise OSError(errno.EINVAL, f"invalid YAML on line {line}: {problem}", str(path)) from None
 
 
-def yaml_fault(text: str, error: yaml.YAMLError) -> tuple[int, str]:
+def yaml_error(text: str, error: yaml.YAMLError) -> tuple[int, str]:
     """Return the line number, starting at 1, and the description of a YAML error."""
     mark = getattr(error, "problem_mark", None)
     line = mark.line if mark else 0

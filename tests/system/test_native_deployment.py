@@ -16,7 +16,7 @@ from tests.system.conftest import Run
 from tests.system.foreign import SOURCES
 from tests.system.keys import LINK_KEY
 from tests.system.languages import write_jar
-from tests.system.test_whole_dags import approve_by_email
+from tests.system.test_native_dags import approve_by_email
 from tests.unit.bundles.artifacts import layout_bundle
 from tests.unit.notifications.receivers import mail_server, smtp_environment
 

@@ -61,7 +61,7 @@ def as_it_was(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 def ending(monkeypatch: pytest.MonkeyPatch, stack: StackDouble) -> int:
     """Run the script with a run that has ended as *stack* says."""
-    monkeypatch.setattr(demo, "play", lambda _, clock: demo.report(stack, "demo", clock))
+    monkeypatch.setattr(demo, "run_demo", lambda _, clock: demo.report(stack, "demo", clock))
     return demo.main()
 
 
@@ -93,7 +93,7 @@ def test_failure_or_interrupt_exits_nonzero(monkeypatch, capsys, trouble, code):
     def play(*_: Any) -> bool:
         raise trouble
 
-    monkeypatch.setattr(demo, "play", play)
+    monkeypatch.setattr(demo, "run_demo", play)
     assert demo.main() == code
     shown = capsys.readouterr()
     assert "Traceback" not in shown.err

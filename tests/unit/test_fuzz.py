@@ -26,7 +26,7 @@ from airflow_handoff.bundles.jar import parse_main_section, read_jar
 from airflow_handoff.bundles.metadata import InvalidBundle, parse_manifest, write_manifest
 from airflow_handoff.bundles.script import NODE_LAYOUT, read_node
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.token import LinkClaim, LinkKeys, LinkRefused
+from airflow_handoff.hitl.token import InvalidLink, LinkClaim, LinkKeys
 from airflow_handoff.wire.frames import encode_frame
 from airflow_handoff.wire.limits import Limits
 from airflow_handoff.wire.logs import LEVELS, RESERVED
@@ -160,7 +160,7 @@ PARSERS: dict[
         lambda _, data: read_node(io.BytesIO(data)),
         InvalidBundle,
     ),
-    "token": ([TOKEN], read_link, LinkRefused),
+    "token": ([TOKEN], read_link, InvalidLink),
 }
 
 

@@ -60,7 +60,7 @@ def test_ruff_bans_version_checks_and_private_imports(source):
 @pytest.mark.parametrize("source", BANNED_BY_RUFF)
 def test_ruff_allows_the_same_in_compat(source):
     """``compat`` is exempt."""
-    assert ruff(source + "\n", "provider/airflow_handoff/compat/park.py").returncode == 0
+    assert ruff(source + "\n", "provider/airflow_handoff/compat/suspension.py").returncode == 0
 
 
 @pytest.mark.parametrize(

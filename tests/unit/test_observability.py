@@ -56,7 +56,7 @@ def test_a_request_for_changes_is_counted_as_such(monkeypatch) -> None:
     vote = Vote(chosen_options=("Reject",))
     request = SimpleNamespace(state=None, record=SimpleNamespace(row=None))
     for decided in (Counted(vote, (vote,)), Rejected(vote, (vote,)), Revised(vote, (vote,))):
-        answers.taken(request, SimpleNamespace(channel="page", chosen_options=("Reject",)), decided)
+        answers.accepted(request, SimpleNamespace(channel="page", chosen_options=("Reject",)), decided)
     assert [tags["outcome"] for tags in sent] == ["voted", "rejected", "revised"]
 
 

@@ -69,7 +69,7 @@ def _userinfo(access_token: str) -> Mapping[str, Any]:
     return dict(_manager().get_keycloak_client().userinfo(access_token))
 
 
-def account(person_id: str, name: str) -> Any:
+def account(user_id: str, name: str) -> Any:
     """Return the auth manager's user, as if they had just logged in.
 
     :returns: ``None`` if the auth manager cannot look users up, or the simple one does not list this user.
@@ -77,17 +77,17 @@ def account(person_id: str, name: str) -> Any:
     """
     if not has_directory():
         return next(
-            (user for one in (person_id, name) for user in _simple_users() if user.username == one), None
+            (user for one in (user_id, name) for user in _simple_users() if user.username == one), None
         )
     # An ID must not fall back to the name, which a new account may have taken.
-    names = [person_id] if person_id.isdecimal() or name.isdecimal() else [person_id, name]
+    names = [user_id] if user_id.isdecimal() or name.isdecimal() else [user_id, name]
     found = users.load(names)
     user = next((user for one in names for user in found if _identifies(one, Account.of(user))), None)
     if user is not None and user.is_active:
         return user
     manager = _manager()
-    is_gone = _compares_ids(manager) and not _may_register(manager, person_id)
-    raise NoAccount(person_id, certain=user is not None or is_gone)
+    is_gone = _compares_ids(manager) and not _may_register(manager, user_id)
+    raise NoAccount(user_id, certain=user is not None or is_gone)
 
 
 def find(names: Collection[str]) -> dict[str, Account]:

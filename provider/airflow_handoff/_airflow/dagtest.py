@@ -34,7 +34,7 @@ HUMAN_TRIGGERS = (
     "airflow_handoff.triggers.hitl.HITLTrigger",
     "airflow.providers.standard.triggers.hitl.HITLTrigger",
 )
-PARKED = "awaiting_input" if HAS_AWAITING_INPUT else "deferred"
+SUSPENDED = "awaiting_input" if HAS_AWAITING_INPUT else "deferred"
 #: The timeout for an inline trigger, in seconds.
 TRIGGER_LIMIT = 60.0
 
@@ -215,18 +215,18 @@ class _Loop:
 
     def _advance(self, tasks: list[Any], session: Any) -> bool:
         """Unblock one waiting task, and return whether the run might now make progress."""
-        parked = [ti for ti in tasks if str(ti.state) == "awaiting_input" or str(ti.state) == "deferred"]
-        for ti in parked:
+        suspended = [ti for ti in tasks if str(ti.state) == "awaiting_input" or str(ti.state) == "deferred"]
+        for ti in suspended:
             if str(ti.state) == "deferred" and _trigger_class(ti, session) not in HUMAN_TRIGGERS:
                 _run_trigger(ti, session)
                 return True
-        if parked:
-            places = read_instances(parked[0].dag_id, parked[0].run_id)
+        if suspended:
+            positions = read_instances(suspended[0].dag_id, suspended[0].run_id)
             # Parallel tasks are suspended in arbitrary order, so sort them for reproducible tests.
-            parked.sort(key=lambda ti: (ti.task_id, places[str(ti.id)]))
-            chosen = self.decide([_waiting(ti, places[str(ti.id)], session) for ti in parked])
+            suspended.sort(key=lambda ti: (ti.task_id, positions[str(ti.id)]))
+            chosen = self.decide([_waiting(ti, positions[str(ti.id)], session) for ti in suspended])
             if chosen is not None:
-                ti = next(one for one in parked if str(one.id) == chosen[0].ti_id)
+                ti = next(one for one in suspended if str(one.id) == chosen[0].ti_id)
                 _respond(ti, chosen[1], self.now(), session)
             return True
         due = [when for ti in tasks if (when := _due(ti, session)) is not None]
@@ -238,11 +238,11 @@ class _Loop:
         from airflow.utils.session import create_session
 
         with create_session(scoped=False) as session:
-            places = read_instances(run.dag_id, run.run_id)
+            positions = read_instances(run.dag_id, run.run_id)
             ends = [
                 TaskEnd(
                     ti.task_id,
-                    *places[str(ti.id)],
+                    *positions[str(ti.id)],
                     None if ti.state is None else str(getattr(ti.state, "value", ti.state)),
                     ti.try_number,
                     self.errors.get(str(ti.id)),
@@ -282,14 +282,14 @@ def _trigger_class(ti: Any, session: Any) -> str | None:
     return None if trigger is None else trigger.classpath
 
 
-def _waiting(ti: Any, place: tuple[int, int | None], session: Any) -> Waiting:
+def _waiting(ti: Any, position: tuple[int, int | None], session: Any) -> Waiting:
     row = _row_of(ti, session)
     names = ("subject", "body", "options", "defaults", "multiple", "params", "responded_at", "created_at")
     return Waiting(
         ti_id=str(ti.id),
         task_id=ti.task_id,
-        map_index=place[0],
-        iteration=place[1],
+        map_index=position[0],
+        iteration=position[1],
         try_number=ti.try_number,
         row={
             **{name: getattr(row, name) for name in names},
@@ -396,7 +396,7 @@ def stored_response(one: Waiting) -> Response | None:
     with create_session(scoped=False) as session:
         task = session.get(TI, native(TI.id, one.ti_id))
         row = session.get(HITLDetail, native(HITLDetail.ti_id, one.ti_id))
-        if task is None or row is None or str(task.state) != PARKED or row.responded_at is None:
+        if task is None or row is None or str(task.state) != SUSPENDED or row.responded_at is None:
             return None
         return Response(list(row.chosen_options or ()), row.params_input or {}, row.responded_by)
 
@@ -410,7 +410,7 @@ def is_waiting(one: Waiting) -> bool:
 
     with create_session(scoped=False) as session:
         task = session.get(TI, native(TI.id, one.ti_id))
-        return task is not None and str(task.state) == PARKED
+        return task is not None and str(task.state) == SUSPENDED
 
 
 def read_xcom(run: RunEnd, task_id: str, key: str, map_index: int, iteration: int | None = None) -> Any:
@@ -425,7 +425,7 @@ def read_xcom(run: RunEnd, task_id: str, key: str, map_index: int, iteration: in
 
     found = [
         value
-        for place, value in read_xcoms(run.dag_id, run.run_id, key, [task_id], read).items()
-        if place[3] == map_index and iteration in (None, place[4])
+        for position, value in read_xcoms(run.dag_id, run.run_id, key, [task_id], read).items()
+        if position[3] == map_index and iteration in (None, position[4])
     ]
     return found[-1] if found else None

@@ -29,18 +29,18 @@ def are_on() -> bool:
 
 def incr(name: str, tags: Tags) -> None:
     """Increment a counter. Never raises."""
-    _send(lambda stats, stat, kept: stats.incr(stat, tags=kept), name, tags)
+    _send(lambda stats, stat, labels: stats.incr(stat, tags=labels), name, tags)
 
 
 def timing(name: str, took: timedelta, tags: Tags) -> None:
     """Record a duration, in milliseconds. Never raises."""
-    _send(lambda stats, stat, kept: stats.timing(stat, took, tags=kept), name, tags)
+    _send(lambda stats, stat, labels: stats.timing(stat, took, tags=labels), name, tags)
 
 
 def gauge(name: str, value: float, tags: Tags) -> None:
     """Set a gauge. Without tags, this sets the total. Never raises."""
     if tags or not _tagged():
-        _send(lambda stats, stat, kept: stats.gauge(stat, value, tags=kept), name, tags, total=False)
+        _send(lambda stats, stat, labels: stats.gauge(stat, value, tags=labels), name, tags, total=False)
 
 
 def _send(
@@ -48,13 +48,13 @@ def _send(
 ) -> None:
     if not are_on():
         return
-    kept = {key: str(value) for key, value in tags.items()}
+    labels = {key: str(value) for key, value in tags.items()}
     try:
         stats = _stats()
-        if total or _tagged() or not kept:
-            send(stats, name, kept if _tagged() else {})
-        if kept and not _tagged():
-            send(stats, ".".join([name, *map(_part, kept.values())]), {})
+        if total or _tagged() or not labels:
+            send(stats, name, labels if _tagged() else {})
+        if labels and not _tagged():
+            send(stats, ".".join([name, *map(_part, labels.values())]), {})
     except Exception:
         log.warning("The metric %s could not be sent", name, exc_info=True)
 

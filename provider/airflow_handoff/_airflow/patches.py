@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from airflow_handoff._airflow.supervisor.native import needs_parser_fallback
 from airflow_handoff._airflow.supervisor.probe import SUPERVISOR_API
-from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_SDK_SERDE, HAS_WHOLE_DAGS
+from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_NATIVE_DAGS, HAS_SDK_SERDE
 
 _SERDE = "airflow.sdk.serde" if HAS_SDK_SERDE else "airflow.serialization.serde"
 
@@ -182,7 +182,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "coordinators.",
             "Validates native Dags, runs their approvals, and builds the same classpath as Airflow.",
             versions="3.4+",
-            applies=lambda: HAS_WHOLE_DAGS,
+            applies=lambda: HAS_NATIVE_DAGS,
             requires=(
                 "airflow.sdk.execution_time.coordinator:_build_python_coordinator",
                 "airflow.sdk.execution_time.coordinator:CoordinatorManager._created_coordinators",
@@ -199,7 +199,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Wraps the Dag processor's cleanup of import errors if a Handoff coordinator is configured.",
             "Reports an invalid native Dag without deactivating the other Dags of its program.",
             versions="3.4+",
-            applies=lambda: HAS_WHOLE_DAGS,
+            applies=lambda: HAS_NATIVE_DAGS,
             requires=(
                 "airflow.dag_processing.manager:DagFileProcessorManager.clear_orphaned_import_errors"
                 "(bundle_name, observed_filelocs)",

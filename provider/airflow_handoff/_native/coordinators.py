@@ -73,7 +73,7 @@ class _DagParser(base.SubprocessCoordinator):
             relay.report_no_dags(str(path))
             os._exit(0)
         launch = self._launch_dag_file(path, bundle_path)
-        report_schema_version(launch.spoken(newest_schema_version()))
+        report_schema_version(launch.effective_schema(newest_schema_version()))
         os._exit(relay.run(list(map(str, launch.command)), self._parse_environment(launch)))
 
     def _may_define_dags(self, path: Path, root: Path) -> bool:

@@ -67,16 +67,16 @@ def _reference(item: Any, value: Any, name: str) -> Respondent | Named:
         if isinstance(called, str) and called:
             return Named(kind, called)
     try:
-        person = Respondent.of(item)
+        user = Respondent.of(item)
     except ValidationError:
-        person = Respondent(id="", name="")
+        user = Respondent(id="", name="")
     # Catch template mistakes: Jinja renders a list as its repr, and a missing value as an empty string.
-    if not (person.id or person.name) or person.id[:1] in _OPENING:
+    if not (user.id or user.name) or user.id[:1] in _OPENING:
         raise InvalidQuestion(
             f'"{name}" must be one or more usernames or {{"id": ..., "name": ...}}, got {value!r}. '
             "To compute the list, use an XComArg or set render_template_as_native_obj=True on the Dag."
         )
-    return person
+    return user
 
 
 def people(value: Any, name: str = "assigned_users") -> tuple[Respondent, ...]:
@@ -95,8 +95,8 @@ def resolved(found: Iterable[Respondent | Named], resolver: Resolver | None) -> 
     """
     result: dict[str, Respondent] = {}
     for one in found:
-        for person in (one,) if isinstance(one, Respondent) else _asked(one, resolver):
-            result.setdefault(person.id, person)
+        for user in (one,) if isinstance(one, Respondent) else _asked(one, resolver):
+            result.setdefault(user.id, user)
     return tuple(result.values())
 
 
@@ -106,12 +106,14 @@ def _asked(reference: Named, resolver: Resolver | None) -> tuple[Respondent, ...
     try:
         answered = resolver(reference.kind, reference.name)
         single = isinstance(answered, (str, Mapping, Respondent)) or not isinstance(answered, Iterable)
-        people_ = tuple(Respondent.of(one) for one in ([answered] if single else answered) if one is not None)
+        assignees = tuple(
+            Respondent.of(one) for one in ([answered] if single else answered) if one is not None
+        )
     except Exception as error:
         raise ResolverFailed(reference, f"the resolver raised {type(error).__name__}: {error}") from error
-    if not people_ or any(not person.id for person in people_):
+    if not assignees or any(not user.id for user in assignees):
         raise ResolverFailed(reference, "the resolver returned no users.")
-    return people_
+    return assignees
 
 
 def placeholder(kind: str, name: str) -> Respondent:

@@ -42,7 +42,7 @@ class EarlyCallbacks:
 
     def keep_fatal(self, post: callback.Post) -> None:
         """Queue an escalated callback again, or a retried task would wait for it forever."""
-        entry = callback.kept(post, utcnow(), "", str(self.ti.id))
+        entry = callback.queue_entry(post, utcnow(), "", str(self.ti.id))
         variables.set_in_task(self.address.variable, json.dumps([entry]))
 
     def discard(self, _context: Any = None) -> None:

@@ -10,7 +10,7 @@ from airflow.sdk.timezone import utcnow
 from airflow_handoff._airflow import metrics
 from airflow_handoff._request import outcomes, policy, suspend, telemetry
 from airflow_handoff.compat import standard
-from airflow_handoff.compat.park import (
+from airflow_handoff.compat.suspension import (
     TookTooLong,
     at_most,
     execution_timeout_paused,
@@ -18,7 +18,7 @@ from airflow_handoff.compat.park import (
 )
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import transitions
-from airflow_handoff.hitl.people import turns
+from airflow_handoff.hitl.approvers import turns
 from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.state import (
     THREADS,
@@ -83,8 +83,10 @@ class Notifications:
             from airflow_handoff.notifications.base import RequestNotifier
 
             # Other notifiers do not know about events, and would repeat the question.
-            ours = [one for one in self.task.notifiers if state.told and isinstance(one, RequestNotifier)]
-            self.send(state, event, ours, **facts)
+            notifiers = [
+                one for one in self.task.notifiers if state.told and isinstance(one, RequestNotifier)
+            ]
+            self.send(state, event, notifiers, **facts)
         elif outcome != "refused":
             self.send(state, event, **facts)
 

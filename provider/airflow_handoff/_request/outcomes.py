@@ -15,7 +15,7 @@ from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.question import SEEN, Answer, Vote
 
 if TYPE_CHECKING:
-    from airflow_handoff.hitl.state import Refusal, RequestState
+    from airflow_handoff.hitl.state import InvalidAnswer, RequestState
 
 
 class HumanRejected(HandoffError, AirflowFailException, HITLRejectException):
@@ -63,8 +63,8 @@ class TooManyRefused(HandoffError, AirflowFailException):
     :param refused: The invalid answers.
     """
 
-    def __init__(self, approval_key: str, refused: tuple[Refusal, ...]) -> None:
-        lines = "\n".join(f"{number}. {refusal}" for number, refusal in enumerate(refused, 1))
+    def __init__(self, approval_key: str, refused: tuple[InvalidAnswer, ...]) -> None:
+        lines = "\n".join(f"{number}. {invalid}" for number, invalid in enumerate(refused, 1))
         super().__init__(f"{len(refused)} answers to {approval_key!r} were invalid:\n{lines}")
         self.approval_key = approval_key
         self.refused = refused

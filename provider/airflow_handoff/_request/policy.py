@@ -67,32 +67,32 @@ class Written(msgspec.Struct, frozen=True):
 
         :param given: The operator's arguments.
         """
-        fields, people_ = self.fields, given.get("assigned_users")
+        fields, members = self.fields, given.get("assigned_users")
         found = [*_combinations(self, kind, given)]
         for name, read in _numbers().items():
             if name in fields and arguments.is_literal(fields[name]):
                 found += arguments.errors_from(read, fields[name], name)
-        literal = [people_, *(fields.get(name) for name in ("groups", "escalation", *_numbers()))]
+        literal = [members, *(fields.get(name) for name in ("groups", "escalation", *_numbers()))]
         if found or not arguments.is_literal(literal):
             return found
         if self.has_resolver:
-            return arguments.errors_from(_rules, self, people_, lambda kind, name: {"id": f"{kind}:{name}"})
+            return arguments.errors_from(_rules, self, members, lambda kind, name: {"id": f"{kind}:{name}"})
         try:
-            return _contradictions(_with_all(_rules(self, people_, None), fields), kind, given)
+            return _contradictions(_with_all(_rules(self, members, None), fields), kind, given)
         except assignees.RoleNotResolved:
             return []
         except InvalidQuestion as error:
             return [str(error)]
 
 
-def written(policy: ApprovalPolicy | None, beside: Mapping[str, Any]) -> Written | None:
+def written(policy: ApprovalPolicy | None, arguments: Mapping[str, Any]) -> Written | None:
     """Merge a policy with the policy fields passed as arguments. Return ``None`` if none is set.
 
     :raises InvalidQuestion: If a field is set in both places.
     """
     if policy is not None and not isinstance(policy, ApprovalPolicy):
         raise InvalidQuestion(f'"policy" must be an ApprovalPolicy, got {policy!r}.')
-    plain = {name: value for name, value in beside.items() if value is not None}
+    plain = {name: value for name, value in arguments.items() if value is not None}
     named = policy.written() if policy else {}
     if both := sorted((set(plain) & set(named)) - {"comment"}):
         raise InvalidQuestion(f"{both!r} must be set either in the policy or as arguments, not both.")
@@ -286,8 +286,8 @@ def _rules(policy: Written, assigned_users: Any, resolver: Resolver | None) -> R
         )
         for group in fields.get("groups") or ()
     )
-    members = (person for group in groups for person in group.people)
-    first = {person.id: person for person in (*found(assigned_users, "assigned_users"), *members)}
+    members = (user for group in groups for user in group.people)
+    first = {user.id: user for user in (*found(assigned_users, "assigned_users"), *members)}
     steps = []
     for number, step in enumerate(fields.get("escalation") or (), 1):
         after = arguments.timeout(step["after"], "after")

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 #: A delegation's end time is exclusive, so it must be later than the answer.
-_MOMENT = timedelta(seconds=1)
+_MARGIN = timedelta(seconds=1)
 #: The voting progress, if any, is appended to the row's body as one bold line that starts with a number.
 _PROGRESS = re.compile(r"((\n\n)?\*\*\d.*\*\*)?")
 
@@ -54,7 +54,7 @@ class RecoveredAnswer:
             "timedout": False,
         }
 
-    def kept(self) -> dict[str, Any]:
+    def serialize(self) -> dict[str, Any]:
         """Serialize the answer for the resume kwargs."""
         giver = self.on_behalf_of.model_dump() if self.on_behalf_of else None
         more = {"level": self.level, "stands": self.stands, "on_behalf_of": giver, "asked": self.asked}
@@ -62,13 +62,18 @@ class RecoveredAnswer:
 
     def restore_state(self, state: RequestState) -> RequestState:
         """Return the state as it was on resume. Respondents in the audit log are already authorized."""
-        person, giver, at = self.answer.respondent, self.on_behalf_of, self.answer.responded_at
-        held: tuple[Delegation, ...] = ()
-        if person and giver and at:
-            held = (Delegation(giver=giver.id, receiver=person.id, until=at + _MOMENT),)
-        admitted = (person.id,) if person else ()
+        user, giver, at = self.answer.respondent, self.on_behalf_of, self.answer.responded_at
+        reassignments: tuple[Delegation, ...] = ()
+        if user and giver and at:
+            reassignments = (Delegation(giver=giver.id, receiver=user.id, until=at + _MARGIN),)
+        admitted = (user.id,) if user else ()
         level = max(state.level, self.level)
-        changed = {"admitted": admitted, "delegations": held, "level": level, "channel": self.answer.channel}
+        changed = {
+            "admitted": admitted,
+            "delegations": reassignments,
+            "level": level,
+            "channel": self.answer.channel,
+        }
         return state.model_copy(update=changed)
 
     def is_about(self, state: RequestState) -> bool:
@@ -101,7 +106,7 @@ class RecoveredAnswer:
 
 
 def read(item: Mapping[str, Any]) -> RecoveredAnswer:
-    """Parse an answer returned by the plugin or by :meth:`RecoveredAnswer.kept`."""
+    """Parse an answer returned by the plugin or by :meth:`RecoveredAnswer.serialize`."""
     giver = item.get("on_behalf_of")
     return RecoveredAnswer(
         Answer.model_validate(item),

@@ -41,7 +41,7 @@ from airflow_handoff.hitl.state import (
     MAX_INVALID_ANSWERS,
     WITHDRAWN,
     Delegation,
-    Refusal,
+    InvalidAnswer,
     RequestState,
 )
 from airflow_handoff.hitl.verdict import (
@@ -83,8 +83,8 @@ class RequestRunner:
     :param kept: Additional resume kwargs to pass to ``execute_complete`` in the next process.
     """
 
-    def __init__(self, task: HITLOperator, context: Context, kept: Mapping[str, Any]) -> None:
-        self.task, self.context, self.log, self.kept = task, context, task.log, dict(kept)
+    def __init__(self, task: HITLOperator, context: Context, extra_kwargs: Mapping[str, Any]) -> None:
+        self.task, self.context, self.log, self.extra_kwargs = task, context, task.log, dict(extra_kwargs)
         self.policy = task._policy or policy.Written({}, {})
         self.notifications = Notifications(task, context, self.policy)
         #: The original arguments, which :func:`.suspend.show` overwrites on the task.
@@ -183,7 +183,7 @@ class RequestRunner:
                 who = one.answer.respondent
                 self.log.info("Recovered an earlier answer from %s.", who.name if who else "an unknown user")
                 self.task._resumed_state = one.restore_state(state)
-                return self.task.execute_complete(self.context, one.event, **self.kept)
+                return self.task.execute_complete(self.context, one.event, **self.extra_kwargs)
             if one.stands:
                 self.log.warning("The question has changed since it was answered. Asking again.")
         self.ask(state)
@@ -200,13 +200,13 @@ class RequestRunner:
         """
         if state.question.assigned_users:
             known = delegation.read(variables.of_task(delegation.VARIABLE))
-            held = delegation.concerning(known, state, utcnow())
+            delegations = delegation.concerning(known, state, utcnow())
             # The inbox finds delegates through the row. With the plugin, no answer arrives while this runs.
             write = write or (
-                set(held) != set(state.delegations) and bool(plugin_calls.attempts(self.context["ti"]))
+                set(delegations) != set(state.delegations) and bool(plugin_calls.attempts(self.context["ti"]))
             )
             handed = state.handed or self._handed_over()
-            state = state.model_copy(update={"delegations": held, "handed": handed})
+            state = state.model_copy(update={"delegations": delegations, "handed": handed})
         suspend.show(self.task, state)
         before = utcnow()
         selected = self.task.notifiers if notifiers is None else list(notifiers)
@@ -223,7 +223,7 @@ class RequestRunner:
             state, resumes = self._write_row(state)
             if traces.recording():
                 state = telemetry.asked(self.context, state)
-        suspend.wait(self.task, self.context, state, self.kept, reopened=write, resumes=resumes)
+        suspend.wait(self.task, self.context, state, self.extra_kwargs, reopened=write, resumes=resumes)
 
     def _write_row(self, state: RequestState) -> tuple[RequestState, bool]:
         return suspend.write_row(self.task, self.context, state)
@@ -263,24 +263,27 @@ class RequestRunner:
         known = ti.xcom_pull(
             key=keys.XCom.INVALID_ANSWERS, task_ids=self.task.task_id, map_indexes=map_index(ti)
         )
-        refused = tuple(Refusal.model_validate(item) for item in known or ())
+        invalid_answers = tuple(InvalidAnswer.model_validate(item) for item in known or ())
         deadline = arguments.deadline(self.task, ti.start_date)
-        state = state.model_copy(update={"refused": refused, "deadline": deadline})
+        state = state.model_copy(update={"refused": invalid_answers, "deadline": deadline})
         self.discard_answer(state, Refused((f"the form input cannot be stored: {reason}.",)))
 
     def discard_answer(self, state: RequestState, verdict: Refused) -> NoReturn:
         """Record an invalid answer and reopen the request, or fail if there have been too many."""
         state = after(state, verdict, utcnow())
-        refused = state.refused
+        invalid_answers = state.refused
         self.log.warning(
-            "Invalid answer (%d of %d allowed). %s", len(refused), MAX_INVALID_ANSWERS, refused[-1]
+            "Invalid answer (%d of %d allowed). %s",
+            len(invalid_answers),
+            MAX_INVALID_ANSWERS,
+            invalid_answers[-1],
         )
-        pushed = [item.model_dump(mode="json") for item in refused]
+        pushed = [item.model_dump(mode="json") for item in invalid_answers]
         self.context["ti"].xcom_push(key=keys.XCom.INVALID_ANSWERS, value=pushed)
-        if len(refused) >= MAX_INVALID_ANSWERS:
+        if len(invalid_answers) >= MAX_INVALID_ANSWERS:
             self.end(state, "refused", TooManyRefused.__name__)
-            raise TooManyRefused(state.approval_key, refused)
-        self.task.hitl_summary_extra["refused"] = [str(item) for item in refused]
+            raise TooManyRefused(state.approval_key, invalid_answers)
+        self.task.hitl_summary_extra["refused"] = [str(item) for item in invalid_answers]
         self.ask(state)
 
     def finish(self, decided: Decided) -> Any:
@@ -312,13 +315,13 @@ class RequestRunner:
         timedout: bool = False,
     ) -> None:
         """Record the outcome and send notifications. Must be called before raising."""
-        ti, kept_answer = self.context["ti"], answer if self.task.do_xcom_push else None
-        kept = outcomes.record(state, outcome, code, kept_answer, timedout=timedout)
-        kept["voters"] = outcomes.voters(state, answer)
-        ti.xcom_push(key=keys.XCom.OUTCOME, value=kept)
+        ti, pushed_answer = self.context["ti"], answer if self.task.do_xcom_push else None
+        extra_kwargs = outcomes.record(state, outcome, code, pushed_answer, timedout=timedout)
+        extra_kwargs["voters"] = outcomes.voters(state, answer)
+        ti.xcom_push(key=keys.XCom.OUTCOME, value=extra_kwargs)
         if comms.keeps_xcoms_elsewhere():
             names = ("approval_key", "outcome", "code", "subject", "timedout", "voters")
-            facts = {name: kept[name] for name in names if name in kept}
+            facts = {name: extra_kwargs[name] for name in names if name in extra_kwargs}
             comms.push_plainly(ti, keys.XCom.OUTCOME_SUMMARY, facts)
         if self.task.note_on_run:
             ended = outcomes.sentence(state, outcome, answer, timedout=timedout)
@@ -365,10 +368,10 @@ class RequestRunner:
             changed = changed.changing(state.question)
         if not isinstance(changed, Question):
             raise InvalidQuestion(f'"revise" must return a Question, got {type(changed).__name__}.')
-        options, people = state.question.options, state.question.assigned_users
+        options, users = state.question.options, state.question.assigned_users
         if changed.options != options or changed.multiple:
             raise InvalidQuestion(f'"revise" must not change the options {list(options)!r}.')
-        question = changed.model_copy(update={"assigned_users": people})
+        question = changed.model_copy(update={"assigned_users": users})
         if problems := arguments.question_problems(question):
             raise InvalidQuestion(" ".join(problems))
         state = after(state, replace(verdict, question=question), utcnow())
@@ -385,15 +388,15 @@ class RequestRunner:
             return state
         state = state.model_copy(update={"people_at": utcnow()})
         try:
-            people = self.written["assigned_users"]
-            rules = known.joined_by(policy.read(self.task, self.policy, people, known.excluded))
+            users = self.written["assigned_users"]
+            rules = known.joined_by(policy.read(self.task, self.policy, users, known.excluded))
         except Exception as error:
             self.log.warning("Keeping the current assignees because the resolver failed: %s", error)
             return state
         if rules == known:
             return state
-        before = {person.id for person in known.named}
-        names = [person.name for person in rules.named if person.id not in before]
+        before = {user.id for user in known.named}
+        names = [user.name for user in rules.named if user.id not in before]
         self.log.info("Added assignees: %s.", ", ".join(names))
         return transitions.with_rules(state, rules)
 

@@ -1,4 +1,4 @@
-"""Skip downstream tasks after a decision, for one map index or for the whole Dag run.
+"""Skip downstream tasks after a decision, for one map index or for the entire Dag run.
 
 Since Airflow 3.2, ``SkipMixin`` skips nothing inside a mapped task group, so instances are listed explicitly.
 """
@@ -41,13 +41,13 @@ class Reach:
 
     :param own_index: Tasks in the same mapped group. Only this map index is skipped.
     :param index_wise: Mapped tasks downstream of a mapped task. The same map index is skipped.
-    :param whole: Tasks shared by all map indexes. All instances are skipped if the reject policy is met.
-    :param expanded: The tasks in *whole* that are mapped.
+    :param shared: Tasks shared by all map indexes. All instances are skipped if the reject policy is met.
+    :param expanded: The tasks in *shared* that are mapped.
     """
 
     own_index: tuple[str, ...] = ()
     index_wise: tuple[str, ...] = ()
-    whole: tuple[str, ...] = ()
+    shared: tuple[str, ...] = ()
     expanded: frozenset[str] = frozenset()
 
 
@@ -55,19 +55,19 @@ def reach(task: BaseOperator, targets: Iterable[Operator]) -> Reach:
     """Group *targets* by their relation to *task*."""
     group = task.get_closest_mapped_task_group()
     mapped = isinstance(task.get_dag().task_dict.get(task.task_id), MappedOperator)  # type: ignore[union-attr]
-    own_index, index_wise, whole = [], [], []
+    own_index, index_wise, shared = [], [], []
     for target in targets:
         if group is not None and target.get_closest_mapped_task_group() is group:
             own_index.append(target.task_id)
         elif mapped and _is_mapped(target):
             index_wise.append(target.task_id)
         else:
-            whole.append(target)
+            shared.append(target)
     return Reach(
         own_index=tuple(own_index),
         index_wise=tuple(index_wise),
-        whole=tuple(target.task_id for target in whole),
-        expanded=frozenset(target.task_id for target in whole if _is_mapped(target)),
+        shared=tuple(target.task_id for target in shared),
+        expanded=frozenset(target.task_id for target in shared if _is_mapped(target)),
     )
 
 
@@ -138,13 +138,13 @@ def skip_instances(
     :raises DownstreamTasksSkipped: Makes the task runner skip the targets and mark this task successful.
     """
     index = -1 if ti.map_index is None else ti.map_index
-    whole = list(where.whole) if index < 0 or policy == "any" else _agreed(ti, where.whole, policy)
-    names = sorted({*where.own_index, *where.index_wise, *whole})
+    shared = list(where.shared) if index < 0 or policy == "any" else _agreed(ti, where.shared, policy)
+    names = sorted({*where.own_index, *where.index_wise, *shared})
     if not names:
         return
     _record(ti, names, children)
     instances = [(name, index) for name in (*where.own_index, *where.index_wise)]
-    for name in whole:
+    for name in shared:
         instances += _instances(ti, name, expanded=name in where.expanded, shared=index >= 0)
     if where.own_index:
         _wait_for_expansion(ti, where.own_index, index)

@@ -10,12 +10,12 @@ from airflow.sdk.timezone import utcnow
 
 from airflow_handoff._store.audit_log import MYSQL_MAX_BYTES
 from airflow_handoff.compat import comms
-from airflow_handoff.compat.park import (
-    park,
-    settle_time,
+from airflow_handoff.compat.suspension import (
+    resume_delay,
+    suspend_task,
 )
 from airflow_handoff.hitl import text, transitions
-from airflow_handoff.hitl.people import open_to
+from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.question import RESUMES, Respondent
 from airflow_handoff.hitl.state import (
     RequestState,
@@ -39,7 +39,7 @@ def show(task: HITLOperator, state: RequestState) -> None:
     task.subject, task.body = asked.subject, asked.body
     task.options = list(asked.options)
     task.defaults = None if state.defaults is None else list(state.defaults)
-    task.assigned_users = [person.model_dump() for person in asked.assigned_users] or None
+    task.assigned_users = [user.model_dump() for user in asked.assigned_users] or None
     task.form = asked.form
     task.hitl_summary_extra["timeout_datetime"] = state.deadline.isoformat() if state.deadline else None
 
@@ -51,7 +51,7 @@ def write_row(task: HITLOperator, context: Context, state: RequestState) -> tupl
         whether the API server will resume the task when it is answered.
     """
     asked = state.question
-    people = open_to(state) if asked.assigned_users else ()
+    users = open_to(state) if asked.assigned_users else ()
     task.log.info("Asking %s: %s", state.approval_key, asked.subject)
     row = _upsert(
         ti_id=context["ti"].id,
@@ -61,7 +61,7 @@ def write_row(task: HITLOperator, context: Context, state: RequestState) -> tupl
         defaults=_row_defaults(state) if state.defaults else None,
         multiple=asked.multiple,
         params=task.serialized_params,
-        assigned_users=[person.model_dump() for person in people],
+        assigned_users=[approver.model_dump() for approver in users],
     )
     subject, options = (
         getattr(row, "subject", asked.subject),
@@ -128,7 +128,7 @@ def wait(
     task: HITLOperator,
     context: Context,
     state: RequestState,
-    kept: Mapping[str, Any],
+    extra_kwargs: Mapping[str, Any],
     *,
     reopened: bool,
     resumes: bool,
@@ -141,11 +141,11 @@ def wait(
     now = utcnow()
     # Like an answer, a timer must not resume the task before the resume delay has passed. After a timer,
     # wait longer, so that a delayed answer can be delivered before the next one.
-    state = transitions.suspended(state, now, settle_time() * (1 if reopened else 3))
-    park(
+    state = transitions.suspended(state, now, resume_delay() * (1 if reopened else 3))
+    suspend_task(
         task,
         trigger=lambda: _trigger(task, context, state, state.wakes_at, resumes),
         method_name="execute_complete",
-        kwargs={**state.to_kwargs(), **kept},
+        kwargs={**state.to_kwargs(), **extra_kwargs},
         timeout=None if state.wakes_at is None else state.wakes_at - now,
     )

@@ -14,7 +14,7 @@ from airflow_handoff._request.outcomes import (
     HumanTimeout,
 )
 from airflow_handoff.compat.errors import AirflowSkipException
-from airflow_handoff.hitl.people import at_level
+from airflow_handoff.hitl.approvers import at_level
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import (
@@ -82,7 +82,7 @@ def _escalate(run: RequestRunner, state: RequestState, decided: Escalate) -> Req
     reminds = decided.reminders > state.reminders and not any(s.exclusive and s.people for s in reached)
     state = after(state, decided, now)
     may_answer = at_level(state.policy, decided.level) if state.policy else ()
-    names = [person.name for person in may_answer] or ["any user"]
+    names = [user.name for user in may_answer] or ["any user"]
     run.log.info("Escalated to level %d. %s can now answer.", decided.level, ", ".join(names))
     notifiers = run.notifications.for_steps(steps)
     state = run.notifications.send(state, "escalated", notifiers, **_facts(state, now))
@@ -141,5 +141,5 @@ def _facts(state: RequestState, now: datetime) -> dict[str, Any]:
         "reminders": state.reminders,
         "deadline": state.deadline.isoformat() if state.deadline else None,
         "progress": found.sentence if found else None,
-        "waiting_for": [person.model_dump() for person in found.waiting_for] if found else [],
+        "waiting_for": [user.model_dump() for user in found.waiting_for] if found else [],
     }

@@ -55,9 +55,9 @@ def new_language(name: str, title: str | None, only_check: bool, as_json: bool) 
 @click.argument("language")
 @click.argument("folder", type=click.Path(path_type=Path, file_okay=False))
 @click.option("--sdk", help="Build with the SDK in this directory instead of copying it into the project.")
-@click.option("--dag", "whole_dag", is_flag=True, help="Create a native Dag in LANGUAGE (Airflow 3.4+).")
+@click.option("--dag", "native_dag", is_flag=True, help="Create a native Dag in LANGUAGE (Airflow 3.4+).")
 @json_option
-def init(language: str, folder: Path, sdk: str | None, whole_dag: bool, as_json: bool) -> None:
+def init(language: str, folder: Path, sdk: str | None, native_dag: bool, as_json: bool) -> None:
     """Create a starter project for LANGUAGE (python, rust or go) in FOLDER.
 
     \b
@@ -68,7 +68,7 @@ def init(language: str, folder: Path, sdk: str | None, whole_dag: bool, as_json:
     """
     from airflow_handoff._scaffold.starter import write_starter
 
-    written = [str(path) for path in write_starter(language, folder, sdk=sdk, whole_dag=whole_dag)]
+    written = [str(path) for path in write_starter(language, folder, sdk=sdk, native_dag=native_dag)]
     if as_json:
         click.echo(json.dumps({"written": written}, indent=2))
         return

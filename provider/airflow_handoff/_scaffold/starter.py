@@ -194,13 +194,13 @@ _OWN_SDK = "./sdk"
 
 
 def write_starter(
-    language: str, folder: Path, *, sdk: str | None = None, whole_dag: bool = False
+    language: str, folder: Path, *, sdk: str | None = None, native_dag: bool = False
 ) -> list[Path]:
     """Write a working project to a new or empty folder and return its files.
 
     :param language: one of :data:`LANGUAGES`.
     :param sdk: the folder of the SDK to build with. By default, the project gets its own copy.
-    :param whole_dag: whether to create a native Dag, which has no Python Dag file.
+    :param native_dag: whether to create a native Dag, which has no Python Dag file.
     :raises ConformanceError: for an unknown language, a non-empty folder or an invalid name.
     """
     if language not in _FILES:
@@ -226,7 +226,7 @@ def write_starter(
     values["pack"] = _PACK.format(program=program, **values) if program else ""
     values["coordinators"] = _coordinators(language, folder.resolve())
     files = {**_FILES[language], "dag.py": _DAG, "README.md": _README}
-    if whole_dag:
+    if native_dag:
         from airflow_handoff._scaffold import native_starter
 
         values["build"] = native_starter.built(language, project, program)

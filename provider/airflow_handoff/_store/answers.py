@@ -118,7 +118,7 @@ def note_progress(
 def reassign(
     record: RequestRecord,
     kwargs: Any,
-    people: Sequence[Mapping[str, Any]],
+    users: Sequence[Mapping[str, Any]],
     event: str,
     who: str,
     facts: Mapping[str, Any],
@@ -131,7 +131,7 @@ def reassign(
         detail = lock_open(session, record)
         if detail is None:
             return False
-        detail.assignees = [dict(person) for person in people]
+        detail.assignees = [dict(user) for user in users]
         _store_kwargs(session, native(TI.id, record.ti_id), kwargs)
         session.add(audit_log.entry(event, record, who, facts))
         return True
@@ -158,9 +158,9 @@ def convert_to_standard(
         params = {name: field for name, field in (detail.params or {}).items() if name != "comment"}
         detail.params, detail.defaults = params, None if defaults is None else list(defaults)
         if task.trigger_id is not None and (trigger := session.get(Trigger, task.trigger_id)):
-            kept = ("ti_id", "options", "multiple")
+            retained = ("ti_id", "options", "multiple")
             trigger.kwargs = {
-                **{name: value for name, value in trigger.kwargs.items() if name in kept},
+                **{name: value for name, value in trigger.kwargs.items() if name in retained},
                 **{"params": params, "defaults": detail.defaults, "timeout_datetime": deadline},
             }
             trigger.classpath = "airflow.providers.standard.triggers.hitl.HITLTrigger"

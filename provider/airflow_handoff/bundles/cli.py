@@ -77,8 +77,8 @@ def pack(binary: Path, manifest: Path, source: Path | None, output: Path, force:
     if as_json:
         click.echo(json.dumps({"path": str(made.path), "digests": dict(made.digests)}))
     else:
-        held = ", ".join(made.metadata.dags)
-        click.echo(f"{made.path}: {output.stat().st_size} bytes, for the Dags {held}")
+        dag_ids = ", ".join(made.metadata.dags)
+        click.echo(f"{made.path}: {output.stat().st_size} bytes, for the Dags {dag_ids}")
 
 
 @bundle.command()

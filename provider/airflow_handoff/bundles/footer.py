@@ -63,16 +63,16 @@ def read_footer(stream: BinaryIO, size: int) -> Footer | None:
         raise InvalidBundle(f"expected footer version {VERSION}, got {version}")
     if any(reserved):
         raise InvalidBundle("the reserved bytes of the trailer must be zero")
-    room = size - TRAILER.size
-    if source_length + metadata_length > room:
+    available = size - TRAILER.size
+    if source_length + metadata_length > available:
         claimed = source_length + metadata_length
         raise InvalidBundle(
-            f"the source and manifest lengths total {claimed} bytes, but only {room} precede the trailer"
+            f"the source and manifest lengths total {claimed} bytes, but only {available} precede the trailer"
         )
-    if source_length + metadata_length == room:
+    if source_length + metadata_length == available:
         raise InvalidBundle("there is no executable before the source and the manifest")
-    start = room - metadata_length
-    return Footer(start - source_length, start, room, digest)
+    start = available - metadata_length
+    return Footer(start - source_length, start, available, digest)
 
 
 def read_verified(stream: BinaryIO, footer: Footer) -> tuple[BundleMetadata, Mapping[str, str]]:

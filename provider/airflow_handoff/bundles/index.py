@@ -97,12 +97,12 @@ class Catalogue:
             found = [path for path in found if os.access(path, os.X_OK)] or found
         if len(found) == 1:
             return _bundle(found[0], self.entries[found[0]])
-        place = ":".join(map(str, self.roots))
+        location = ":".join(map(str, self.roots))
         if not found:
-            raise BundleNotFound(place, self._missing(dag_id))
+            raise BundleNotFound(location, self._missing(dag_id))
         listed = " and ".join(map(str, found))
         raise DuplicateBundle(
-            place,
+            location,
             f"the Dag {dag_id!r} is in more than one bundle, {listed}: remove all but one",
             tuple(map(Path, found)),
         )
@@ -168,9 +168,9 @@ class BundleIndex:
                     entry["unsettled"] = True
             known[path] = entry
         if fresh or known.keys() != cached.keys():
-            kept = {path: entry for path, entry in known.items() if "unsettled" not in entry}
-            if kept != cached:
-                self._store(kept)
+            retained = {path: entry for path, entry in known.items() if "unsettled" not in entry}
+            if retained != cached:
+                self._store(retained)
         return self._catalogue(known, unreadable)
 
     def ship(self) -> list[Path]:

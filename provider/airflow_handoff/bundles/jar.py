@@ -79,25 +79,25 @@ def assemble(jars: Iterable[Bundle], main_class: str = "", roots: Sequence[Path]
     :raises BundleError: If the main class is missing or ambiguous, or the JARs declare different schemas.
     """
     found = sorted(jars, key=lambda jar: jar.path.as_posix())  # The same order as in Airflow.
-    place = ":".join(map(str, roots)) or (str(found[0].path.parent) if found else "jars_root")
+    location = ":".join(map(str, roots)) or (str(found[0].path.parent) if found else "jars_root")
     if not found:
-        raise BundleError(place, "no jar was found")
+        raise BundleError(location, "no jar was found")
     if not main_class:
         named: dict[str, Path] = {
             jar.metadata.main_class: jar.path for jar in found if jar.metadata.main_class
         }
-        main_class = _only(named, place, MAIN_CLASS, "set main_class")
+        main_class = _only(named, location, MAIN_CLASS, "set main_class")
         if not main_class:
-            raise BundleError(place, f"none of {len(found)} jars declares a {MAIN_CLASS}: set main_class")
+            raise BundleError(location, f"none of {len(found)} jars declares a {MAIN_CLASS}: set main_class")
     schemas: dict[str, Path] = {
         jar.metadata.schema_version: jar.path for jar in found if jar.metadata.schema_version
     }
-    schema = _only(schemas, place, SCHEMA_VERSION, "use only one SDK version")
+    schema = _only(schemas, location, SCHEMA_VERSION, "use only one SDK version")
     return JavaProgram(main_class, schema or None, tuple(jar.path for jar in found))
 
 
-def _only(named: Mapping[str, Path], place: str, what: str, fix: str) -> str:
+def _only(named: Mapping[str, Path], location: str, what: str, fix: str) -> str:
     if len(named) > 1:
         listed = " and ".join(f"{value} in {path}" for value, path in sorted(named.items(), key=str))
-        raise BundleError(place, f"several jars declare a {what}, {listed}: {fix}")
+        raise BundleError(location, f"several jars declare a {what}, {listed}: {fix}")
     return next(iter(named), "")

@@ -54,13 +54,15 @@ def listing(roots: Sequence[Path]) -> Listing:
     programs: list[str] = []
     for kind, reader in READERS.items():
         catalogue = BundleIndex(roots, reader, kind).scan()
-        held: dict[str, list[str]] = {}
+        by_dag: dict[str, list[str]] = {}
         tasks: dict[str, tuple[str, ...]] = {}
         for bundle in catalogue.bundles():
             for dag_id, entry in bundle.metadata.dags.items():
-                held.setdefault(dag_id, []).append(str(bundle.path))
+                by_dag.setdefault(dag_id, []).append(str(bundle.path))
                 tasks.setdefault(dag_id, entry.tasks)
-        rows += [DagRow(dag_id, kind, tasks[dag_id], tuple(paths)) for dag_id, paths in sorted(held.items())]
+        rows += [
+            DagRow(dag_id, kind, tasks[dag_id], tuple(paths)) for dag_id, paths in sorted(by_dag.items())
+        ]
         rejected.update(dict.fromkeys(map(str, (*catalogue.rejected, *catalogue.unreadable))))
         if kind == "jar" and catalogue.entries:
             try:

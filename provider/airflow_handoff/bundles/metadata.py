@@ -179,8 +179,8 @@ def parse_metadata(data: Any, *, needs_dags: bool = True) -> BundleMetadata:
     try:
         metadata = BundleMetadata.model_validate(data)
     except ValidationError as error:
-        faults = (f"{'.'.join(map(str, item['loc']))}: {item['msg']}" for item in error.errors()[:3])
-        raise InvalidBundle(f"the manifest is not valid: {'; '.join(faults)}") from error
+        problems = (f"{'.'.join(map(str, item['loc']))}: {item['msg']}" for item in error.errors()[:3])
+        raise InvalidBundle(f"the manifest is not valid: {'; '.join(problems)}") from error
     # Newer programs can define all their Dags at run time.
     if needs_dags and not metadata.dags and (metadata.schema_version or "") < NATIVE_DAG_SCHEMA:
         raise InvalidBundle("the manifest declares no Dags")

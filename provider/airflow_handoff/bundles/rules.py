@@ -76,12 +76,12 @@ def _rules(kind: str, path: Path, digests: Sequence[str] = ()) -> list[str]:
 
 def _broken(rules: Sequence[str], broken: str, reason: str) -> list[Verdict]:
     """Mark the checks before a failed one as passed, and those after it as not run."""
-    place = rules.index(broken) if broken in rules else len(rules) - 1 if broken.endswith("-digest") else 0
+    position = rules.index(broken) if broken in rules else len(rules) - 1 if broken.endswith("-digest") else 0
     unknown = f"skipped because {broken} failed"
     return [
-        *(Verdict(rule, True) for rule in rules[:place]),
+        *(Verdict(rule, True) for rule in rules[:position]),
         Verdict(broken, False, reason),
-        *(Verdict(rule, None, unknown) for rule in rules[place:] if rule != broken),
+        *(Verdict(rule, None, unknown) for rule in rules[position:] if rule != broken),
     ]
 
 
@@ -104,15 +104,17 @@ def _packed(stream: BinaryIO, path: Path) -> Iterator[Verdict]:
     source, manifest, version, digest, reserved, _ = TRAILER.unpack(trailer)
     yield _rule("footer-version", version == VERSION, f"expected {VERSION}, got {version}")
     yield _rule("reserved-zero", not any(reserved), "the 12 reserved bytes of the trailer must be zero")
-    room = found.st_size - TRAILER.size
-    inside = source + manifest <= room
-    yield _rule("regions-inside", inside, f"{source + manifest} bytes are declared, but only {room} exist")
-    yield _rule("binary-not-empty", source + manifest != room, "the executable region is empty")
+    available = found.st_size - TRAILER.size
+    inside = source + manifest <= available
+    yield _rule(
+        "regions-inside", inside, f"{source + manifest} bytes are declared, but only {available} exist"
+    )
+    yield _rule("binary-not-empty", source + manifest != available, "the executable region is empty")
     if not inside:
         for rule in ("binary-digest", "manifest-size", "manifest-seal", "manifest-valid", "source-digest"):
             yield Verdict(rule, None, "the region offsets are invalid")
         return
-    start = room - manifest
+    start = available - manifest
     actual = _digest(stream, 0, start - source)
     yield _rule(
         "binary-digest", actual == digest.hex(), f"expected {digest.hex()[:16]}..., got {actual[:16]}..."
@@ -147,8 +149,8 @@ def _manifest(stream: BinaryIO, text: bytes, source_start: int, source_end: int)
     yield _rule("source-digest", same, "the source was changed after packing: pack it again")
 
 
-def _rule(name: str, kept: bool, reason: str) -> Verdict:
-    return Verdict(name, kept, "" if kept else reason)
+def _rule(name: str, retained: bool, reason: str) -> Verdict:
+    return Verdict(name, retained, "" if retained else reason)
 
 
 def _digest(stream: BinaryIO, start: int, end: int) -> str:

@@ -20,7 +20,7 @@ from airflow_handoff.bundles.metadata import (
     rejected,
 )
 from airflow_handoff.suggestions import closest, did_you_mean
-from airflow_handoff.textfile import read_written, yaml_fault
+from airflow_handoff.textfile import read_written, yaml_error
 
 _NAMES = ("airflow_bundle_metadata_version", "sdk", "source", "dags", "entrypoint_path", "approvals")
 _DAG_NAMES = ("tasks", "task_options")
@@ -47,7 +47,7 @@ def read_written_manifest(path: Path) -> tuple[BundleMetadata, list[str]]:
     except OSError as error:
         raise rejected(path, f"cannot be read: {error.strerror}") from error
     except yaml.YAMLError as error:
-        raise rejected(path, "is not YAML: line {}: {}".format(*yaml_fault(text, error))) from error
+        raise rejected(path, "is not YAML: line {}: {}".format(*yaml_error(text, error))) from error
     except RecursionError as error:
         raise rejected(path, f"is not YAML: {error}") from error
     if not isinstance(data, Mapping):
@@ -123,8 +123,8 @@ def _unknown(data: Mapping[str, Any]) -> Iterator[str]:
                 yield from _unknown_keys(options, _OPTION_NAMES, f" of {dag_id}.{task}")
 
 
-def _unknown_keys(held: Mapping[str, Any], names: Sequence[str], of: str = "") -> Iterator[str]:
-    for key in held:
+def _unknown_keys(mapping: Mapping[str, Any], names: Sequence[str], of: str = "") -> Iterator[str]:
+    for key in mapping:
         if key not in names:
             yield f"unknown key {key!r}{of} is ignored{_suggestion(key, names)}"
 

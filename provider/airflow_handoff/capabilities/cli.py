@@ -252,8 +252,8 @@ def schema(output: Path | None, as_json: bool) -> None:
 
 
 def _print(project: Any, printed: Any) -> None:
-    whole = project.whole(printed)
-    click.echo(whole() if whole else project.section(printed)("matrix") + "\n", nl=False)
+    render_file = project.file_renderer(printed)
+    click.echo(render_file() if render_file else project.section(printed)("matrix") + "\n", nl=False)
 
 
 def _report(

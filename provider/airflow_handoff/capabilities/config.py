@@ -107,8 +107,8 @@ def remove_unmet(config: Config, manifest: Path, name: str) -> Config:
         ),
     )
     text, quoted = read_text(config.path), f"[\"']{re.escape(name)}[\"']"
-    for place in re.finditer(rf",\s*{quoted}|^[ \t]*{quoted},?[ \t]*\n|{quoted},?[ \t]*", text, re.MULTILINE):
-        shorter = text[: place.start()] + text[place.end() :]
+    for match in re.finditer(rf",\s*{quoted}|^[ \t]*{quoted},?[ \t]*\n|{quoted},?[ \t]*", text, re.MULTILINE):
+        shorter = text[: match.start()] + text[match.end() :]
         with contextlib.suppress(CapabilitiesError):
             if _parse(config.path, shorter) == wanted:
                 config.path.write_text(shorter, encoding="utf-8")

@@ -11,7 +11,7 @@ from typing import Any
 import yaml
 
 from airflow_handoff.exceptions import CapabilitiesError
-from airflow_handoff.textfile import read_written, yaml_fault
+from airflow_handoff.textfile import read_written, yaml_error
 
 _Loader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 Keys = tuple[str, ...]
@@ -64,7 +64,7 @@ def parse_document(text: str, path: str) -> Document:
         if not as_json and node is not None:
             data = loader.construct_document(node)
     except yaml.YAMLError as error:
-        line, problem = yaml_fault(text, error)
+        line, problem = yaml_error(text, error)
         raise CapabilitiesError(path, f"expected YAML: {problem}", line) from None
     except (ValueError, RecursionError) as error:
         raise CapabilitiesError(path, f"expected YAML, but a value cannot be read: {error}") from None

@@ -61,8 +61,8 @@ def evidence_path(manifest: Path) -> Path:
 def manifest_of(evidence: Path) -> Path | None:
     """Return the manifest that an ``.evidence.json`` file belongs to, if it exists."""
     stem = evidence.name.removesuffix(".evidence.json")
-    beside = (evidence.with_name(f"{stem}{suffix}") for suffix in (".yaml", ".yml", ".json"))
-    return next((path for path in beside if path.is_file()), None)
+    candidates = (evidence.with_name(f"{stem}{suffix}") for suffix in (".yaml", ".yml", ".json"))
+    return next((path for path in candidates if path.is_file()), None)
 
 
 def read_evidence_beside(manifest: Path) -> Evidence | None:

@@ -93,8 +93,8 @@ def read_features(path: Path) -> Features:
     :raises CapabilitiesError: If either file is invalid.
     """
     document = read_document(path)
-    beside = evidence_path(path)
-    runs = parse_runs(read_text(beside), str(beside)) if beside.is_file() else {}
+    evidence_file = evidence_path(path)
+    runs = parse_runs(read_text(evidence_file), str(evidence_file)) if evidence_file.is_file() else {}
     return join_features(document, runs)
 
 

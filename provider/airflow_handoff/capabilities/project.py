@@ -146,8 +146,8 @@ class Project:
         """
         from airflow_handoff.capabilities.targets import generate
 
-        texts = {each.path: generate(each, self.section(each), self.whole(each)) for each in targets}
-        changed = [path for path, (held, wanted) in texts.items() if held != wanted]
+        texts = {each.path: generate(each, self.section(each), self.file_renderer(each)) for each in targets}
+        changed = [path for path, (actual, wanted) in texts.items() if actual != wanted]
         for path in changed if write else ():
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(texts[path][1].encode())
@@ -196,7 +196,7 @@ class Project:
 
         return text
 
-    def whole(self, target: Target) -> Callable[[], str] | None:
+    def file_renderer(self, target: Target) -> Callable[[], str] | None:
         """Return a function that renders a complete file, or ``None`` if the format requires markers."""
         from airflow_handoff.capabilities.render.data import to_json
         from airflow_handoff.capabilities.render.html import to_page

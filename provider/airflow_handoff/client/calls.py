@@ -154,8 +154,8 @@ def _is_url_error(body: Any) -> bool:
     """Return whether all validation errors concern the path or query, not the body."""
     found = body.get("detail") if isinstance(body, Mapping) else None
     items = found if isinstance(found, list) else []
-    places = [item.get("loc") or [None] for item in items if isinstance(item, Mapping)]
-    return bool(places) and all(place[0] in ("query", "path") for place in places)
+    locations = [item.get("loc") or [None] for item in items if isinstance(item, Mapping)]
+    return bool(locations) and all(location[0] in ("query", "path") for location in locations)
 
 
 def part(body: Mapping[str, Any], name: str, kind: type) -> Any:

@@ -45,19 +45,19 @@ def line(request: Request) -> None:
 
 def is_callback(request: Request) -> bool:
     """Return whether the request is waiting for an external callback."""
-    return any(person.get("id") == CALLBACK_ID for person in request.assigned_users)
+    return any(user.get("id") == CALLBACK_ID for user in request.assigned_users)
 
 
 def _cells(request: Request) -> tuple[str, ...]:
     if is_callback(request):
-        people = "external callback"
+        users = "external callback"
     else:
-        people = ", ".join(str(person.get("name") or person.get("id")) for person in request.assigned_users)
+        users = ", ".join(str(user.get("name") or user.get("id")) for user in request.assigned_users)
     cells = (
         str(request.ref),
         request.subject,
         " | ".join(request.options),
-        people or "anyone",
+        users or "anyone",
         times.ago(request.asked_at),
     )
     return tuple(map(_on_one_line, cells))
@@ -113,7 +113,7 @@ def detail(request: Request, url: str) -> None:
     for name, field in {} if request.response_received else request.form.items():
         value, described = field.get("value"), field.get("description") or ""
         now = "" if value in (None, "") else f"  default {typed.shown(value)}"
-        summary = f"  --set {name}=<{typed.taken(field.get('schema'), value)}>{now}  {described}"
+        summary = f"  --set {name}=<{typed.describe_input(field.get('schema'), value)}>{now}  {described}"
         click.echo(_on_one_line(summary).rstrip())
 
 
@@ -169,8 +169,8 @@ def _print_table(headline: Sequence[str], rows: Iterable[Sequence[str]], header:
     shown = Table(box=None, show_header=header, header_style="bold", pad_edge=False)
     for column, name in enumerate(headline):
         # Never wrap the request name, because users copy it into the next command.
-        whole = max((cell_len(row[column]) for row in rows), default=0) if name == "request" else None
-        shown.add_column(name, min_width=whole, overflow="fold")
+        full_width = max((cell_len(row[column]) for row in rows), default=0) if name == "request" else None
+        shown.add_column(name, min_width=full_width, overflow="fold")
     for row in rows:
         shown.add_row(*map(escape, row))
     console.print(shown)

@@ -52,9 +52,9 @@ class Request:
         """Read one entry of Airflow's ``hitlDetails``."""
         task = detail["task_instance"]
         chosen, defaults = detail.get("chosen_options"), detail.get("defaults")
-        place = (task["dag_id"], task["dag_run_id"], task["task_id"], task["map_index"])
+        task_key = (task["dag_id"], task["dag_run_id"], task["task_id"], task["map_index"])
         return cls(
-            ref=RequestRef(*place, (task.get("loop_iteration") or {}).get("iteration")),
+            ref=RequestRef(*task_key, (task.get("loop_iteration") or {}).get("iteration")),
             ti_id=str(task.get("id") or task.get("task_instance_id") or ""),
             state=task.get("state"),
             try_number=task.get("try_number") or 0,
@@ -115,7 +115,7 @@ class Request:
     def open_to(self, user: str) -> bool:
         """Return whether the request is unassigned or assigned to this user ID or name."""
         return not self.assigned_users or any(
-            user in (person.get("id"), person.get("name")) for person in self.assigned_users
+            user in (approver.get("id"), approver.get("name")) for approver in self.assigned_users
         )
 
     def page(self, base_url: str) -> str:
@@ -142,7 +142,7 @@ class Request:
             "defaults": None if self.defaults is None else list(self.defaults),
             "multiple": self.multiple,
             "form": dict(self.form),
-            "assigned_users": [dict(person) for person in self.assigned_users],
+            "assigned_users": [dict(user) for user in self.assigned_users],
             "created_at": self.created_at,
             "asked_at": self.asked_at,
             "response_received": self.response_received,

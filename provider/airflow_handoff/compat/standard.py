@@ -32,7 +32,7 @@ except ImportError:  # Airflow 3.1
     from airflow.providers.standard.utils.skipmixin import SkipMixin  # type: ignore[assignment]
 
 __all__ = [
-    "OURS",
+    "REPLACEMENTS",
     "HITLRejectException",
     "HITLTimeoutError",
     "HITLTriggerEventError",
@@ -43,7 +43,7 @@ __all__ = [
 
 _MODULE = "airflow.providers.standard.operators.hitl"
 #: Handoff's operators, by the name of the standard operator that each replaces.
-OURS: dict[str, type] = {}
+REPLACEMENTS: dict[str, type] = {}
 
 
 def request_input() -> Any:
@@ -68,8 +68,8 @@ def register_virtual_subclasses(*, load: bool) -> bool:
     module: Any = sys.modules.get(_MODULE)
     if module is None:
         return False
-    for name, ours in OURS.items():
+    for name, replacement in REPLACEMENTS.items():
         standard = getattr(module, name, None)
-        if standard is not None and not issubclass(ours, standard):
-            standard.register(ours)
+        if standard is not None and not issubclass(replacement, standard):
+            standard.register(replacement)
     return True

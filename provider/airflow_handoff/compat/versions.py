@@ -82,9 +82,9 @@ HAS_TASK_METRICS = _VERSION >= (3, 2)
 #: A cleared task restarts once its worker confirms the termination (3.4 and later).
 HAS_TERMINATION_RECEIPT = _VERSION >= (3, 4)
 #: A program can report its own execution timeout (3.4 and later).
-HAS_TOLD_LIMIT = _VERSION >= (3, 4)
+HAS_REPORTED_TIMEOUT = _VERSION >= (3, 4)
 #: A coordinator can parse native Dags (3.4 and later).
-HAS_WHOLE_DAGS = _VERSION >= (3, 4)
+HAS_NATIVE_DAGS = _VERSION >= (3, 4)
 
 
 def installed_versions(names: tuple[str, ...]) -> dict[str, str]:

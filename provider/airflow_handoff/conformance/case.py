@@ -157,7 +157,7 @@ class Case(_Strict):
         """The file, for ``explain``."""
         return (CASES / f"{self.name}.yaml").read_text(encoding="utf-8")
 
-    def with_patience(self, times: float) -> Case:
+    def with_timeout_factor(self, times: float) -> Case:
         """Return a copy with all timeouts multiplied by ``times``."""
 
         def longer(expected: Expected) -> Expected:

@@ -11,7 +11,7 @@ from xml.etree import ElementTree
 
 from airflow_handoff.capabilities.dimensions import TIERS
 from airflow_handoff.conformance.target import TASKS
-from airflow_handoff.conformance.verdict import RED, Judged, Report, Verdict
+from airflow_handoff.conformance.verdict import RED, CaseVerdict, Report, Verdict
 
 #: Lines of a trace that the text report shows.
 TRACE_LINES = 40
@@ -19,22 +19,22 @@ TRACE_LINES = 40
 _NO_XML = re.compile(r"[^\t\n\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
-def case_lines(judged: Judged, *, trace: bool = True) -> Iterator[str]:
+def case_lines(result: CaseVerdict, *, trace: bool = True) -> Iterator[str]:
     """
     Yield the verdict and reasons for a case as text.
 
     :param trace: Include the protocol trace if the case failed.
     """
-    case = judged.result.case
-    details = f"({case.proves}, {case.tier}, {judged.result.seconds:.2f} s)"
-    yield f"{judged.verdict.value.upper()}  {case.name}  {details}"
-    for reason in judged.reasons:
+    case = result.result.case
+    details = f"({case.proves}, {case.tier}, {result.result.seconds:.2f} s)"
+    yield f"{result.verdict.value.upper()}  {case.name}  {details}"
+    for reason in result.reasons:
         yield from (f"    {line}" for line in reason.splitlines())
-    if judged.verdict not in RED or not trace or judged.verdict is Verdict.STALE:
+    if result.verdict not in RED or not trace or result.verdict is Verdict.STALE:
         return
     yield f"    why: {' '.join(case.why.split())}"
     yield f"    more: handoff conformance explain {case.name}"
-    for number, record in enumerate(judged.result.records):
+    for number, record in enumerate(result.result.records):
         lines = list(record.lines())
         if not lines:  # The case only inspects the bundle.
             continue
@@ -48,8 +48,8 @@ def case_lines(judged: Judged, *, trace: bool = True) -> Iterator[str]:
 def red_lines(report: Report) -> Iterator[str]:
     """Yield the failures grouped by cause, most frequent first, and then the missing tasks."""
     lacking: dict[str, int] = {}
-    causes: dict[Any, list[Judged]] = {}
-    for one in report.judged:
+    causes: dict[Any, list[CaseVerdict]] = {}
+    for one in report.verdicts:
         if one.result.lacks_task and one.verdict is Verdict.FAIL:
             lacking[one.result.case.task] = lacking.get(one.result.case.task, 0) + 1
         elif one.verdict in RED or one.verdict is Verdict.KNOWN:
@@ -67,7 +67,7 @@ def red_lines(report: Report) -> Iterator[str]:
         yield f"FAIL  {cases}: the target does not have the task `{task}`. {TASKS[task]}"
 
 
-def _length(one: Judged) -> tuple[bool, int]:
+def _length(one: CaseVerdict) -> tuple[bool, int]:
     """Sort the simplest cases first, starting with the handshake that all others depend on."""
     return one.result.case.area != "handshake", sum(len(record.entries) for record in one.result.records)
 
@@ -82,7 +82,7 @@ def summary_lines(report: Report) -> Iterator[str]:
         yield f"{tier:8}" + "  ".join(cells)
     for name in report.unproven:
         yield f"UNPROVEN  `{name}` is claimed but no case verified it: {report.why_unproven(name)}"
-    passed = sum(one.verdict is Verdict.PASS for one in report.judged)
+    passed = sum(one.verdict is Verdict.PASS for one in report.verdicts)
     outcome = {
         0: "the SDK conforms" if report.claims is not None else f"{passed} passed",
         1: "the SDK does not conform to its manifest"
@@ -92,7 +92,7 @@ def summary_lines(report: Report) -> Iterator[str]:
     }
     named = "" if report.claims is not None else " No manifest was given, so no claims were checked."
     name = " ".join(part for part in (report.sdk, report.sdk_version) if part)
-    count = len(report.judged)
+    count = len(report.verdicts)
     yield (
         f"{name} (schema {report.schema}): {count} case{'s' * (count != 1)} in "
         f"{report.seconds:.1f} s; {outcome[report.exit_code]}.{named}"
@@ -127,7 +127,7 @@ def to_data(report: Report, *, traces: bool = False) -> dict[str, Any]:
                 "seconds": round(one.result.seconds, 3),
                 **({"trace": _trace(one)} if traces and one.verdict in RED else {}),
             }
-            for one in report.judged
+            for one in report.verdicts
         ],
     }
 
@@ -143,13 +143,13 @@ def to_junit(report: Report) -> str:
     skipped = {Verdict.SILENT, Verdict.UNCLAIMED, Verdict.KNOWN}
     suite = ElementTree.Element("testsuite", {
         "name": f"conformance of {report.sdk}",
-        "tests": str(len(report.judged) + len(report.unproven)),
-        "failures": str(sum(one.verdict in failing for one in report.judged) + len(report.unproven)),
-        "errors": str(sum(one.verdict is Verdict.FAULT for one in report.judged)),
-        "skipped": str(sum(one.verdict in skipped for one in report.judged)),
+        "tests": str(len(report.verdicts) + len(report.unproven)),
+        "failures": str(sum(one.verdict in failing for one in report.verdicts) + len(report.unproven)),
+        "errors": str(sum(one.verdict is Verdict.FAULT for one in report.verdicts)),
+        "skipped": str(sum(one.verdict in skipped for one in report.verdicts)),
         "time": f"{report.seconds:.3f}",
     })  # fmt: skip
-    for one in report.judged:
+    for one in report.verdicts:
         case = one.result.case
         element = ElementTree.SubElement(
             suite,
@@ -174,7 +174,7 @@ def to_junit(report: Report) -> str:
 def to_html(report: Report) -> str:
     """Return the report as a self-contained HTML page."""
     rows = []
-    for one in report.judged:
+    for one in report.verdicts:
         case = one.result.case
         details = html.escape("\n".join(case_lines(one)))
         kind = "red" if one.verdict in RED else "ok" if one.verdict is Verdict.PASS else "still"
@@ -203,5 +203,5 @@ _STYLE = (
 )
 
 
-def _trace(one: Judged) -> list[str]:
+def _trace(one: CaseVerdict) -> list[str]:
     return [line for record in one.result.records for line in record.lines()]

@@ -20,7 +20,7 @@ from typing import Any, Literal
 
 from airflow_handoff.conformance.artifact import described
 from airflow_handoff.conformance.case import Case, Resume
-from airflow_handoff.conformance.judge import problems
+from airflow_handoff.conformance.expectations import problems
 from airflow_handoff.conformance.record import Record
 from airflow_handoff.conformance.startup import PARSE_REQUEST, startup_details
 from airflow_handoff.conformance.stores import MOMENT, Stores

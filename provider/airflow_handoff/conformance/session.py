@@ -17,7 +17,7 @@ from airflow_handoff.capabilities.project import read_subject, sources_of
 from airflow_handoff.conformance.artifact import described
 from airflow_handoff.conformance.case import choose, load_cases
 from airflow_handoff.conformance.runner import CaseResult, Target, make_target, run_cases
-from airflow_handoff.conformance.verdict import KNOWN, Known, Report, judge, read_known
+from airflow_handoff.conformance.verdict import KNOWN, Known, Report, build_report, read_known
 from airflow_handoff.exceptions import BundleError, ConformanceError
 
 #: The schema version to use if no manifest specifies one.
@@ -60,8 +60,8 @@ def find_known(manifest: Path | None) -> Path | None:
     """Find the list of known failures next to a manifest or in its ``conformance`` directory."""
     if manifest is None:
         return None
-    places = (manifest.parent / "conformance" / KNOWN, manifest.parent / KNOWN)
-    return next((place for place in places if place.is_file()), None)
+    candidates = (manifest.parent / "conformance" / KNOWN, manifest.parent / KNOWN)
+    return next((path for path in candidates if path.is_file()), None)
 
 
 def conform(
@@ -107,8 +107,8 @@ def conform(
         command, bundle=bundle, env=env, pass_env=pass_env, directory=directory, schema=schema_version
     )
     began = time.monotonic()
-    results = run_cases([case.with_patience(patience) for case in chosen], target, jobs=jobs, done=done)
-    return judge(
+    results = run_cases([case.with_timeout_factor(patience) for case in chosen], target, jobs=jobs, done=done)
+    return build_report(
         results,
         claims=claimed.claims if claimed else None,
         known=listed,

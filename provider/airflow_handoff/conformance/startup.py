@@ -46,8 +46,8 @@ def startup_details(
         "should_retry": False, "start_date": MOMENT,
     }  # fmt: skip
     for key, value in (changes or {}).items():
-        place = next((place for place in (ti, context, dag_run) if key in place), context)
-        place[key] = value
+        owner = next((owner for owner in (ti, context, dag_run) if key in owner), context)
+        owner[key] = value
     return {
         "ti": ti, "dag_rel_path": "conformance.py", "bundle_info": {"name": "dags-folder", "version": None},
         "start_date": MOMENT, "ti_context": context, "sentry_integration": "", "type": "StartupDetails",

@@ -238,8 +238,8 @@ class Stores:
     def _CreateHITLDetailPayload(self, body: Mapping[str, Any]) -> Body:
         self.question = dict(body)
         fields = ("ti_id", "options", "subject", "body", "defaults", "params", "assigned_users")
-        kept = {key: body[key] for key in fields if body.get(key) is not None}
-        return {**kept, "type": "HITLDetailRequestResult"}
+        retained = {key: body[key] for key in fields if body.get(key) is not None}
+        return {**retained, "type": "HITLDetailRequestResult"}
 
 
 _OK: Body = {"ok": True, "type": "OKResponse"}

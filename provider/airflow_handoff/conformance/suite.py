@@ -9,7 +9,7 @@ from typing import Any, ClassVar
 from airflow_handoff.conformance.case import load_cases
 from airflow_handoff.conformance.report import case_lines
 from airflow_handoff.conformance.session import conform
-from airflow_handoff.conformance.verdict import RED, Judged, Report
+from airflow_handoff.conformance.verdict import RED, CaseVerdict, Report
 
 
 class ConformanceSuite:
@@ -38,9 +38,9 @@ class ConformanceSuite:
 
     def test_case(self, conformance_case: str) -> None:
         """The result of the case agrees with the manifest."""
-        judged = self._verdict(conformance_case)
-        if judged is not None and judged.verdict in RED:
-            raise AssertionError("\n".join(case_lines(judged)))
+        result = self._verdict(conformance_case)
+        if result is not None and result.verdict in RED:
+            raise AssertionError("\n".join(case_lines(result)))
 
     def test_every_claim_is_proven(self) -> None:
         """At least one case ran for every claimed capability."""
@@ -48,8 +48,8 @@ class ConformanceSuite:
         if unproven:
             raise AssertionError(f"No case ran for these claimed capabilities: {', '.join(unproven)}")
 
-    def _verdict(self, name: str) -> Judged | None:
-        return next((one for one in self._report().judged if one.result.case.name == name), None)
+    def _verdict(self, name: str) -> CaseVerdict | None:
+        return next((one for one in self._report().verdicts if one.result.case.name == name), None)
 
     def _report(self) -> Report:
         suite = type(self)

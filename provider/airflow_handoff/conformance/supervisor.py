@@ -21,7 +21,7 @@ from airflow_handoff.conformance.record import (
     frame_text,
     log_fields,
 )
-from airflow_handoff.conformance.taken import DroppedLine, parse, parse_dags, taken_body, taken_line
+from airflow_handoff.conformance.strict import DroppedLine, parse, parse_dags, taken_body, taken_line
 from airflow_handoff.coordinators.launch import Launch, Prepared, RunSettings
 from airflow_handoff.coordinators.run import Channel, Run, Stream
 from airflow_handoff.process import Host
@@ -88,7 +88,7 @@ class FakeSupervisor:
         self._fatal = False
         #: By reply ID: the fault to inject, and whether the program may exit after the reply.
         self._due: dict[int, tuple[Misbehaviour | None, bool]] = {0: (self._rule("StartupDetails"), False)}
-        self._held: list[tuple[list[Any], bytes, bool]] = []
+        self._delayed: list[tuple[list[Any], bytes, bool]] = []
         self._outbox: deque[tuple[float, Callable[[], None], bool]] = deque()
         self._sent_at = 0.0
         self._free_at = 0.0
@@ -242,10 +242,10 @@ class FakeSupervisor:
         if rule is None or rule.do != "reverse":
             self._deliver(rule, content, data, settles)
             return
-        self._held.append((content, data, settles))
-        if len(self._held) >= rule.count:
-            held, self._held = self._held[::-1], []
-            for each in held:
+        self._delayed.append((content, data, settles))
+        if len(self._delayed) >= rule.count:
+            delayed, self._delayed = self._delayed[::-1], []
+            for each in delayed:
                 self._deliver(None, *each)
 
     def _deliver(self, rule: Misbehaviour | None, content: list[Any], frame: bytes, settles: bool) -> None:

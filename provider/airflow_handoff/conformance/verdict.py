@@ -70,7 +70,7 @@ def read_known(path: Path, cases: Sequence[Case]) -> tuple[Known, ...]:
 
 
 @dataclass(frozen=True)
-class Judged:
+class CaseVerdict:
     """One case's verdict, with its reasons."""
 
     result: CaseResult
@@ -93,7 +93,7 @@ class Report:
     sdk_version: str
     schema: str
     claims: Mapping[str, bool] | None
-    judged: tuple[Judged, ...]
+    verdicts: tuple[CaseVerdict, ...]
     complete: bool
     seconds: float
 
@@ -102,23 +102,25 @@ class Report:
         """The claimed dimensions for which no case ran."""
         if not self.complete or self.claims is None:
             return ()
-        shown = {one.result.case.proves for one in self.judged if one.result.outcome in ("passed", "failed")}
+        shown = {
+            one.result.case.proves for one in self.verdicts if one.result.outcome in ("passed", "failed")
+        }
         return tuple(name for name, claimed in self.claims.items() if claimed and name not in shown)
 
     def why_unproven(self, name: str) -> str:
         """Explain why no case ran for a claimed dimension."""
-        reasons = {text for one in self.judged if one.result.case.proves == name for text in one.reasons}
+        reasons = {text for one in self.verdicts if one.result.case.proves == name for text in one.reasons}
         return "; ".join(sorted(reasons)) or "no case covers it, so leave it unclaimed in this manifest"
 
     @property
-    def red(self) -> tuple[Judged, ...]:
+    def red(self) -> tuple[CaseVerdict, ...]:
         """The verdicts that fail the run."""
-        return tuple(one for one in self.judged if one.verdict in RED)
+        return tuple(one for one in self.verdicts if one.verdict in RED)
 
     @property
     def exit_code(self) -> int:
         """0 for success, 1 if the target or its manifest is wrong, 3 for an error in the suite itself."""
-        if any(one.verdict is Verdict.FAULT for one in self.judged):
+        if any(one.verdict is Verdict.FAULT for one in self.verdicts):
             return 3
         return 1 if self.red or self.unproven else 0
 
@@ -126,14 +128,14 @@ class Report:
     def tiers(self) -> dict[str, dict[str, int]]:
         """The number of cases by tier and verdict."""
         table = {tier: dict.fromkeys((verdict.value for verdict in Verdict), 0) for tier in TIERS}
-        for one in self.judged:
+        for one in self.verdicts:
             table[one.result.case.tier][one.verdict.value] += 1
         return table
 
     @cached_property
     def dimensions(self) -> dict[str, Proof]:
         """The cases that passed and failed, by dimension."""
-        return proofs(one.result for one in self.judged)
+        return proofs(one.result for one in self.verdicts)
 
     def evidence(self, supervisor: str, date: str) -> Evidence:
         """Return the evidence that is stored next to the manifest.
@@ -154,7 +156,7 @@ def proofs(results: Iterable[CaseResult]) -> dict[str, Proof]:
     return {name: Proof(tuple(sorted(p)), tuple(sorted(f))) for name, (p, f) in found.items()}
 
 
-def judge(
+def build_report(
     results: Sequence[CaseResult],
     *,
     claims: Mapping[str, bool] | None = None,
@@ -172,8 +174,8 @@ def judge(
     :param complete: whether all cases ran.
     """
     stale = _stale(results, claims) if complete and claims is not None else frozenset()
-    judged = tuple(_judged(result, claims, known, stale) for result in results)
-    return Report(sdk, sdk_version, schema, claims, judged, complete, seconds)
+    case_result = tuple(_case_verdict(result, claims, known, stale) for result in results)
+    return Report(sdk, sdk_version, schema, claims, case_result, complete, seconds)
 
 
 def _stale(results: Sequence[CaseResult], claims: Mapping[str, bool]) -> frozenset[str]:
@@ -187,26 +189,28 @@ def _stale(results: Sequence[CaseResult], claims: Mapping[str, bool]) -> frozens
     )
 
 
-def _judged(
+def _case_verdict(
     result: CaseResult, claims: Mapping[str, bool] | None, known: Sequence[Known], stale: frozenset[str]
-) -> Judged:
+) -> CaseVerdict:
     listed = next((line for line in known if line.fits(result.case.name)), None)
     name = result.case.proves
     if result.outcome == "fault":
-        return Judged(result, Verdict.FAULT, result.problems)
+        return CaseVerdict(result, Verdict.FAULT, result.problems)
     if result.outcome in ("absent", "out of schema"):
-        return Judged(result, Verdict.SILENT, result.problems)
+        return CaseVerdict(result, Verdict.SILENT, result.problems)
     if listed is not None:
         if result.outcome == "failed":
-            return Judged(result, Verdict.KNOWN, (listed.reason or "listed", *result.problems))
-        return Judged(result, Verdict.FAIL, (f"this known failure now passes: remove {listed.pattern!r}",))
+            return CaseVerdict(result, Verdict.KNOWN, (listed.reason or "listed", *result.problems))
+        return CaseVerdict(
+            result, Verdict.FAIL, (f"this known failure now passes: remove {listed.pattern!r}",)
+        )
     if result.outcome == "failed":
         claimed = claims is None or claims.get(name, False)
-        return Judged(result, Verdict.FAIL if claimed else Verdict.UNCLAIMED, result.problems)
+        return CaseVerdict(result, Verdict.FAIL if claimed else Verdict.UNCLAIMED, result.problems)
     if name in stale:
         dimension = known_dimensions().by_name[name]
         reason = (
             f"`{name}` is not claimed, but all its cases pass: set `supported: true` in {dimension.section}"
         )
-        return Judged(result, Verdict.STALE, (reason,))
-    return Judged(result, Verdict.PASS)
+        return CaseVerdict(result, Verdict.STALE, (reason,))
+    return CaseVerdict(result, Verdict.PASS)

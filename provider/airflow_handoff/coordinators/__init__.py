@@ -36,9 +36,9 @@ def __getattr__(name: str) -> Any:
     if name not in _NAMES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}; available: {', '.join(_NAMES)}")
     from airflow_handoff._airflow.supervisor import import_errors, native
-    from airflow_handoff.compat.versions import HAS_WHOLE_DAGS
+    from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 
-    parses_dags = HAS_WHOLE_DAGS and name in native.PARSERS
+    parses_dags = HAS_NATIVE_DAGS and name in native.PARSERS
     if parses_dags and native.needs_parser_fallback():
         native.install_parser_fallback()
     if parses_dags:

@@ -76,7 +76,7 @@ def check_accepts_arguments(runtime: Any, names: Collection[str], launch: Launch
     known = getattr(runtime, "takes_arguments", True) and BIND_NOTHING.isdisjoint(
         (sdk, sdk.partition(" ")[0])
     )
-    if launch and (launch.spoken(SCHEMA_WITH_ARGUMENTS) or "") >= SCHEMA_WITH_ARGUMENTS:
+    if launch and (launch.effective_schema(SCHEMA_WITH_ARGUMENTS) or "") >= SCHEMA_WITH_ARGUMENTS:
         known = True
     if not getattr(runtime, "__dict__", {}).get("takes_arguments", known):
         raise InvalidArguments(

@@ -212,18 +212,18 @@ class SubprocessCoordinator(Language, Coordinator):
         """
         if self.problems:
             return Prepared(failure=f"{type(self).__name__} cannot run tasks: {'; '.join(self.problems)}")
-        with contextlib.ExitStack() as held:
-            prepared = self._prepare(what, kwargs, held)
-            return msgspec.structs.replace(prepared, release=held.pop_all().close)
+        with contextlib.ExitStack() as resources:
+            prepared = self._prepare(what, kwargs, resources)
+            return msgspec.structs.replace(prepared, release=resources.pop_all().close)
 
-    def _prepare(self, what: Any, kwargs: dict[str, Any], held: contextlib.ExitStack) -> Prepared:
+    def _prepare(self, what: Any, kwargs: dict[str, Any], resources: contextlib.ExitStack) -> Prepared:
         notes: list[tuple[int, str]] = []
         info, dag_file = kwargs.pop("bundle_info", None), kwargs.pop("dag_file", None)
         native = is_native(dag_file)  # the program that defines a Dag runs its tasks, too
         if native or self._needs_dag_bundle:
             from airflow_handoff._airflow.supervisor.dagbundles import opened
 
-            bundle = held.enter_context(opened(info, None if native else self.dag_bundle_name))
+            bundle = resources.enter_context(opened(info, None if native else self.dag_bundle_name))
             kwargs["roots"] = (bundle.path / dag_file if native else bundle.path,)
             if native:
                 kwargs["native_dag"] = bundle.path / dag_file, bundle.path
@@ -232,8 +232,8 @@ class SubprocessCoordinator(Language, Coordinator):
         launch = self.launch(what, **kwargs)
         check_accepts_arguments(self, arguments, launch)
         notes += [(_WARNING, note) for note in launch.notes]
-        spoken = launch.spoken(newest_schema_version())
-        version, decided = apply_policy(self.schema_policy, spoken, known_schema_versions(spoken))
+        schema = launch.effective_schema(newest_schema_version())
+        version, decided = apply_policy(self.schema_policy, schema, known_schema_versions(schema))
         notes.append((_INFO, f"Starting {launch.what or launch.command[0]}: {decided}"))
         environment = allowed_environment(
             host_environment(),

@@ -20,7 +20,7 @@ class CoordinatorMisconfigured(HandoffError, ValueError):
     """Raised when a coordinator's configuration is invalid."""
 
 
-class SchemaRefused(HandoffError):
+class UnsupportedSchema(HandoffError):
     """Raised under the ``strict`` policy when Airflow does not support a runtime's schema."""
 
 
@@ -50,34 +50,34 @@ class Launch:
     sdk: str = ""
     newest_schema_version: str | None = None
 
-    def spoken(self, newest: str) -> str | None:
+    def effective_schema(self, newest: str) -> str | None:
         """Return the schema to use for this runtime, given the ``newest`` one that Airflow supports."""
         later = self.newest_schema_version
         return later if later and later <= newest else self.schema_version
 
 
-def apply_policy(policy: str, spoken: str | None, known: Sequence[str]) -> tuple[str | None, str]:
+def apply_policy(policy: str, schema: str | None, known: Sequence[str]) -> tuple[str | None, str]:
     """
     Choose the schema that messages are translated to.
 
     :param policy: One of :data:`SCHEMA_POLICIES`.
-    :param spoken: The schema that the runtime declares.
+    :param schema: The schema that the runtime declares.
     :param known: The schemas that Airflow can translate, newest first.
     :returns: The schema (None disables translation) and a log message that explains the choice.
-    :raises SchemaRefused: If the policy is ``strict`` and the schema is unknown.
+    :raises UnsupportedSchema: If the policy is ``strict`` and the schema is unknown.
     """
-    declared = f"uses schema {spoken}" if spoken else "declares no schema"
+    declared = f"uses schema {schema}" if schema else "declares no schema"
     if policy == "unmigrated":
         return None, f"it {declared}, messages are not translated (schema_policy unmigrated)"
-    if spoken in known:
-        return spoken, f"it {declared} (schema_policy {policy})"
+    if schema in known:
+        return schema, f"it {declared} (schema_policy {policy})"
     if policy == "strict":
-        raise SchemaRefused(
+        raise UnsupportedSchema(
             f"The bundle {declared}, but this Airflow version supports {', '.join(known)}. Rebuild it with "
             'another SDK version, or set schema_policy to "newest-known".'
         )
     # Use the newest known schema that is not newer than the runtime's, or else the oldest one.
-    older = [version for version in known if spoken is None or version <= spoken]
+    older = [version for version in known if schema is None or version <= schema]
     chosen = older[0] if older else known[-1]
     return chosen, f"it {declared}, served as {chosen} (schema_policy {policy})"
 

@@ -34,8 +34,11 @@ def configuration() -> tuple[list[Finding], dict[str, Any]]:
     findings += [*more, *again]
     findings += runtimes.queues(routes, coordinators)
     made, problems = runtimes.make("sdk", "coordinators", coordinators)
-    ours, more = runtimes.make("handoff", "runtimes", own)
-    return [*findings, *problems, *more, *server(), *requests(), *stored_variables()], {**made, **ours}
+    handoff_runtimes, more = runtimes.make("handoff", "runtimes", own)
+    return [*findings, *problems, *more, *server(), *requests(), *stored_variables()], {
+        **made,
+        **handoff_runtimes,
+    }
 
 
 def server() -> Iterator[Finding]:

@@ -14,7 +14,7 @@ from typing import Any
 from airflow_handoff._airflow.supervisor.config import known_schema_versions
 from airflow_handoff.bundles.index import Catalogue
 from airflow_handoff.coordinators.languages import Language
-from airflow_handoff.coordinators.launch import SchemaRefused, apply_policy
+from airflow_handoff.coordinators.launch import UnsupportedSchema, apply_policy
 from airflow_handoff.doctor import deployment
 from airflow_handoff.doctor.finding import Finding
 from airflow_handoff.process.leftovers import abandoned
@@ -167,15 +167,15 @@ def _without_program(coordinator: Any, tasks: Sequence[deployment.Stub]) -> Iter
     """Find stub tasks that no bundle implements. JARs are skipped because they do not declare tasks."""
     if not isinstance(coordinator, Language) or coordinator.finds_itself or not coordinator.roots:
         return
-    held = {
+    contents = {
         dag_id: entry.tasks
         for bundle in coordinator.index().scan().bundles()
         for dag_id, entry in bundle.metadata.dags.items()
     }
-    for dag_id, task_id, _ in tasks if held else ():
-        there = held.get(dag_id)
+    for dag_id, task_id, _ in tasks if contents else ():
+        there = contents.get(dag_id)
         if there is None:
-            message = f"no bundle contains this Dag{did_you_mean(dag_id, held)}"
+            message = f"no bundle contains this Dag{did_you_mean(dag_id, contents)}"
         elif there and task_id not in there:
             message = f"the Dag's bundle does not contain this task{did_you_mean(task_id, there)}"
         else:
@@ -255,8 +255,8 @@ def bundles(name: str, coordinator: Any) -> Iterator[Finding]:
     yield from _schemas(coordinator, catalogue)
     there = [root for root in coordinator.roots if root not in missing]
     if there and not catalogue.entries and not catalogue.rejected:
-        places = ", ".join(map(str, there))
-        yield Finding("no-bundles", "warning", name, f"no bundles found in {places}", "deploy the bundles")
+        locations = ", ".join(map(str, there))
+        yield Finding("no-bundles", "warning", name, f"no bundles found in {locations}", "deploy the bundles")
 
 
 def left_behind() -> Iterator[Finding]:
@@ -292,11 +292,11 @@ def holds_more_than(limit: int, root: Path) -> bool:
 
 
 def _duplicates(name: str, catalogue: Catalogue) -> Iterator[Finding]:
-    held: dict[str, list[str]] = {}
+    contents: dict[str, list[str]] = {}
     for bundle in catalogue.bundles():
         for dag_id in bundle.metadata.dags:
-            held.setdefault(dag_id, []).append(str(bundle.path))
-    for dag_id, paths in held.items():
+            contents.setdefault(dag_id, []).append(str(bundle.path))
+    for dag_id, paths in contents.items():
         if len(paths) > 1:
             message = f"the Dag {dag_id!r} is in more than one bundle: {' and '.join(paths)}"
             yield Finding("bundle-duplicate", "error", name, message, "remove all but one")
@@ -304,22 +304,22 @@ def _duplicates(name: str, catalogue: Catalogue) -> Iterator[Finding]:
 
 def _schemas(coordinator: Any, catalogue: Catalogue) -> Iterator[Finding]:
     for bundle in catalogue.bundles():
-        spoken = bundle.metadata.schema_version
-        if bundle.kind == "jar" and spoken is None:
+        schema = bundle.metadata.schema_version
+        if bundle.kind == "jar" and schema is None:
             continue
-        held = ", ".join(bundle.metadata.dags) or bundle.kind
+        contents = ", ".join(bundle.metadata.dags) or bundle.kind
         try:
             chosen, decided = apply_policy(
-                getattr(coordinator, "schema_policy", "newest-known"), spoken, known_schema_versions(spoken)
+                getattr(coordinator, "schema_policy", "newest-known"), schema, known_schema_versions(schema)
             )
-        except SchemaRefused as refused:
-            yield Finding("schema-skew", "error", str(bundle.path), str(refused), "set schema_policy")
+        except UnsupportedSchema as error:
+            yield Finding("schema-skew", "error", str(bundle.path), str(error), "set schema_policy")
             continue
-        if chosen != spoken:
+        if chosen != schema:
             advice = "if tasks fail, rebuild it with an SDK for this Airflow version"
             yield Finding("schema-skew", "warning", str(bundle.path), decided, advice)
         else:
-            yield Finding("bundle", "ok", str(bundle.path), f"{held}: {decided}")
+            yield Finding("bundle", "ok", str(bundle.path), f"{contents}: {decided}")
 
 
 def masked(text: str) -> str:

@@ -43,7 +43,7 @@ OnFatal = Literal["fail", "skip", "hitl_escalate"]
 Status = Literal["progress", "success", "fatal"]
 
 
-class SignatureRefused(HandoffError):
+class InvalidSignature(HandoffError):
     """Raised when a callback's signature is missing or invalid."""
 
 
@@ -67,7 +67,7 @@ class Post(BaseModel):
         return value and " ".join(value.split())
 
 
-def kept(post: Post, at: datetime, idempotency: str, attempt: str | None = None) -> dict[str, Any]:
+def queue_entry(post: Post, at: datetime, idempotency: str, attempt: str | None = None) -> dict[str, Any]:
     """Serialize a callback for the Variable that queues it until its task is ready.
 
     :param attempt: The only attempt that may consume it, or ``None`` for the next attempt that waits.
@@ -134,19 +134,19 @@ def verify(
 ) -> str:
     """Return the ID of the key that signed *body* for *address*.
 
-    :raises SignatureRefused: If verification fails. The message never reveals the expected signature.
+    :raises InvalidSignature: If verification fails. The message never reveals the expected signature.
     """
     if (shape := _HEADER.fullmatch(header)) is None:
-        raise SignatureRefused('The signature must have the format "t=SECONDS,k=KEY ID,v1=HMAC".')
-    moment, named = int(shape[1]), shape[2]
-    if abs(now - moment) > MAX_SKEW:
-        raise SignatureRefused(
+        raise InvalidSignature('The signature must have the format "t=SECONDS,k=KEY ID,v1=HMAC".')
+    timestamp, named = int(shape[1]), shape[2]
+    if abs(now - timestamp) > MAX_SKEW:
+        raise InvalidSignature(
             f"The signature's timestamp differs from the server time by more than {MAX_SKEW} seconds."
         )
     key = keys.named(named)
-    expected = sign(f"{named}.{address.secret(key or 'no key')}", body, moment, idempotency_key)
+    expected = sign(f"{named}.{address.secret(key or 'no key')}", body, timestamp, idempotency_key)
     if not hmac.compare_digest(expected, header) or key is None:
-        raise SignatureRefused("The signature does not match.")
+        raise InvalidSignature("The signature does not match.")
     return named
 
 

@@ -60,14 +60,14 @@ class Delegated(BaseModel):
         Policies exclude users by name. An excluded delegator is never matched by ID, because the policy could
         not then detect that the delegate answers on their behalf.
         """
-        rules, person = state.policy, Respondent(id=self.giver_id or self.giver, name=self.giver)
-        is_out = rules is not None and rules.excludes(person) is not None
+        rules, user = state.policy, Respondent(id=self.giver_id or self.giver, name=self.giver)
+        is_out = rules is not None and rules.excludes(user) is not None
         found, left = [], list(state.question.assigned_users)
         for called in [self.giver] if is_out else self.giver_names:
             giver = Respondent(id=called, name=called)
             if giver.is_one_of(left):
                 found.append(Delegation(giver=called, receiver=self.receiver, until=self.until))
-                left = [person for person in left if not giver.is_one_of([person])]
+                left = [user for user in left if not giver.is_one_of([user])]
         return tuple(found)
 
 
@@ -90,8 +90,8 @@ def read(stored: Any) -> tuple[Delegated, ...]:
 
 def handed(given: Any) -> tuple[Delegation, ...]:
     """Parse the reassignments that the API server returns to a task, oldest first."""
-    places = dict(given) if isinstance(given, list) else {}
-    return tuple(Delegation(giver=giver, receiver=who, until=NO_EXPIRY) for giver, who in places.items())
+    slots = dict(given) if isinstance(given, list) else {}
+    return tuple(Delegation(giver=giver, receiver=who, until=NO_EXPIRY) for giver, who in slots.items())
 
 
 def written(delegations: Iterable[Delegated]) -> str:

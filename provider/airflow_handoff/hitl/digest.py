@@ -30,25 +30,25 @@ _ASKED: dict[str, Any] = {
 _EXACT = 2**53
 
 
-def of_question(question: Question, held: str | None = None) -> str:
+def of_question(question: Question, result_digest: str | None = None) -> str:
     """Return the digest of a question and of the result pending approval, if there is one.
 
-    :param held: The digest of that result, from :func:`of_value`.
+    :param result_digest: The digest of that result, from :func:`of_value`.
     """
     asked = question.model_dump(mode="json", include=_ASKED)
-    return CURRENT + _sha256(_plain(asked if held is None else {**asked, "held": held}))
+    return CURRENT + _sha256(_plain(asked if result_digest is None else {**asked, "held": result_digest}))
 
 
-def names(digest: str, question: Question, held: str | None = None) -> bool:
+def names(digest: str, question: Question, result_digest: str | None = None) -> bool:
     """Return whether *digest* matches *question* under any formula.
 
-    The unprefixed formulas do not cover *held*.
+    The unprefixed formulas do not cover *result_digest*.
     """
     if digest.startswith(CURRENT):
-        return digest == of_question(question, held)
+        return digest == of_question(question, result_digest)
     asked = question.model_dump(mode="json", include=_ASKED)
-    people = question.model_dump(mode="json", include={"assigned_users": {"__all__": {"id", "name"}}})
-    return digest in (_sha256(asked), _sha256(asked | people))
+    users = question.model_dump(mode="json", include={"assigned_users": {"__all__": {"id", "name"}}})
+    return digest in (_sha256(asked), _sha256(asked | users))
 
 
 def of_value(value: Any, encode: Callable[[Any], Any] | None = None) -> str:
@@ -103,6 +103,6 @@ def _plain(value: Any, encode: Callable[[Any], Any] | None = None) -> Any:
     if value is None or isinstance(value, (str, bool)):
         return value
     if isinstance(value, (int, float)):
-        whole = isinstance(value, int) or value.is_integer()
-        return int(value) if whole and abs(value) < _EXACT else float(value)
+        is_integer = isinstance(value, int) or value.is_integer()
+        return int(value) if is_integer and abs(value) < _EXACT else float(value)
     return to_jsonable_python(value, by_alias=True, fallback=encode)

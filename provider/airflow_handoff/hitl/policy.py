@@ -164,12 +164,12 @@ class Excluded(_Rule):
     person: Respondent
     reason: str
 
-    def means(self, person: Respondent) -> bool:
-        """Match *person* by ID or name, because Airflow records only the name of the triggering user."""
+    def means(self, user: Respondent) -> bool:
+        """Match *user* by ID or name, because Airflow records only the name of the triggering user."""
         # Email addresses are not case-sensitive.
         theirs, own = (
             {name.lower() if "@" in name else name for name in (one.id, one.name) if name}
-            for one in (person, self.person)
+            for one in (user, self.person)
         )
         return bool(theirs & own)
 
@@ -222,22 +222,22 @@ class Rules(_Rule):
         groups, levels = joined(self.groups, later.groups), joined(self.levels, later.levels)
         return self.model_copy(update={"groups": groups, "levels": levels, "first": first})
 
-    def excludes(self, person: Respondent) -> str | None:
-        """Return why *person* is excluded, or ``None`` if they are not."""
-        return next((item.reason for item in self.excluded if item.means(person)), None)
+    def excludes(self, user: Respondent) -> str | None:
+        """Return why *user* is excluded, or ``None`` if they are not."""
+        return next((item.reason for item in self.excluded if item.means(user)), None)
 
     def excludes_by_name(self, name: str | None) -> Excluded | None:
         """Return the exclusion of a user of whom only this name is known, if there is one."""
         return next((item for item in self.excluded if item.person.id == item.person.name == name), None)
 
-    def able(self, people: Iterable[Respondent]) -> tuple[Respondent, ...]:
-        """Return *people* without excluded users and duplicates."""
-        return unique_users(person for person in people if self.excludes(person) is None)
+    def able(self, users: Iterable[Respondent]) -> tuple[Respondent, ...]:
+        """Return *users* without excluded users and duplicates."""
+        return unique_users(user for user in users if self.excludes(user) is None)
 
 
-def unique_users(people: Iterable[Respondent]) -> tuple[Respondent, ...]:
+def unique_users(users: Iterable[Respondent]) -> tuple[Respondent, ...]:
     """Deduplicate users by ID."""
-    return tuple({person.id: person for person in people}.values())
+    return tuple({user.id: user for user in users}.values())
 
 
 def needed_approvals(rules: Rules) -> int:
@@ -254,10 +254,10 @@ def rule_problems(rules: Rules) -> list[str]:
     names = [group.name for group in rules.groups]
     if len(set(names)) < len(names):
         found.append(f'"groups" contains duplicate names: {names!r}.')
-    return found or _people_problems(rules) or [*_exclusive_problems(rules)]
+    return found or _assignee_problems(rules) or [*_exclusive_problems(rules)]
 
 
-def _people_problems(rules: Rules) -> list[str]:
+def _assignee_problems(rules: Rules) -> list[str]:
     """Return an error message for each quorum that has too few eligible users."""
     everyone, groups = rules.everyone, rules.groups
     if rules.first and not everyone:
@@ -283,7 +283,7 @@ def _exclusive_problems(rules: Rules) -> Iterator[str]:
     """Yield an error message for each exclusive step that makes the quorum unreachable."""
     needed = needed_approvals(rules)
     for number, step in enumerate(rules.levels, 1):
-        left = rules.able(person for later in rules.levels[number - 1 :] for person in later.people)
+        left = rules.able(user for later in rules.levels[number - 1 :] for user in later.people)
         short = unfilled(rules.groups, left)
         if step.exclusive and not step.people:
             yield f"escalation step {number} is exclusive, so it must specify users."
@@ -295,33 +295,33 @@ def _exclusive_problems(rules: Rules) -> Iterator[str]:
 
 
 def _too_few(needed: int, what: str, able: int) -> str:
-    people = "1 user" if able == 1 else f"{able} users"
-    return f"{needed} {what}{'s' * (needed > 1)} required, but only {people} may answer"
+    users = "1 user" if able == 1 else f"{able} users"
+    return f"{needed} {what}{'s' * (needed > 1)} required, but only {users} may answer"
 
 
 def _named(missing: Mapping[str, int]) -> str:
     return ", ".join(f"{count} of {name}" for name, count in missing.items())
 
 
-def unfilled(groups: Sequence[GroupRule], people: Iterable[Respondent]) -> dict[str, int]:
+def unfilled(groups: Sequence[GroupRule], users: Iterable[Respondent]) -> dict[str, int]:
     """Count each group's unfilled quorum slots if every user fills at most one.
 
     Uses maximum bipartite matching, so that as few slots as possible stay unfilled.
     """
-    places = [group for group in groups for _ in range(group.required)]
+    slots = [group for group in groups for _ in range(group.required)]
     taken_by: dict[int, Respondent] = {}
 
-    def seat(person: Respondent, tried: set[int]) -> bool:
-        for place, group in enumerate(places):
-            if place in tried or not person.is_one_of(group.people):
+    def seat(user: Respondent, tried: set[int]) -> bool:
+        for slot, group in enumerate(slots):
+            if slot in tried or not user.is_one_of(group.people):
                 continue
-            tried.add(place)
+            tried.add(slot)
             # Try to move the slot's current user to another slot.
-            if place not in taken_by or seat(taken_by[place], tried):
-                taken_by[place] = person
+            if slot not in taken_by or seat(taken_by[slot], tried):
+                taken_by[slot] = user
                 return True
         return False
 
-    for person in people:
-        seat(person, set())
-    return Counter(group.name for place, group in enumerate(places) if place not in taken_by)
+    for user in users:
+        seat(user, set())
+    return Counter(group.name for slot, group in enumerate(slots) if slot not in taken_by)

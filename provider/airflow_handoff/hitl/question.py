@@ -41,8 +41,8 @@ class Respondent(BaseModel):
     @classmethod
     def _read(cls, value: Any) -> Any:
         if isinstance(value, (dict, Mapping)):  # Checking for dict first is much faster.
-            person = value.get("id", value.get("name"))
-            return {"id": person, "name": value.get("name", person)}
+            user = value.get("id", value.get("name"))
+            return {"id": user, "name": value.get("name", user)}
         return value if isinstance(value, Respondent) else {"id": value, "name": value}
 
     @classmethod
@@ -67,9 +67,9 @@ class Respondent(BaseModel):
         """
         return self.id in other.known_by or other.id in self.known_by
 
-    def is_one_of(self, people: Iterable[Respondent]) -> bool:
-        """Return whether this user is in *people*, by ID or name."""
-        return any(self.known_by & other.known_by for other in people)
+    def is_one_of(self, users: Iterable[Respondent]) -> bool:
+        """Return whether this user is in *users*, by ID or name."""
+        return any(self.known_by & other.known_by for other in users)
 
 
 @dataclass(frozen=True)
@@ -188,7 +188,7 @@ class Vote(Answer):
     @property
     def counts_for(self) -> Respondent:
         """The user on whose behalf the vote is counted."""
-        return self.on_behalf_of or self.respondent or NOBODY
+        return self.on_behalf_of or self.respondent or ANONYMOUS
 
     @property
     def plain(self) -> Answer:
@@ -202,7 +202,7 @@ class Vote(Answer):
 
 
 #: Placeholder for a missing respondent.
-NOBODY = Respondent.model_construct(id="", name="nobody")
+ANONYMOUS = Respondent.model_construct(id="", name="nobody")
 # Resolve the forward reference to Vote here, because subclasses in other modules cannot.
 Answer.model_rebuild()
 

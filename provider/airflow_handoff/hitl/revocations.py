@@ -50,32 +50,32 @@ def read(stored: str | None) -> dict[str, datetime]:
 
 def add_revocation(stored: str | None, name: str, at: datetime) -> str:
     """Add a revocation to the serialized list, and drop entries older than any valid link."""
-    kept = {called: then for called, then in read(stored).items() if at - then < LONGEST}
-    return _TIMES.dump_json({**kept, name: at}).decode()
+    retained = {called: then for called, then in read(stored).items() if at - then < LONGEST}
+    return _TIMES.dump_json({**retained, name: at}).decode()
 
 
-def ended_at(stored: str | None, person: Iterable[Respondent], made_at: datetime | None) -> datetime | None:
+def ended_at(stored: str | None, user: Iterable[Respondent], made_at: datetime | None) -> datetime | None:
     """Return when a link was revoked, or ``None`` if it was not.
 
-    :param person: The link's user, as identified by the link and by the auth manager.
+    :param user: The link's user, as identified by the link and by the auth manager.
     :param made_at: When the link was created. Links from 0.1 have no timestamp, so any revocation applies.
     """
-    names = {name for one in person for name in one.known_by}
+    names = {name for one in user for name in one.known_by}
     found = [at for name, at in read(stored).items() if name in names and (made_at is None or made_at <= at)]
     return max(found, default=None)
 
 
-def key_of(people: Iterable[Respondent]) -> str:
-    """Return the XCom key under which the API server reports which of *people* are deactivated."""
-    return keys.Call.UNAVAILABLE_USERS + encoded([[person.id, person.name] for person in people])
+def key_of(users: Iterable[Respondent]) -> str:
+    """Return the XCom key under which the API server reports which of *users* are deactivated."""
+    return keys.Call.UNAVAILABLE_USERS + encoded([[user.id, user.name] for user in users])
 
 
-def people_of(key: str) -> list[Respondent]:
+def users_of(key: str) -> list[Respondent]:
     """Decode a key created by :func:`key_of`.
 
     :raises ValueError: If the key is malformed.
     """
-    people = TypeAdapter(list[tuple[str, str]]).validate_python(
+    users = TypeAdapter(list[tuple[str, str]]).validate_python(
         decoded(key.removeprefix(keys.Call.UNAVAILABLE_USERS))
     )
-    return [Respondent(id=person, name=name) for person, name in people]
+    return [Respondent(id=user, name=name) for user, name in users]

@@ -55,7 +55,7 @@ class _Part(BaseModel):
     model_config = ConfigDict(defer_build=True, frozen=True)
 
 
-class Refusal(_Part):
+class InvalidAnswer(_Part):
     """An answer that failed validation in the task, with one message per error."""
 
     reasons: tuple[str, ...]
@@ -176,7 +176,7 @@ class RequestState(_Part):
     defaults: tuple[str, ...] | None = None
     policy: Rules | None = None
     votes: tuple[Vote, ...] = ()
-    refused: tuple[Refusal, ...] = ()
+    refused: tuple[InvalidAnswer, ...] = ()
     level: int = 0
     asked_at: datetime | None = None
     reminders: int = 0
@@ -287,20 +287,18 @@ class RequestState(_Part):
         """Return a copy with *event* appended."""
         return self.model_copy(update={"events": (*self.events, event)[:MAX_EVENTS]})
 
-    def vote_of(self, person: Respondent) -> Vote | None:
-        """Return the vote cast by or on behalf of *person*, or else the one that fills their slot."""
-        own = (vote for vote in self.votes if vote.respondent and vote.respondent.is_same_as(person))
-        given = (vote for vote in self.votes if vote.on_behalf_of and person.is_one_of([vote.on_behalf_of]))
-        slots = self.slots_of(person) if self.votes else set()
+    def vote_of(self, user: Respondent) -> Vote | None:
+        """Return the vote cast by or on behalf of *user*, or else the one that fills their slot."""
+        own = (vote for vote in self.votes if vote.respondent and vote.respondent.is_same_as(user))
+        given = (vote for vote in self.votes if vote.on_behalf_of and user.is_one_of([vote.on_behalf_of]))
+        slots = self.slots_of(user) if self.votes else set()
         same_slot = (vote for vote in self.votes if slots & self.slots_of(vote.counts_for))
         return next(own, None) or next(given, None) or next(same_slot, None)
 
-    def slots_of(self, person: Respondent) -> set[Respondent]:
-        """Return the assignees that *person* may be. A link and a login can have different IDs."""
+    def slots_of(self, user: Respondent) -> set[Respondent]:
+        """Return the assignees that *user* may be. A link and a login can have different IDs."""
         assignees = self.question.assigned_users
-        return set(filter(person.is_same_as, assignees)) or {
-            one for one in assignees if person.is_one_of([one])
-        }
+        return set(filter(user.is_same_as, assignees)) or {one for one in assignees if user.is_one_of([one])}
 
 
 #: Lists unwrap thousands of states, so values of these types are copied without a function call.

@@ -27,9 +27,9 @@ def cut(text: str, most: int) -> str:
     """Truncate *text* to *most* characters, at a word boundary if there is one nearby."""
     if len(text) <= most:
         return text
-    kept = text[: most - 1]
+    retained = text[: most - 1]
     words = re.sub(r"\s\S*\Z", "", text[:most]).rstrip()
-    return f"{words if most // 2 < len(words) < most else kept}…"
+    return f"{words if most // 2 < len(words) < most else retained}…"
 
 
 def titled(name: str) -> str:

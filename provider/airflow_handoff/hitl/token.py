@@ -34,7 +34,7 @@ class NoKey(HandoffError):
     """Raised when no signing key is configured."""
 
 
-class LinkRefused(HandoffError):
+class InvalidLink(HandoffError):
     """Raised when a token is invalid or has expired."""
 
     def __init__(self, message: str, *, expired: bool = False) -> None:
@@ -93,28 +93,28 @@ class LinkKeys:
             raise NoKey(
                 "Signed links require a signing key. Set [handoff] secret_key on workers and API servers."
             )
-        person, expires = claim.person, int(claim.expires_at.timestamp())
-        facts = [claim.ti_id, claim.digest, person.id, person.name, expires, claim.option]
+        user, expires = claim.person, int(claim.expires_at.timestamp())
+        facts = [claim.ti_id, claim.digest, user.id, user.name, expires, claim.option]
         made = [] if claim.made_at is None else [claim.made_at.timestamp()]
         return _signed(self.keys[0], encoded([*facts, *made]))
 
     def read(self, token: str, now: datetime) -> LinkClaim:
         """Verify *token* and return its claims. Does not check whether the request is still pending.
 
-        :raises LinkRefused: If the signature is invalid or the token has expired.
+        :raises InvalidLink: If the signature is invalid or the token has expired.
         """
         if (shape := _SHAPE.fullmatch(token)) is None:
-            raise LinkRefused("This link is incomplete. Open it again from the original message.")
+            raise InvalidLink("This link is incomplete. Open it again from the original message.")
         key, body = self.named(shape[1]), shape[2]
         # Compare the encoded strings, because base64 has several encodings of the same bytes.
         if key is None or not hmac.compare_digest(_signed(key, body), token):
-            raise LinkRefused("This link is invalid, or its signing key is no longer in use.")
+            raise InvalidLink("This link is invalid, or its signing key is no longer in use.")
         formats.LINK_TOKEN.check(claims := decoded(body))
-        ti_id, digest, person, name, expires, option, *made = claims
+        ti_id, digest, user, name, expires, option, *made = claims
         expires_at, *made_at = (datetime.fromtimestamp(at, timezone.utc) for at in (expires, *made))
         if now >= expires_at:
-            raise LinkRefused("This link has expired.", expired=True)
-        return LinkClaim(ti_id, digest, Respondent(id=person, name=name), expires_at, option, *made_at)
+            raise InvalidLink("This link has expired.", expired=True)
+        return LinkClaim(ti_id, digest, Respondent(id=user, name=name), expires_at, option, *made_at)
 
     def named(self, name: str) -> str | None:
         """Return the key with this :func:`key_id`, if it is still in use."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 
-from airflow_handoff.hitl.people import turns
+from airflow_handoff.hitl.approvers import turns
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.state import RequestState, Undelivered
 from airflow_handoff.hitl.verdict import Counted, after, next_timer

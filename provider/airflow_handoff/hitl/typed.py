@@ -41,7 +41,7 @@ def shown(value: Any) -> str:
     return to_text(value)
 
 
-def taken(schema: Any, default: Any = None) -> str:
+def describe_input(schema: Any, default: Any = None) -> str:
     """Describe the input that a field accepts: its choices, format or JSON types."""
     kind = type_of(schema, default)
     if "enum" in kind.schema:

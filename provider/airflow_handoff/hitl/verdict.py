@@ -14,7 +14,7 @@ from typing import Any, Literal
 import msgspec
 from pydantic_core import to_jsonable_python
 
-from airflow_handoff.hitl import people
+from airflow_handoff.hitl import approvers
 from airflow_handoff.hitl import votes as counting
 from airflow_handoff.hitl.policy import MAX_REMINDERS, Rules
 from airflow_handoff.hitl.question import (
@@ -27,10 +27,10 @@ from airflow_handoff.hitl.question import (
     Vote,
     json_problems,
 )
-from airflow_handoff.hitl.state import PAYLOAD, STATUS, Event, EventName, Refusal, RequestState
+from airflow_handoff.hitl.state import PAYLOAD, STATUS, Event, EventName, InvalidAnswer, RequestState
 from airflow_handoff.hitl.values import input_reasons, normalized, shortened
 
-Because = Literal["answer", "voted"] | people.Because
+Because = Literal["answer", "voted"] | approvers.Because
 MAX_INPUT_BYTES = 64 * 1024
 #: Validation errors are stored with the request and shown to users, so their number is limited.
 MAX_REASONS = 10
@@ -127,17 +127,17 @@ def decide(
     """
     if answer is None:
         return _timer(state, now)
-    person, giver = answer.respondent, None
-    if person is not None:
-        found = people.eligibility(state, person, now, admitted=admitted)
-        if isinstance(found, people.MayNot):
+    user, giver = answer.respondent, None
+    if user is not None:
+        found = approvers.eligibility(state, user, now, admitted=admitted)
+        if isinstance(found, approvers.MayNot):
             return Refused((found.reason,), found.because)
         giver = found.on_behalf_of
     verdict = validate_answer(state, answer)
     rules, counts = state.policy, state.kind == "approval"
-    if rules is None or isinstance(verdict, Refused) or (person is None and not counts):
+    if rules is None or isinstance(verdict, Refused) or (user is None and not counts):
         return verdict
-    if person is None:
+    if user is None:
         return Refused(("the answer has no respondent.",), "person")
     answered = verdict.answer
     if not (answered.comment or "").strip():
@@ -148,7 +148,7 @@ def decide(
     if not counts:
         return verdict
     given = {**answered.model_dump(), "responded_at": answered.responded_at or now}
-    return _count(state, rules, Vote(**given, level=people.level_at(state, now), on_behalf_of=giver))
+    return _count(state, rules, Vote(**given, level=approvers.level_at(state, now), on_behalf_of=giver))
 
 
 def after(state: RequestState, decided: Decision, now: datetime) -> RequestState:
@@ -164,8 +164,8 @@ def after(state: RequestState, decided: Decision, now: datetime) -> RequestState
             who, at = given.respondent, given.responded_at
             # Airflow 3.1 and 3.2 accept any string. Storing an unserializable one would fail the task.
             options = tuple(text[:200] for text in given.chosen_options[:20] if not json_problems(text))
-            refusal = Refusal(reasons=decided.reasons, chosen_options=options, respondent=who, at=at)
-            changed = {"refused": (*state.refused, refusal)}
+            invalid = InvalidAnswer(reasons=decided.reasons, chosen_options=options, respondent=who, at=at)
+            changed = {"refused": (*state.refused, invalid)}
             if who is not None:  # Notify the respondent that the request is pending again.
                 changed["told"] = {**state.told, who.id: ""} if who.id in state.told else state.told
             happened = ("refused", "in_task", at)
@@ -200,37 +200,39 @@ def after(state: RequestState, decided: Decision, now: datetime) -> RequestState
 
 
 def _count(state: RequestState, rules: Rules, vote: Vote) -> Decision:
-    person, owner = vote.respondent or vote.counts_for, vote.counts_for
-    known = state.vote_of(person) or state.vote_of(owner)
+    user, owner = vote.respondent or vote.counts_for, vote.counts_for
+    known = state.vote_of(user) or state.vote_of(owner)
     if known is not None:
-        by_another = not (known.respondent or owner).is_same_as(person)
+        by_another = not (known.respondent or owner).is_same_as(user)
         if by_another and vote.on_behalf_of is not None:
             return Refused((f"{counting.describe_vote(state, owner)}",), "voted")
         # An approver may vote again with different values.
-        says_the_same = known.chosen_options == vote.chosen_options and (
+        is_identical = known.chosen_options == vote.chosen_options and (
             not vote.approved or _agree(vote, known)
         )
-        if says_the_same:
-            return Refused((f"{counting.describe_vote(state, person)}",), "voted")
+        if is_identical:
+            return Refused((f"{counting.describe_vote(state, user)}",), "voted")
     others = [
         other for other in state.votes if other is not state.vote_of(owner) and not _replaces(vote, other)
     ]
-    kept = others
+    retained = others
     if vote.approved:
         shown = {name: to_jsonable_python(field.value) for name, field in state.question.form.items()}
         given = vote.params_input
         changed = {name: (value, given[name]) for name, value in shown.items() if given[name] != value}
         vote = vote.model_copy(update={"changed": changed})
         # Discard approvals of different values, and rejections of values that were just corrected.
-        kept = [other for other in others if (_agree(vote, other) if other.approved else not vote.changed)]
-    votes = (*kept, vote)
+        retained = [
+            other for other in others if (_agree(vote, other) if other.approved else not vote.changed)
+        ]
+    votes = (*retained, vote)
     if counting.count(votes, "rejected") >= rules.required_rejections:
         return Revised(vote, votes) if state.round < rules.max_rounds else Rejected(vote, votes)
     if not counting.missing(rules, votes):
         return Approved(vote, votes)
     if counting.is_exhausted(rules, votes, vote.level):
         return Rejected(vote, votes, exhausted=True)
-    return Corrected(vote, votes) if vote.changed or kept != others else Counted(vote, votes)
+    return Corrected(vote, votes) if vote.changed or retained != others else Counted(vote, votes)
 
 
 def _agree(vote: Vote, other: Vote) -> bool:
@@ -251,7 +253,7 @@ def _replaces(vote: Vote, other: Vote) -> bool:
 def _timer(state: RequestState, now: datetime) -> Decision:
     if state.deadline is not None and state.deadline <= now:
         return TimedOut()
-    level, reminders = people.level_at(state, now), sum(at <= now for at in _reminders(state))
+    level, reminders = approvers.level_at(state, now), sum(at <= now for at in _reminders(state))
     if level > state.level:
         return Escalate(level, max(reminders, state.reminders))
     if reminders > state.reminders:

@@ -10,8 +10,8 @@ from typing import Any
 
 from pydantic import BaseModel, ConfigDict, Field
 
+from airflow_handoff.hitl.approvers import at_level, level_at, listed
 from airflow_handoff.hitl.fields import CANONICAL, Formats, display
-from airflow_handoff.hitl.people import at_level, level_at, listed
 from airflow_handoff.hitl.policy import Rules, needed_approvals, unfilled
 from airflow_handoff.hitl.question import Respondent, Vote
 from airflow_handoff.hitl.state import RequestState
@@ -77,13 +77,13 @@ def tally(state: RequestState) -> str:
     return f"{count(state.votes, 'approved')} of {needed_approvals(state.policy or Rules())}: {who}."
 
 
-def describe_vote(state: RequestState, person: Respondent) -> str | None:
+def describe_vote(state: RequestState, user: Respondent) -> str | None:
     """Describe a user's vote to them: ``you approved at 10:02 UTC; one more is needed.``"""
-    vote = state.vote_of(person)
+    vote = state.vote_of(user)
     if vote is None or state.policy is None:
         return None
     who = _by(vote)
-    if vote.respondent and vote.respondent.is_same_as(person):
+    if vote.respondent and vote.respondent.is_same_as(user):
         who = "you"
     for_whom = f" for {vote.on_behalf_of.name}" if who == "you" and vote.on_behalf_of else ""
     when = f" at {vote.responded_at.astimezone(timezone.utc):%H:%M} UTC" if vote.responded_at else ""
@@ -101,9 +101,9 @@ def count(votes: Sequence[Vote], verb: str) -> int:
 def missing(rules: Rules, votes: Sequence[Vote]) -> tuple[str, ...]:
     """Describe the approvals that are still needed."""
     approved = [vote.counts_for for vote in votes if vote.verb == "approved"]
-    places = unfilled(rules.groups, approved)
-    others = needed_approvals(rules) - len(approved) - sum(places.values())
-    found = [f"{_number(number)} more of {name}" for name, number in places.items()]
+    slots = unfilled(rules.groups, approved)
+    others = needed_approvals(rules) - len(approved) - sum(slots.values())
+    found = [f"{_number(number)} more of {name}" for name, number in slots.items()]
     return (*found, *([f"{_number(others)} more"] if others > 0 else []))
 
 
@@ -115,7 +115,7 @@ def is_exhausted(rules: Rules, votes: Sequence[Vote], level: int) -> bool:
     left = rules.able(chain(now, *(step.people for step in rules.levels[level:])))
     voted = [vote.counts_for for vote in votes if vote.counts_for.is_one_of(left)]
     # Names are not unique, so the number of votes must match too.
-    return len(left) <= len(voted) and all(person.is_one_of(voted) for person in left)
+    return len(left) <= len(voted) and all(user.is_one_of(voted) for user in left)
 
 
 def current_votes(state: RequestState) -> tuple[Vote, ...]:

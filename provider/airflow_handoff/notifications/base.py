@@ -150,7 +150,7 @@ class RequestNotifier(BaseNotifier):
 
         :raises NotSent: If any delivery failed, after all were attempted.
         """
-        found = self._letters(context)
+        found = self._notifications(context)
         heard: dict[str, str | None] = context.get(HEARD, {})  # type: ignore[assignment]
         # The service's ID of the first message sent to each address.
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
@@ -158,28 +158,36 @@ class RequestNotifier(BaseNotifier):
             self.log.warning("No notification was sent because no assignee has an address.")
             if readers(context) or not request_of(context).told:
                 heard.setdefault("", "no assignee has an address")
-        failed, permanent, signed = list[str](), True, [letter for letter in found if letter.signed]
-        places = {*self.addresses.values(), *(letter.address for letter in signed)}
-        reached = self.reached(places) if signed else {}
-        for letter in (one for one in found if not self._is_repeat(one, request_of(context))):
+        failed, permanent, signed = (
+            list[str](),
+            True,
+            [notification for notification in found if notification.signed],
+        )
+        destinations = {*self.addresses.values(), *(notification.address for notification in signed)}
+        reached = self.reached(destinations) if signed else {}
+        for notification in (one for one in found if not self._is_repeat(one, request_of(context))):
             try:
-                if letter.signed:
-                    self._check_alone(letter, signed, reached)
-                thread = threads.get(letter.address, "")
+                if notification.signed:
+                    self._check_alone(notification, signed, reached)
+                thread = threads.get(notification.address, "")
                 if begun := self.send(
-                    replace(letter, thread=thread), self._subject(letter, context), context
+                    replace(notification, thread=thread), self._subject(notification, context), context
                 ):
-                    threads[letter.address] = begun
+                    threads[notification.address] = begun
             except Exception as error:
-                name = letter.person.name if letter.person else "a shared address"
+                name = notification.person.name if notification.person else "a shared address"
                 why = reason(error)
                 trace = None if isinstance(error, EXPLAINED) else error
                 self.log.warning("%s could not be notified: %s", name, why, exc_info=trace)
                 failed.append(f"{name} ({why})")
                 permanent = permanent and isinstance(error, NotSent) and error.permanent
-                heard.setdefault(letter.person.id if letter.person else letter.address, failed[-1])
+                heard.setdefault(
+                    notification.person.id if notification.person else notification.address, failed[-1]
+                )
             else:
-                heard |= dict.fromkeys((letter.address, *([letter.person.id] if letter.person else ())))
+                heard |= dict.fromkeys(
+                    (notification.address, *([notification.person.id] if notification.person else ()))
+                )
         if failed:
             raise NotSent(
                 f"{len(failed)} of {len(found)} could not be notified: {', '.join(failed)}.",
@@ -189,19 +197,21 @@ class RequestNotifier(BaseNotifier):
     def update(self, context: Context) -> None:
         """Update the messages that were already sent. Called only if ``updates_messages`` is set."""
 
-    def _is_repeat(self, letter: Notification, state: RequestState) -> bool:
+    def _is_repeat(self, notification: Notification, state: RequestState) -> bool:
         """Return whether a retry would repeat the question to a recipient of every event."""
-        gets_every_event = letter.person is None or self.people is not None
-        is_retry = state.untold is not None and letter.event == "asked"
-        return gets_every_event and is_retry and state.told.get(letter.address) == state.digest
+        gets_every_event = notification.person is None or self.people is not None
+        is_retry = state.untold is not None and notification.event == "asked"
+        return gets_every_event and is_retry and state.told.get(notification.address) == state.digest
 
-    def _subject(self, letter: Notification, context: Context) -> str:
+    def _subject(self, notification: Notification, context: Context) -> str:
         # Email clients ignore a bracketed prefix for threading, unless it has nested brackets.
-        mark = f"[{letter.mark.translate(_ROUND)}] " if letter.mark else ""
-        date = f" ({letter.logical_date})" if letter.logical_date and self.subject == SUBJECT else ""
-        return mark + self._rendered(self.subject, letter, context).strip() + date
+        mark = f"[{notification.mark.translate(_ROUND)}] " if notification.mark else ""
+        date = (
+            f" ({notification.logical_date})" if notification.logical_date and self.subject == SUBJECT else ""
+        )
+        return mark + self._rendered(self.subject, notification, context).strip() + date
 
-    def _letters(self, context: Context) -> list[Notification]:
+    def _notifications(self, context: Context) -> list[Notification]:
         return letters(
             context,
             self.addresses,
@@ -222,27 +232,28 @@ class RequestNotifier(BaseNotifier):
         return {address: (address,) for address in addresses}
 
     def _check_alone(
-        self, letter: Notification, signed: Sequence[Notification], reached: Mapping[str, Collection[str]]
+        self,
+        notification: Notification,
+        signed: Sequence[Notification],
+        reached: Mapping[str, Collection[str]],
     ) -> None:
         """Check that a signed link reaches only its own user.
 
         :param signed: All of this request's notifications that contain a signed link.
         :raises NotSent: If the address reaches other users, who could then answer as this one.
         """
-        person, here = letter.person or Respondent(id="", name=""), set(reached[letter.address])
-        known = [
-            (one.person.name, one.address) for one in signed if one.person and one.person.id != person.id
-        ]
-        known += [one for one in self.addresses.items() if one[0] not in (person.id, person.name)]
+        user, here = notification.person or Respondent(id="", name=""), set(reached[notification.address])
+        known = [(one.person.name, one.address) for one in signed if one.person and one.person.id != user.id]
+        known += [one for one in self.addresses.items() if one[0] not in (user.id, user.name)]
         others = next((name for name, address in known if here & set(reached[address])), None)
-        if not here or letter.address in self.shared:
+        if not here or notification.address in self.shared:
             reason = "is not a personal address"
         elif others is not None:
             reason = f"also reaches {others}"
         else:
             return
         raise NotSent(
-            f"{letter.address!r} {reason}. Signed links are sent only to personal addresses. Use "
+            f"{notification.address!r} {reason}. Signed links are sent only to personal addresses. Use "
             "`shared` for the others"
         )
 
@@ -253,29 +264,31 @@ class RequestNotifier(BaseNotifier):
         :returns: A thread ID, which later notifications to this address receive as ``letter.thread``.
         """
 
-    def _rendered(self, template: str, letter: Notification, context: Context, *, html: bool = False) -> str:
+    def _rendered(
+        self, template: str, notification: Notification, context: Context, *, html: bool = False
+    ) -> str:
         env = self.get_template_env(dag=context.get("dag"))
         env = env.overlay(autoescape=html, trim_blocks=True, lstrip_blocks=True)
-        return str(env.from_string(template).render({**context, "handoff": letter}))
+        return str(env.from_string(template).render({**context, "handoff": notification}))
 
-    def _fitted(self, letter: Notification, context: Context, most: int) -> str:
+    def _fitted(self, notification: Notification, context: Context, most: int) -> str:
         """Render the message in at most *most* characters.
 
         Content is dropped in this order: the run configuration, the form values with the links to single
         options, the end of the body, the links to the run, and finally the signed link.
         """
-        letter = replace(letter, conf="")
-        if letter.form and len(self._rendered(self.text, letter, context)) > most:
-            letter = replace(letter, form="", option_links={})
-        alone = replace(letter, option_links={}, run_page="")
-        for shorter in (letter, alone, replace(alone, link=letter.page, signed=False)):
+        notification = replace(notification, conf="")
+        if notification.form and len(self._rendered(self.text, notification, context)) > most:
+            notification = replace(notification, form="", option_links={})
+        alone = replace(notification, option_links={}, run_page="")
+        for shorter in (notification, alone, replace(alone, link=notification.page, signed=False)):
             text = self._rendered(self.text, shorter, context)
             if (more := len(text) - most) > 0:
-                bodies = {"body": letter.body, "body_text": letter.body_text}
-                kept: Any = {
+                bodies = {"body": notification.body, "body_text": notification.body_text}
+                retained: Any = {
                     name: cut(body, len(body) - more) for name, body in bodies.items() if len(body) > more
                 }
-                text = self._rendered(self.text, replace(shorter, **kept), context)
+                text = self._rendered(self.text, replace(shorter, **retained), context)
             if len(text) <= most:
                 return text
-        return f"{cut(letter.subject, max(1, most - len(letter.page) - 1))}\n{letter.page}"
+        return f"{cut(notification.subject, max(1, most - len(notification.page) - 1))}\n{notification.page}"

@@ -7,8 +7,8 @@ from datetime import datetime, time
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.compat import secrets
+from airflow_handoff.hitl.approvers import at_level, listed
 from airflow_handoff.hitl.fields import Formats, display
-from airflow_handoff.hitl.people import at_level, listed
 from airflow_handoff.hitl.question import APPROVED, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.votes import corrections, current_votes, progress

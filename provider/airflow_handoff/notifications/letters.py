@@ -15,7 +15,7 @@ from airflow_handoff._airflow import plugin_calls
 from airflow_handoff.compat import comms, secrets, settings
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import links, markdown, text
-from airflow_handoff.hitl.people import MayAnswer, MayNot, eligibility, open_to, turns
+from airflow_handoff.hitl.approvers import MayAnswer, MayNot, eligibility, open_to, turns
 from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys
@@ -171,8 +171,8 @@ def readers(context: Context, now: datetime | None = None) -> dict[Respondent, s
     state, event = request_of(context), happened(context)["event"]
     able = turns(state, now or datetime.now(timezone.utc))
     if event in ENDED:
-        told = [one for one in open_to(state) if one.id in state.told] or list(able)
-        return {**_starter(context), **dict.fromkeys(told, "")}
+        notified = [one for one in open_to(state) if one.id in state.told] or list(able)
+        return {**_starter(context), **dict.fromkeys(notified, "")}
     due = [one for one, giver in able.items() if state.vote_of(giver or one) is None]
     new = [one for one in due if state.told.get(one.id) != state.digest]
     return dict.fromkeys(due if event == "reminded" or (event == "escalated" and not new) else new, "")
@@ -213,44 +213,44 @@ def letters(
     :raises NothingAsked: If the task has no request.
     :raises airflow_handoff.hitl.token.NoKey: If a link must be signed and no key is configured.
     """
-    state, at, places = request_of(context), now or datetime.now(timezone.utc), addresses or {}
+    state, at, destinations = request_of(context), now or datetime.now(timezone.utc), addresses or {}
     whom = readers(context, at) if people is None else dict.fromkeys(map(Respondent.of, people), "")
     builder = _Builder(context, state, base_url, at)
     keys = LinkKeys.parse(secrets.link_keys()) if signed and state.signed_links else None
     for key in keys.keys if keys else ():
         secrets.mask(key)
-    found = [builder.letter(None, place, None) for place in shared]
+    found = [builder.letter(None, task_key, None) for task_key in shared]
     # Explicit recipients of unsigned notifications do not need an account.
     gone = _left(context, tuple(whom)) if keys or people is None else ()
-    unlisted = [one for one in whom if account_emails and not {one.id, one.name} & set(places)]
+    unlisted = [one for one in whom if account_emails and not {one.id, one.name} & set(destinations)]
     emails = _account_emails(context, unlisted)
-    for person, mail in whom.items():
-        if person.id in gone:
+    for recipient, mail in whom.items():
+        if recipient.id in gone:
             log.warning(
-                "Not notifying %s because there is no active account with this ID or name.", person.name
+                "Not notifying %s because there is no active account with this ID or name.", recipient.name
             )
             continue
-        address = places.get(person.id) or places.get(person.name)
-        for one in (person, Respondent.of(mail)) if address_of else ():
+        address = destinations.get(recipient.id) or destinations.get(recipient.name)
+        for one in (recipient, Respondent.of(mail)) if address_of else ():
             address = address or address_of(one)
-        address = address or emails.get(person.id)
+        address = address or emails.get(recipient.id)
         # Avoid a duplicate if the requester is also an assignee under another name.
-        if address and (builder.is_open or address not in [letter.address for letter in found]):
-            found.append(builder.letter(person, address, keys))
+        if address and (builder.is_open or address not in [notification.address for notification in found]):
+            found.append(builder.letter(recipient, address, keys))
     return found
 
 
-def _account_emails(context: Context, people: Sequence[Respondent]) -> Mapping[str, str]:
+def _account_emails(context: Context, recipients: Sequence[Respondent]) -> Mapping[str, str]:
     try:
-        return plugin_calls.email_addresses(context["ti"], people)
+        return plugin_calls.email_addresses(context["ti"], recipients)
     except Exception as error:
         log.debug("Could not look up email addresses: %s", error)
         return {}
 
 
-def _left(context: Context, people: Sequence[Respondent]) -> Sequence[str]:
+def _left(context: Context, recipients: Sequence[Respondent]) -> Sequence[str]:
     try:
-        return plugin_calls.unavailable_users(context["ti"], people) if people else ()
+        return plugin_calls.unavailable_users(context["ti"], recipients) if recipients else ()
     except Exception as error:
         log.debug("Could not check for deactivated users: %s", error)
         return ()
@@ -283,16 +283,16 @@ class _Builder:
 
     def letter(self, person: Respondent | None, address: str, keys: LinkKeys | None) -> Notification:
         state, question, event = self._state, self._state.question, self._event["event"]
-        place: dict[str, Any] = {
+        task_key: dict[str, Any] = {
             "dag_id": self._ti.dag_id,
             "run_id": self._ti.run_id,
             "task_id": self._ti.task_id,
             "map_index": -1 if self._ti.map_index is None else self._ti.map_index,
         }
-        task_page = links.below(self._base, links.task_path(**place), urlencode(comms.region(self._ti)))
+        task_page = links.below(self._base, links.task_path(**task_key), urlencode(comms.region(self._ti)))
         if (iteration := comms.iteration(self._ti)) is not None:
-            place["iteration"] = iteration
-        page = links.answer_page_url(self._base, **place)
+            task_key["iteration"] = iteration
+        page = links.answer_page_url(self._base, **task_key)
         started_at = getattr(self._run, "start_date", None)
         may = eligibility(state, person, self._now, admitted=True) if person and self.is_open else MayAnswer()
         giver = may.on_behalf_of if isinstance(may, MayAnswer) else None
@@ -310,7 +310,7 @@ class _Builder:
         if isinstance(may, MayNot):
             news = (*news, may.reason)
         facts = {
-            **place,
+            **task_key,
             "try_number": state.try_number,
             "approval_key": state.approval_key,
             "kind": state.kind,
@@ -357,7 +357,7 @@ class _Builder:
             logical_date=self._logical_date,
         )
 
-    def _signed(self, keys: LinkKeys, person: Respondent, option: str | None) -> str:
+    def _signed(self, keys: LinkKeys, recipient: Respondent, option: str | None) -> str:
         ends = self._now + timedelta(seconds=settings.number("link_lifetime"))
         if self._state.deadline is not None:
             ends = min(ends, self._state.deadline)
@@ -366,7 +366,7 @@ class _Builder:
             LinkClaim(
                 ti_id=str(self._ti.id),
                 digest=self._state.digest or question.digest,
-                person=person,
+                person=recipient,
                 expires_at=ends,
                 option=option,
                 made_at=self._now,

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.exceptions import EnvironmentUnfit
 from airflow_handoff.hitl import slack
-from airflow_handoff.hitl.people import open_to
+from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.slack import MAX_LABEL, MAX_TEXT, plain, section
 from airflow_handoff.hitl.state import THREADS, RequestState
@@ -89,26 +89,28 @@ class RequestSlackMessage(RequestNotifier):
     def update(self, context: Context) -> None:
         """Rewrite the first message to each address with the current state of the request."""
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
-        people = self.people or open_to(request_of(context))
+        users = self.people or open_to(request_of(context))
         found = letters(
             context,
             self.addresses,
             shared=self.shared,
-            people=people,
+            people=users,
             signed=self.signed,
             base_url=self.base_url,
         )
         signed, reached = [one for one in found if one.signed], self.reached(list(self.addresses.values()))
-        for letter in found:
-            if not (first := self._first_message(threads.get(letter.address, ""))):
+        for notification in found:
+            if not (first := self._first_message(threads.get(notification.address, ""))):
                 continue
             try:
-                if letter.signed:
-                    self._check_alone(letter, signed, reached)
-                message = self._message(letter, self._subject(letter, context), context, answerable=True)
+                if notification.signed:
+                    self._check_alone(notification, signed, reached)
+                message = self._message(
+                    notification, self._subject(notification, context), context, answerable=True
+                )
                 self._call("chat.update", {"blocks": [], **message, **first})
             except NotSent as error:
-                self.log.warning("Could not update the message to %s: %s", letter.address, error)
+                self.log.warning("Could not update the message to %s: %s", notification.address, error)
 
     def _first_message(self, thread: str) -> dict[str, str]:
         conn_id, _, message = thread.rpartition("|")
@@ -119,19 +121,19 @@ class RequestSlackMessage(RequestNotifier):
         )
 
     def _message(
-        self, letter: Notification, subject: str, context: Context, *, answerable: bool
+        self, notification: Notification, subject: str, context: Context, *, answerable: bool
     ) -> dict[str, Any]:
         is_custom = self.text != TEXT
-        if len(letter.link) > MAX_LINK or (is_custom and not self.interactive):
-            return {"text": escaped(self._fitted(letter, context, MAX_MESSAGE))}
-        body = self._rendered(self.text, letter, context) if is_custom else letter.body_text
-        *content, links = blocks(letter, subject)
+        if len(notification.link) > MAX_LINK or (is_custom and not self.interactive):
+            return {"text": escaped(self._fitted(notification, context, MAX_MESSAGE))}
+        body = self._rendered(self.text, notification, context) if is_custom else notification.body_text
+        *content, links = blocks(notification, subject)
         if is_custom:
-            content = [section(body), *([section(letter.mark)] if letter.mark else ())]
+            content = [section(body), *([section(notification.mark)] if notification.mark else ())]
         state = request_of(context)
         # A truncated request must be read on its page, so that nothing is approved unseen.
         is_complete = len(body) <= MAX_TEXT and (is_custom or len(subject) <= MAX_HEADER)
-        if self.interactive and letter.is_open and is_complete and slack.can_answer(state):
+        if self.interactive and notification.is_open and is_complete and slack.can_answer(state):
             links["elements"][:-1] = _answer_buttons(state) if answerable else []
         if len(json.dumps([*content, links], ensure_ascii=False)) > MAX_BLOCKS:
             del links["elements"][:-1]

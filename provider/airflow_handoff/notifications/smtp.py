@@ -188,8 +188,8 @@ class RequestMail(RequestNotifier):
         domain, ti = (urlsplit(letter.page).hostname or "airflow").encode("idna").decode(), context["ti"]
         message["Message-ID"] = make_msgid(domain=domain)
         # A common reference keeps all emails about a task instance in one thread, across attempts.
-        place = (ti.dag_id, ti.run_id, ti.task_id, ti.map_index, letter.facts.get("iteration"))
-        root = f"<{hashlib.sha256(repr(place).encode()).hexdigest()[:32]}@{domain}>"
+        task_key = (ti.dag_id, ti.run_id, ti.task_id, ti.map_index, letter.facts.get("iteration"))
+        root = f"<{hashlib.sha256(repr(task_key).encode()).hexdigest()[:32]}@{domain}>"
         message["References"] = f"{root} {letter.thread}".strip()
         if letter.thread:
             message["In-Reply-To"] = letter.thread

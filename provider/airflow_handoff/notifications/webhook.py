@@ -48,9 +48,9 @@ class RequestWebhook(RequestNotifier):
         """Return the user's ID, because all users are reached through the same URL."""
         return str(person.id)
 
-    def _letters(self, context: Context) -> list[Notification]:
+    def _notifications(self, context: Context) -> list[Notification]:
         """Fall back to one shared notification if there are no recipients."""
-        found = super()._letters(context)
+        found = super()._notifications(context)
         return found or letters(context, shared=[self.webhook_conn_id], base_url=self.base_url)
 
     def send(self, letter: Notification, subject: str, context: Context) -> None:
@@ -69,12 +69,12 @@ class RequestWebhook(RequestNotifier):
 
         http.post(conn, body, headers)
 
-    def _message_id(self, letter: Notification, context: Context) -> str:
+    def _message_id(self, notification: Notification, context: Context) -> str:
         """Return an ID that stays the same when a later process retries the message."""
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
         state = request_of(context)
         stage = (state.round, state.level, state.reminders, len(state.refused), len(state.earlier))
         # A failed reminder or escalation is retried as "asked", so only closing events are distinguished.
-        event = letter.event if letter.event in ENDED else ""
-        name = (state.ti_id, state.digest, stage, event, self.webhook_conn_id, letter.address)
+        event = notification.event if notification.event in ENDED else ""
+        name = (state.ti_id, state.digest, stage, event, self.webhook_conn_id, notification.address)
         return str(uuid5(UUID(threads.setdefault(_NAMESPACE, str(uuid4()))), repr(name)))

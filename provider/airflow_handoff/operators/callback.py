@@ -137,11 +137,11 @@ class ExternalCallbackOperator(HITLOperator):
 
     # -- waiting
 
-    def _runner(self, context: Context, **kept: Any) -> _CallbackRunner:
+    def _runner(self, context: Context, **extra_kwargs: Any) -> _CallbackRunner:
         # A retry needs the queue, so it is deleted only after Airflow has recorded the final state.
         for name in ("on_success_callback", "on_failure_callback", "on_skipped_callback"):
             setattr(self, name, [*getattr(self, name), self._queue_of(context).discard])
-        return _CallbackRunner(self, context, kept)
+        return _CallbackRunner(self, context, extra_kwargs)
 
     def _queue_of(self, context: Context) -> EarlyCallbacks:
         if self._queue is None or self._queue.ti is not context["ti"]:
@@ -178,9 +178,9 @@ class ExternalCallbackOperator(HITLOperator):
         body = "\n\n".join(filter(None, (state.question.body, note)))
         named = state.question.assigned_users if self.manual else ()
         # An empty list allows any user, so it must stay empty for an unrestricted manual callback.
-        people = () if self.manual and not named else (*named, callback.SYSTEM)
+        users = () if self.manual and not named else (*named, callback.SYSTEM)
         question = state.question.model_copy(
-            update={"body": body, "assigned_users": people, "form": callback.form()}
+            update={"body": body, "assigned_users": users, "form": callback.form()}
         )
         return state.asking(question).model_copy(update={"callback": terms})
 

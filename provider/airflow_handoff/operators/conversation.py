@@ -92,7 +92,7 @@ class Conversation:
     finish_latest: Callable[[], Any] | None = None
     done: dict[str, Any] = field(default_factory=dict)
     position: int = 0
-    parked: bool = False
+    suspended: bool = False
     model: type[BaseModel] | None = None
 
     def ask(self, name: str | None, question: Question) -> AskedAnswer:
@@ -152,21 +152,21 @@ class Conversation:
 
     def _ask_again(self, identity: Mapping[str, Any], answer: Answer, reason: str) -> NoReturn:
         """Reopen the request because the answer fails a model that only the function knows."""
-        parked = self.operator._resumed_state
-        assert parked is not None  # noqa: S101 - recovered answers were already validated by the model
+        suspended = self.operator._resumed_state
+        assert suspended is not None  # noqa: S101 - recovered answers were already validated by the model
         del self.answered[-1]
         self.finish_latest = None
         self._keep(identity)
-        self.run.discard_answer(parked, Refused((reason,), answer=answer))
+        self.run.discard_answer(suspended, Refused((reason,), answer=answer))
 
     def _keep(self, identity: Mapping[str, Any]) -> None:
         """Save the answers so far and the current question in the resume kwargs."""
-        self.parked = True
-        self.run.kept = {"answered": self.answered, "asked": identity}
+        self.suspended = True
+        self.run.extra_kwargs = {"answered": self.answered, "asked": identity}
         if self.known:  # Omitted if empty, because older workers do not accept this argument.
-            self.run.kept["known"] = [one.kept() for one in self.known]
+            self.run.extra_kwargs["known"] = [one.serialize() for one in self.known]
         if self.done:
-            self.run.kept["done"] = self.done
+            self.run.extra_kwargs["done"] = self.done
 
     def announce(self) -> None:
         """Record the latest answer and send its notifications, at most once."""
@@ -180,7 +180,7 @@ class Conversation:
         :raises NotAsking: If the function swallowed the exception that suspends the task.
         :raises QuestionsChanged: If it asked fewer questions than before.
         """
-        if self.parked:
+        if self.suspended:
             raise NotAsking(
                 f"Question {self.position} was not asked because the function caught the exception that "
                 "ask() raises to suspend the task. Catch Exception around ask(), not BaseException, "

@@ -221,8 +221,8 @@ def _corrected_model(model: BaseModel, changes: Mapping[str, Any], path: Path = 
         return model
     # Untouched fields bypass JSON, which would lose secrets and the types of untyped values.
     fields = type(model).model_fields
-    kept = {(fields[name].alias if name in fields else None) or name: value for name, value in model}
-    return modelform.validated(type(model), kept | edited, path)
+    retained = {(fields[name].alias if name in fields else None) or name: value for name, value in model}
+    return modelform.validated(type(model), retained | edited, path)
 
 
 def _is_edited_by_field(value: Any, names: Iterable[str] | None) -> bool:
@@ -246,8 +246,8 @@ def correction_params(value: Any, edit: Any, hint: Any = None) -> dict[str, Any]
     if isinstance(value, BaseModel):
         params = modelform.model_params(type(value), to_json_value(value))
     else:
-        whole = _Shape([value], hint)
-        shapes = whole.members if _is_edited_by_field(value, names) else {VALUE_FIELD: whole}
+        single_field = _Shape([value], hint)
+        shapes = single_field.members if _is_edited_by_field(value, names) else {VALUE_FIELD: single_field}
         params = {name: _param(shape) for name, shape in shapes.items()}
     if unknown := [name for name in names or () if name not in params]:
         raise InvalidQuestion(f'"edit" names {unknown!r}, but the result has only {list(params)!r}.')

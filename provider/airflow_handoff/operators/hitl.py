@@ -33,8 +33,8 @@ from airflow_handoff._request.outcomes import (
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.compat.errors import AirflowProviderDeprecationWarning
 from airflow_handoff.compat.params import raise_invalid_value
-from airflow_handoff.compat.park import unusable_answer
 from airflow_handoff.compat.structure import checked_partial
+from airflow_handoff.compat.suspension import unusable_answer
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.business_hours import BusinessHours
 from airflow_handoff.hitl.digest import of_question
@@ -199,7 +199,9 @@ class HITLOperator(BaseOperator):
         **kwargs: Any,
     ) -> None:
         # Policy fields passed as arguments. They are listed in the signature so that `default_args` works.
-        beside = {name: value for name, value in locals().items() if name in FIELDS and value is not None}
+        policy_arguments = {
+            name: value for name, value in locals().items() if name in FIELDS and value is not None
+        }
         super().__init__(**kwargs)
         self.subject = subject
         self.body = body
@@ -212,7 +214,9 @@ class HITLOperator(BaseOperator):
             self._move_execution_timeout()
         self.approval_key = approval_key
         #: The unresolved policy. If ``None``, the first answer decides.
-        self._policy = policies.written(policy, beside) if policy is not None or beside else None
+        self._policy = (
+            policies.written(policy, policy_arguments) if policy is not None or policy_arguments else None
+        )
         #: The templated fields of the policy.
         self.policy = self._policy.fields if self._policy else {}
         mode = policy.comment if comment is None and policy is not None else comment
@@ -255,22 +259,25 @@ class HITLOperator(BaseOperator):
             kwargs["params"] = arguments.marked(kwargs["params"])
         begun = super().partial(**kwargs)
 
-        def look(mapped: Any, final: bool) -> Callable[[MappedOperator], None]:
+        def checker(mapped: Any, final: bool) -> Callable[[MappedOperator], None]:
             known = [cls._completed(one) for one in known_instances(kwargs, mapped, _MAPPED, final=final)]
             for given in known:
                 cls._check_arguments(given)
             return lambda task: cls._check_mapped_in_dag(task, known)
 
-        return checked_partial(begun, look)
+        return checked_partial(begun, checker)
 
     @classmethod
     def _check_arguments(cls, given: Mapping[str, Any]) -> None:
         """Validate the literal arguments of a mapped task that are known so far."""
         params = given.get("params")
         form = arguments.form_fields(params if isinstance(params, Mapping) else {})
-        policy, beside = given.get("policy"), {name: given[name] for name in FIELDS if name in given}
-        unknown = policy is UNKNOWN or UNKNOWN in beside.values()
-        written = None if unknown else policies.written(policy, beside)
+        policy, policy_arguments = (
+            given.get("policy"),
+            {name: given[name] for name in FIELDS if name in given},
+        )
+        unknown = policy is UNKNOWN or UNKNOWN in policy_arguments.values()
+        written = None if unknown else policies.written(policy, policy_arguments)
         arguments.check_literals(cls.kind, given, form, written, final=not unknown)
 
     @classmethod
@@ -309,12 +316,12 @@ class HITLOperator(BaseOperator):
 
     # -- Execution, delegated to the request runner
 
-    def _runner(self, context: Context, **kept: Any) -> RequestRunner:
+    def _runner(self, context: Context, **extra_kwargs: Any) -> RequestRunner:
         from airflow_handoff._request.runner import RequestRunner  # Not needed for Dag parsing.
 
         if self._templated and self._resumed_state is None:
             self.form = {**self.form, **dict(arguments.rendered(self, self._templated, context))}
-        return RequestRunner(self, context, kept)
+        return RequestRunner(self, context, extra_kwargs)
 
     def execute(self, context: Context) -> Any:
         """Send notifications, open the request and suspend the task."""
@@ -739,7 +746,7 @@ class HITLEntryOperator(HITLOperator):
         return given if "options" in given else {"options": [cls.OK], **given}
 
 
-standard.OURS.update(
+standard.REPLACEMENTS.update(
     HITLOperator=HITLOperator,
     ApprovalOperator=ApprovalOperator,
     HITLBranchOperator=HITLBranchOperator,

@@ -28,7 +28,7 @@ from airflow_handoff.compat.errors import (  # noqa: E402
     AirflowRescheduleException,
     AirflowSkipException,
 )
-from airflow_handoff.compat.park import FAIL_METHOD, park, settle_time, wait_for  # noqa: E402
+from airflow_handoff.compat.suspension import FAIL_METHOD, resume_delay, suspend_task, wait_for  # noqa: E402
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory  # noqa: E402
 from airflow_handoff.coordinators.arguments import (  # noqa: E402
     InvalidArguments,
@@ -210,7 +210,7 @@ class ExternalRuntimeOperator(BaseOperator):
                 f"The task will be retried: {body.get('retry_reason') or 'the program gave no reason'}"
             )
         if kind == "RescheduleTask":
-            soonest = datetime.now(timezone.utc) + settle_time(rescheduled=True)
+            soonest = datetime.now(timezone.utc) + resume_delay(rescheduled=True)
             raise AirflowRescheduleException(max(_as_datetime(body["reschedule_date"]), soonest))  # type: ignore[no-untyped-call]
         if kind in ("DeferTask", "AwaitInputTask"):
             self._suspend(kind, report, body, airflow.bridge)
@@ -241,7 +241,7 @@ class ExternalRuntimeOperator(BaseOperator):
             )
 
         timeout: timedelta | None = report.timeout
-        park(self, trigger=trigger, method_name=method, kwargs={}, timeout=timeout)
+        suspend_task(self, trigger=trigger, method_name=method, kwargs={}, timeout=timeout)
 
 
 def _as_datetime(value: Any) -> datetime:

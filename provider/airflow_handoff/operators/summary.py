@@ -45,8 +45,8 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
     ) -> None:
         kwargs.setdefault("trigger_rule", "all_done")
         super().__init__(**kwargs)
-        whole = isinstance(require, int) and not isinstance(require, bool) and require > 0
-        if not whole and require not in ("any", "all", "majority"):
+        is_count = isinstance(require, int) and not isinstance(require, bool) and require > 0
+        if not is_count and require not in ("any", "all", "majority"):
             raise InvalidQuestion(
                 f'"require" must be "any", "all", "majority" or a number above 0, got {require!r}.'
             )

@@ -39,12 +39,13 @@ if TYPE_CHECKING:
     from airflow_handoff.hitl.policy import Rules
 
 #: The XCom that stores the function's result while it is pending approval, and after a rejection.
-HELD_KEY = "handoff_result"
+RESULT_KEY = "handoff_result"
 #: The XCom that lists the reviewer's corrections, with each field's value before and after.
 DIFF_KEY = "diff"
 _KEEP: Any = object()
 _EXCHANGED = (
-    f"Asked again: the result that waited for approval (XCom {HELD_KEY}) was changed after it had been shown."
+    f"Asked again: the result that waited for approval (XCom {RESULT_KEY}) was changed after it had been "
+    "shown."
 )
 _FORM_TWICE = '"form" and "params" both describe the form. Move the fields from "params" into "form".'
 
@@ -142,13 +143,15 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
         result = question.said().get("result", _KEEP)
         if result is _KEEP:
             return state
-        held = digest.of_stored(comms.as_pulled(result), lambda: self._held(run.context), comms.encoded)
-        return state.asking(state.question, held=held)
+        result_digest = digest.of_stored(
+            comms.as_pulled(result), lambda: self._stored_result(run.context), comms.encoded
+        )
+        return state.asking(state.question, held=result_digest)
 
-    def _held(self, context: Context) -> Any:
+    def _stored_result(self, context: Context) -> Any:
         ti = context["ti"]
         index = -1 if ti.map_index is None else ti.map_index
-        return ti.xcom_pull(key=HELD_KEY, task_ids=self.task_id, map_indexes=index)
+        return ti.xcom_pull(key=RESULT_KEY, task_ids=self.task_id, map_indexes=index)
 
     def _question_of(self, run: RequestRunner, value: Any) -> Question:
         """Convert the function's return value to a question.
@@ -163,7 +166,7 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
                 body=value.body,
                 options=value.options,
                 form=params_of_fields(value.form),
-                assigned_users=[person.model_dump() for person in value.assigned_users] or None,
+                assigned_users=[user.model_dump() for user in value.assigned_users] or None,
                 multiple=value.multiple,
             )
         if value is None:
@@ -268,20 +271,22 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
                 f"it with `-> {type(result).__qualname__}` so that downstream tasks can deserialize the "
                 "result."
             )
-        run.context["ti"].xcom_push(key=HELD_KEY, value=result)
+        run.context["ti"].xcom_push(key=RESULT_KEY, value=result)
         overrides["result"] = result
         if not self.edit:
             return Question(**overrides)
         # If the function is run again, the form already contains the editable fields.
         known = {name: field for name, field in self.form.items() if name not in _edited(run)}
-        beside = modelform.params_of(overrides["form"]) if "form" in overrides else params_of_fields(known)
+        form_params = (
+            modelform.params_of(overrides["form"]) if "form" in overrides else params_of_fields(known)
+        )
         editable = corrections.correction_params(result, self.edit, return_annotation(self.python_callable))
-        if twice := sorted(set(beside) & set(editable)):
+        if twice := sorted(set(form_params) & set(editable)):
             raise InvalidQuestion(
                 f"{twice!r} are fields of both the form and the result. Rename the form fields."
             )
-        run.kept = {"edited": list(editable)} if editable else {}
-        return Question(**{**overrides, "form": {**editable, **beside}})
+        run.extra_kwargs = {"edited": list(editable)} if editable else {}
+        return Question(**{**overrides, "form": {**editable, **form_params}})
 
     def _shown(self, value: Any) -> Question:
         """Display a non-string result as a table, unless there is a body or the form shows it."""
@@ -298,12 +303,12 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         reasons = super()._answer_errors(run, answer)
         if reasons or not _edited(run):
             return reasons
-        held = self._held(run.context)
-        return arguments.errors_from(self._corrected, run, held, answer)
+        result_digest = self._stored_result(run.context)
+        return arguments.errors_from(self._corrected, run, result_digest, answer)
 
-    def _corrected(self, run: RequestRunner, held: Any, answer: Answer) -> Any:
+    def _corrected(self, run: RequestRunner, result_digest: Any, answer: Answer) -> Any:
         hint = return_annotation(self.python_callable)
-        return corrections.corrected(held, answer.params_input, _edited(run), hint)
+        return corrections.corrected(result_digest, answer.params_input, _edited(run), hint)
 
     def _ask_anew(self, run: RequestRunner, state: RequestState, answer: Answer) -> NoReturn:
         """Run the function again and reopen the request, because the stored result was modified."""
@@ -311,9 +316,9 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         again = self._new_state(run, run.rules)
         body = "\n\n".join(filter(None, (f"**{_EXCHANGED}**", again.question.body)))
         question = again.question.model_copy(update={"body": body})
-        kept = {"refused": state.refused, "deadline": state.deadline, "round": state.round}
+        retained = {"refused": state.refused, "deadline": state.deadline, "round": state.round}
         earlier = (*state.earlier, *state.votes)
-        again = again.asking(question).model_copy(update={**kept, "earlier": earlier})
+        again = again.asking(question).model_copy(update={**retained, "earlier": earlier})
         run.discard_answer(again, Refused((_EXCHANGED,), answer=answer))
 
     def _value(
@@ -321,13 +326,13 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
     ) -> Any:
         if self.APPROVE not in answer.chosen_options:
             return None  # A rejected result is never passed downstream.
-        held = self._held(run.context)
-        if state.held is not None and _bound(held) != state.held:
+        result_digest = self._stored_result(run.context)
+        if state.held is not None and _bound(result_digest) != state.held:
             self._ask_anew(run, state, answer)
         if not _edited(run):
-            return held
-        final = self._corrected(run, held, answer)
-        changes = corrections.difference(held, final)
+            return result_digest
+        final = self._corrected(run, result_digest, answer)
+        changes = corrections.difference(result_digest, final)
         self.log.info("The reviewer corrected %s.", ", ".join(changes) or "nothing")
         run.context["ti"].xcom_push(key=DIFF_KEY, value=changes)
         return final
@@ -335,7 +340,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
 
 def _edited(run: RequestRunner) -> Sequence[str]:
     """Return the names of the form fields that edit the result."""
-    fields: Sequence[str] = run.kept.get("edited", ())
+    fields: Sequence[str] = run.extra_kwargs.get("edited", ())
     return fields
 
 

@@ -221,10 +221,10 @@ class Host:
         from airflow_handoff.process.inodes import Address, Connection, unread
 
         try:
-            theirs, ours = self._comm.getpeername(), self._comm.getsockname()
+            remote, local = self._comm.getpeername(), self._comm.getsockname()
         except OSError:
             return None
-        return unread(Connection(Address(*theirs[:2]), Address(*ours[:2])))
+        return unread(Connection(Address(*remote[:2]), Address(*local[:2])))
 
     def hang_up(self) -> None:
         """Close the comm channel and discard buffered data, leaving the runtime running."""

@@ -39,7 +39,7 @@ def address(value: Any) -> Address | None:
 def owned_by_process(pid: int, wanted: Set[Connection]) -> set[Connection]:
     """Return the given connections that a process owns, or an empty set if it has exited."""
     inodes = links(wanted)
-    return _held_by_psutil(pid, wanted) if inodes is None else _held(pid, inodes)
+    return _owned_by_psutil(pid, wanted) if inodes is None else _owned(pid, inodes)
 
 
 def owned_by_tree(root: int, wanted: Iterable[Connection]) -> set[Connection]:
@@ -54,9 +54,9 @@ def owned_by_tree(root: int, wanted: Iterable[Connection]) -> set[Connection]:
     for pid in _below(root):
         if not missing:
             break
-        held = _held_by_psutil(pid, missing) if inodes is None else _held(pid, inodes)
-        found |= held
-        missing -= held
+        owned = _owned_by_psutil(pid, missing) if inodes is None else _owned(pid, inodes)
+        found |= owned
+        missing -= owned
     return found
 
 
@@ -67,7 +67,7 @@ def _below(root: int) -> Iterator[int]:
         return
 
 
-def _held(pid: int, inodes: Mapping[str, Connection]) -> set[Connection]:
+def _owned(pid: int, inodes: Mapping[str, Connection]) -> set[Connection]:
     found: set[Connection] = set()
     try:
         descriptors = os.listdir(f"/proc/{pid}/fd")
@@ -86,13 +86,13 @@ def _held(pid: int, inodes: Mapping[str, Connection]) -> set[Connection]:
 # -- systems without /proc
 
 
-def _held_by_psutil(pid: int, wanted: Set[Connection]) -> set[Connection]:
+def _owned_by_psutil(pid: int, wanted: Set[Connection]) -> set[Connection]:
     try:
-        held = psutil.Process(pid).net_connections(kind="tcp")
+        owned = psutil.Process(pid).net_connections(kind="tcp")
     except (psutil.Error, OSError):
         return set()
     found = set()
-    for entry in held:
+    for entry in owned:
         local, remote = address(entry.laddr), address(entry.raddr)
         if local and remote and Connection(local, remote) in wanted:
             found.add(Connection(local, remote))

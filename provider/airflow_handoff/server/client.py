@@ -51,12 +51,12 @@ class AirflowClient:
         if body:
             headers.append((b"content-type", b"application/json"))
             headers.append((b"content-length", str(len(body)).encode()))
-        whole = "/".join([f"{self.root_path}/api/v2", *path])
+        full_path = "/".join([f"{self.root_path}/api/v2", *path])
         scope = {
             **self.scope,
             "method": "PATCH" if body else "GET",
-            "path": whole,
-            "raw_path": quote(whole, safe="/~:@!$&'()*+,;=").encode(),
+            "path": full_path,
+            "raw_path": quote(full_path, safe="/~:@!$&'()*+,;=").encode(),
             "query_string": urlencode(query).encode(),
             "headers": headers,
             VALIDATED: bool(body),

@@ -56,9 +56,9 @@ class ProblemResponse(JSONResponse):
         super().__init__({"detail": detail, **facts}, status, headers)
 
     @classmethod
-    def of(cls, refused: ApiError) -> ProblemResponse:
+    def of(cls, error: ApiError) -> ProblemResponse:
         """Build the response for an error."""
-        return cls(refused.status, refused.detail, refused.retry_after, **refused.facts)
+        return cls(error.status, error.detail, error.retry_after, **error.facts)
 
     def render(self, content: Any) -> bytes:
         """Encode the body."""

@@ -5,6 +5,6 @@ VALIDATED = "airflow_handoff.judged"
 #: Scope key under which Handoff's endpoints find the Airflow API client.
 AIRFLOW = "airflow_handoff.airflow"
 #: Scope key for a signed link's query string, which is removed from the URL.
-HELD_QUERY = "airflow_handoff.query"
+HIDDEN_QUERY = "airflow_handoff.query"
 #: The cookie that holds the page to return to after a login.
 RETURN_COOKIE = "handoff_return"

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import dagtest, inprocess
 from airflow_handoff.exceptions import EnvironmentUnfit
-from airflow_handoff.hitl.people import open_to, turns
+from airflow_handoff.hitl.approvers import open_to, turns
 from airflow_handoff.hitl.question import COMMENT, Answer, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Refused, decide
@@ -328,14 +328,14 @@ class Responder:
             return self._let_time_pass(one, request, None)
         if answer.after:
             self.clock.move_to(due)
-        response, refused = response_of(one, request, answer)
-        if bool(refused) is not answer.refused:
+        response, error = response_of(one, request, answer)
+        if bool(error) is not answer.refused:
             what = "was accepted, but the test declared it with refused=True."
-            if refused:
-                what = f"was not accepted: {' '.join(refused)} Example of a valid answer: {request.example}."
+            if error:
+                what = f"was not accepted: {' '.join(error)} Example of a valid answer: {request.example}."
             raise AnswerNotAccepted(f"The answer {answer} {what}\n  {request}")
         self.script.use(answer)
-        return None if refused else (one, response)
+        return None if error else (one, response)
 
     def _let_time_pass(
         self, one: dagtest.Waiting, request: AskedRequest, used: ScriptedAnswer | None
@@ -398,7 +398,7 @@ def asked_request(one: dagtest.Waiting, state: RequestState | None, rounds: int)
             body=question.body,
             options=question.options,
             form=form,
-            assigned_users=tuple(person.id for person in question.assigned_users),
+            assigned_users=tuple(user.id for user in question.assigned_users),
             try_number=one.try_number,
             round=rounds,
             answers_next=_answers_next(state) if question.assigned_users else None,
@@ -425,7 +425,7 @@ def asked_request(one: dagtest.Waiting, state: RequestState | None, rounds: int)
         body=row["body"],
         options=tuple(row["options"]),
         form=fields,
-        assigned_users=tuple(str(person["id"]) for person in row["assigned_users"]),
+        assigned_users=tuple(str(user["id"]) for user in row["assigned_users"]),
         try_number=one.try_number,
         round=rounds,
     )
@@ -442,17 +442,17 @@ def response_of(
 ) -> tuple[dagtest.Response, tuple[str, ...]]:
     """Return the response to store and its validation errors."""
     if isinstance(answer.by, Mapping):
-        person = Respondent.of(answer.by)
+        user = Respondent.of(answer.by)
     else:
-        person = Respondent.of(answer.by or next(iter(request.assigned_users), DEFAULT_USER))
+        user = Respondent.of(answer.by or next(iter(request.assigned_users), DEFAULT_USER))
     defaults = {name: item["default"] for name, item in request.form.items() if "default" in item}
     values = {**defaults, **answer.form, **({COMMENT: answer.comment} if answer.comment else {})}
-    response = dagtest.Response(answer.options, values, person.model_dump())
+    response = dagtest.Response(answer.options, values, user.model_dump())
     state = state_of(one)
     if state is None:
         return response, ()
-    given = Answer(chosen_options=answer.options, params_input=values, respondent=person)
+    given = Answer(chosen_options=answer.options, params_input=values, respondent=user)
     now = datetime.now(timezone.utc)
     eligible = open_to(state, now)
-    verdict = decide(state, given, now, admitted=not eligible or person.is_one_of(eligible))
+    verdict = decide(state, given, now, admitted=not eligible or user.is_one_of(eligible))
     return response, verdict.reasons if isinstance(verdict, Refused) else ()

@@ -126,7 +126,7 @@ class AskedRequest:
         lines = [f"{where} asks: {self.subject}", *as_text(self.body).splitlines()]
         lines.append(f"options: {' | '.join(self.options)}")
         for name, field_ in self.form.items():
-            lines.append(f"field {name}: {typed.taken(field_.get('schema'), field_.get('default'))}")
+            lines.append(f"field {name}: {typed.describe_input(field_.get('schema'), field_.get('default'))}")
         if self.assigned_users:
             lines.append(f"assignees: {', '.join(self.assigned_users)}")
         return "\n  ".join(lines)

@@ -121,17 +121,17 @@ class FrameDecoder:
                 self._partial += piece
                 return
             # A payload that arrives in one chunk is copied only once.
-            whole: bytes | bytearray = bytes(piece)
+            payload: bytes | bytearray = bytes(piece)
             if self._partial:
                 self._partial += piece
-                whole, self._partial = self._partial, bytearray()
+                payload, self._partial = self._partial, bytearray()
             if not self._length:
-                self._set_length(int.from_bytes(whole, "big"))
+                self._set_length(int.from_bytes(payload, "big"))
                 continue
-            frame = Frame(self._offset, whole)
+            frame = Frame(self._offset, payload)
             self._offset += HEADER_SIZE + self._length
             self._length = 0
-            del whole
+            del payload
             yield frame
 
     def _set_length(self, length: int) -> None:

@@ -42,7 +42,7 @@ class LineDecoder:
         self._keep(first)
         if not rest:
             return []
-        lines = [self._take(), *map(self._whole, rest[:-1])]
+        lines = [self._take(), *map(self._complete, rest[:-1])]
         self._keep(rest[-1])
         return lines
 
@@ -51,12 +51,12 @@ class LineDecoder:
         return [self._take()] if self._partial or self._missing else []
 
     def _keep(self, piece: bytes) -> None:
-        room = self.max_line - len(self._partial)
-        if len(piece) <= room:
+        available = self.max_line - len(self._partial)
+        if len(piece) <= available:
             self._partial += piece
         else:
-            self._partial += piece[:room]
-            self._missing += len(piece) - room
+            self._partial += piece[:available]
+            self._missing += len(piece) - available
 
     def _take(self) -> Line:
         line = Line(_without_return(bytes(self._partial), self._missing), self._missing)
@@ -64,10 +64,10 @@ class LineDecoder:
         self._missing = 0
         return line
 
-    def _whole(self, piece: bytes) -> Line:
+    def _complete(self, piece: bytes) -> Line:
         missing = max(0, len(piece) - self.max_line)
-        kept = piece[: self.max_line] if missing else piece
-        return Line(_without_return(kept, missing), missing)
+        retained = piece[: self.max_line] if missing else piece
+        return Line(_without_return(retained, missing), missing)
 
 
 def _without_return(data: bytes, missing: int) -> bytes:

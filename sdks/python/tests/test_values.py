@@ -14,7 +14,7 @@ from airflow_handoff_sdk.binding import folded, parameters
 from airflow_handoff_sdk.conversion import convert
 from airflow_handoff_sdk.jsonsafe import check, revive
 from airflow_handoff_sdk.logs import level_name, thresholds
-from airflow_handoff_sdk.outcomes import iso_duration, iso_moment
+from airflow_handoff_sdk.outcomes import iso_duration, iso_timestamp
 
 
 class Colour(enum.Enum):
@@ -158,7 +158,7 @@ class Text(unittest.TestCase):
     def test_timestamps_require_time_zone(self):
         """A naive datetime raises an error."""
         with self.assertRaises(ValueError):
-            iso_moment(datetime(2026, 1, 1))
+            iso_timestamp(datetime(2026, 1, 1))
 
     def test_levels(self):
         """Numeric levels are rounded down, and invalid settings are ignored."""

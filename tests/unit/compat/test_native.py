@@ -6,7 +6,7 @@ import importlib
 
 import pytest
 
-from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_WHOLE_DAGS
+from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_NATIVE_DAGS
 
 
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
@@ -14,4 +14,4 @@ def test_import_after_airflow_coordinators() -> None:
     """Handoff's class extends Airflow's on versions that parse native Dags."""
     airflows = importlib.import_module("airflow.sdk.coordinators.executable.coordinator")
     ours = importlib.import_module("airflow_handoff.coordinators")
-    assert issubclass(ours.ExecutableCoordinator, airflows.ExecutableCoordinator) is HAS_WHOLE_DAGS
+    assert issubclass(ours.ExecutableCoordinator, airflows.ExecutableCoordinator) is HAS_NATIVE_DAGS

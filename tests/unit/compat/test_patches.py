@@ -10,7 +10,7 @@ import pytest
 
 import airflow_handoff
 from airflow_handoff._airflow.patches import PATCHES
-from airflow_handoff.compat.versions import HAS_WHOLE_DAGS
+from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 from airflow_handoff.doctor.patches import check_dag_parsers, check_patches
 
 PACKAGE = Path(airflow_handoff.__file__).parent
@@ -40,7 +40,7 @@ def test_doctor_reports_only_missing_members(monkeypatch: pytest.MonkeyPatch) ->
     assert (error.check, error.subject) == ("airflow-incompatible", "private-calls")
 
 
-@pytest.mark.skipif(not HAS_WHOLE_DAGS, reason="Native Dags require Airflow 3.4")
+@pytest.mark.skipif(not HAS_NATIVE_DAGS, reason="Native Dags require Airflow 3.4")
 def test_mapping_the_dag_bundle_disables_parser_fallback(monkeypatch: pytest.MonkeyPatch) -> None:
     """Following the doctor's advice removes both the warning and the patch."""
     spec = {"classpath": "airflow_handoff.coordinators.ExecutableCoordinator"}

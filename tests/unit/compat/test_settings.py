@@ -7,7 +7,7 @@ import logging
 import pytest
 from airflow.configuration import conf
 
-from airflow_handoff.compat import park, settings
+from airflow_handoff.compat import settings, suspension
 from airflow_handoff.get_provider_info import get_provider_info
 
 OPTIONS = get_provider_info()["config"]["handoff"]["options"]
@@ -62,19 +62,19 @@ def test_default_resume_delay_is_skipped_if_unnecessary(
     monkeypatch: pytest.MonkeyPatch, early: bool, value: str, seconds: int
 ) -> None:
     """Generated airflow.cfg files contain the default, so it does not count as explicit."""
-    monkeypatch.setattr(park, "HAS_EARLY_RESUME", early)
+    monkeypatch.setattr(suspension, "HAS_EARLY_RESUME", early)
     monkeypatch.setenv(variable("settle_seconds"), value)
-    assert park.settle_time().total_seconds() == seconds
-    assert park.settle_time(rescheduled=True).total_seconds() == (2 if value == "2" else 8)
+    assert suspension.resume_delay().total_seconds() == seconds
+    assert suspension.resume_delay(rescheduled=True).total_seconds() == (2 if value == "2" else 8)
 
 
 def test_resume_delay_grows_with_heartbeat_interval(monkeypatch: pytest.MonkeyPatch) -> None:
     """A worker may notice an exit that much later. An explicit value is unchanged."""
-    monkeypatch.setattr(park, "HAS_EARLY_RESUME", False)
+    monkeypatch.setattr(suspension, "HAS_EARLY_RESUME", False)
     monkeypatch.setenv("AIRFLOW__WORKERS__MIN_HEARTBEAT_INTERVAL", "30")
-    assert park.settle_time().total_seconds() == 33
+    assert suspension.resume_delay().total_seconds() == 33
     monkeypatch.setenv(variable("settle_seconds"), "4")
-    assert park.settle_time().total_seconds() == 4
+    assert suspension.resume_delay().total_seconds() == 4
 
 
 def test_invalid_boolean_uses_default(

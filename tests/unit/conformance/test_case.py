@@ -96,7 +96,7 @@ def test_documented_requirements_have_cases():
 def test_patience_scales_only_timeouts():
     """Only the overall timeout and the exit timeout change."""
     case = next(case for case in load_cases() if case.name == "deadline/while-it-works")
-    patient = case.with_patience(4)
+    patient = case.with_timeout_factor(4)
     assert (patient.limit, patient.expect.exits_within) == (4 * case.limit, 20)
     assert patient.then.exits_within is None
-    assert patient.with_patience(0.25) == case
+    assert patient.with_timeout_factor(0.25) == case

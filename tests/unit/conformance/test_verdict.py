@@ -18,7 +18,7 @@ from airflow_handoff.conformance.report import (
     to_junit,
 )
 from airflow_handoff.conformance.runner import CaseResult
-from airflow_handoff.conformance.verdict import Known, Verdict, judge, read_known
+from airflow_handoff.conformance.verdict import Known, Verdict, build_report, read_known
 from airflow_handoff.exceptions import ConformanceError
 
 CASES = [case for case in load_cases() if case.proves in ("skipped", "failed")]
@@ -36,47 +36,47 @@ def results(**outcomes):
 
 def verdicts(report, dimension):
     """Return the verdicts of a dimension's cases."""
-    return {one.verdict for one in report.judged if one.result.case.proves == dimension}
+    return {one.verdict for one in report.verdicts if one.result.case.proves == dimension}
 
 
 def test_claimed_and_passing_is_a_pass():
     """The exit code is 0."""
-    report = judge(results(), claims={"skipped": True, "failed": True})
-    assert {one.verdict for one in report.judged} == {Verdict.PASS}
+    report = build_report(results(), claims={"skipped": True, "failed": True})
+    assert {one.verdict for one in report.verdicts} == {Verdict.PASS}
     assert report.exit_code == 0
 
 
 def test_an_opt_in_dimension_is_stale_only_if_it_is_declared_unsupported():
     """A manifest that predates the dimension keeps passing."""
     passed = [CaseResult(case, "passed", ()) for case in load_cases() if case.proves == "dag-args"]
-    assert judge(passed, claims={}).exit_code == 0
-    assert verdicts(judge(passed, claims={"dag-args": False}), "dag-args") == {Verdict.STALE}
+    assert build_report(passed, claims={}).exit_code == 0
+    assert verdicts(build_report(passed, claims={"dag-args": False}), "dag-args") == {Verdict.STALE}
 
 
 def test_claimed_and_failing_is_a_failure():
     """A false claim fails the run."""
-    report = judge(results(skipped="failed"), claims={"skipped": True, "failed": True})
+    report = build_report(results(skipped="failed"), claims={"skipped": True, "failed": True})
     assert verdicts(report, "skipped") == {Verdict.FAIL}
     assert report.exit_code == 1
 
 
 def test_unclaimed_and_failing_is_allowed():
     """Cases of an unclaimed dimension may fail."""
-    report = judge(results(skipped="failed"), claims={"skipped": False, "failed": True})
+    report = build_report(results(skipped="failed"), claims={"skipped": False, "failed": True})
     assert verdicts(report, "skipped") == {Verdict.UNCLAIMED}
     assert report.exit_code == 0
 
 
 def test_unclaimed_and_passing_is_a_stale_claim():
     """A manifest must claim what passes."""
-    report = judge(results(), claims={"skipped": False, "failed": True})
+    report = build_report(results(), claims={"skipped": False, "failed": True})
     assert verdicts(report, "skipped") == {Verdict.STALE}
     assert report.exit_code == 1
 
 
 def test_claimed_and_not_shown_is_unproven():
     """A claim for which no case ran is reported by name."""
-    report = judge(results(skipped="absent"), claims={"skipped": True, "failed": True})
+    report = build_report(results(skipped="absent"), claims={"skipped": True, "failed": True})
     assert report.unproven == ("skipped",)
     assert report.exit_code == 1
     (told,) = (line for line in summary_lines(report) if "UNPROVEN  `skipped`" in line)
@@ -85,7 +85,7 @@ def test_claimed_and_not_shown_is_unproven():
 
 def test_unproven_claim_has_a_reason():
     """The reason is a missing bundle, another schema, or a dimension without cases."""
-    report = judge(
+    report = build_report(
         results(skipped="absent"), claims={"skipped": True, "failed": True, "native-dag-authoring": True}
     )
     told = "\n".join(summary_lines(report))
@@ -94,23 +94,25 @@ def test_unproven_claim_has_a_reason():
 
 def test_claims_are_not_checked_without_manifest():
     """Cases only pass or fail."""
-    last = list(summary_lines(judge(results(), schema="2026-06-16")))[-1]
+    last = list(summary_lines(build_report(results(), schema="2026-06-16")))[-1]
     assert "6 passed. No manifest" in last
-    last = list(summary_lines(judge(results(skipped="failed"), schema="2026-06-16")))[-1]
+    last = list(summary_lines(build_report(results(skipped="failed"), schema="2026-06-16")))[-1]
     assert "3 passed, 3 failed. No manifest" in last
     assert "conform" not in last
 
 
 def test_partial_run_skips_claim_checks():
     """With --only nothing is stale or unproven."""
-    report = judge(results(skipped="absent"), claims={"skipped": True, "failed": False}, complete=False)
+    report = build_report(
+        results(skipped="absent"), claims={"skipped": True, "failed": False}, complete=False
+    )
     assert report.unproven == ()
     assert report.exit_code == 0
 
 
 def test_internal_error_has_own_exit_code():
     """The report includes the traceback."""
-    report = judge(results(skipped="fault"), claims={"skipped": True, "failed": True})
+    report = build_report(results(skipped="fault"), claims={"skipped": True, "failed": True})
     assert verdicts(report, "skipped") == {Verdict.FAULT}
     assert report.exit_code == 3
 
@@ -118,9 +120,9 @@ def test_internal_error_has_own_exit_code():
 def test_a_known_failure_must_fail():
     """An outdated entry fails the run."""
     known = [Known("states/skipped*", "not yet")]
-    report = judge(results(skipped="failed"), claims={"skipped": True, "failed": True}, known=known)
+    report = build_report(results(skipped="failed"), claims={"skipped": True, "failed": True}, known=known)
     assert verdicts(report, "skipped") == {Verdict.KNOWN}
-    report = judge(results(), claims={"skipped": True, "failed": True}, known=known)
+    report = build_report(results(), claims={"skipped": True, "failed": True}, known=known)
     assert verdicts(report, "skipped") == {Verdict.FAIL}
     assert "remove 'states/skipped*'" in report.red[0].reasons[0]
 
@@ -144,16 +146,16 @@ def test_a_known_failure_must_name_a_case(tmp_path):
 def test_missing_tasks_are_listed():
     """Each task gets one line, and known failures are unaffected."""
     lacking = [replace(one, lacks_task=one.case.task == "skip") for one in results(skipped="failed")]
-    told = list(red_lines(judge(lacking)))
+    told = list(red_lines(build_report(lacking)))
     assert told == ["FAIL  3 cases: the target does not have the task `skip`. Skips itself."]
-    known = list(red_lines(judge(lacking, known=[Known("states/skipped*", "later")])))
+    known = list(red_lines(build_report(lacking, known=[Known("states/skipped*", "later")])))
     assert len([line for line in known if line.startswith("KNOWN FAILURE  states/skipped")]) == 1
     assert known[-1].startswith("    and 2 more for this reason: states/skipped")
 
 
 def test_the_report_in_four_forms():
     """The text, JSON, JUnit and HTML reports agree."""
-    report = judge(
+    report = build_report(
         results(skipped="failed"),
         claims={"skipped": True, "failed": True},
         sdk="odd <sdk>",
@@ -181,7 +183,7 @@ def test_junit_escapes_control_characters():
         )
         for one in results()
     ]
-    suite = ElementTree.fromstring(to_junit(judge(odd, sdk="odd\x00")).encode())
+    suite = ElementTree.fromstring(to_junit(build_report(odd, sdk="odd\x00")).encode())
     assert suite.get("name") == r"conformance of odd\u0000"
     shown = r"bell \u0007, none \uffff, half \ud83d, whole 😀, <tab>" + "\t"
     assert suite[0][0].get("message") == shown

@@ -18,7 +18,7 @@ import psutil
 import pytest
 
 from airflow_handoff._airflow.supervisor.config import newest_schema_version
-from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_TERMINATION_RECEIPT, HAS_TOLD_LIMIT
+from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_REPORTED_TIMEOUT, HAS_TERMINATION_RECEIPT
 from airflow_handoff.process import Host
 
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
@@ -667,7 +667,7 @@ def test_retry_keeps_its_delay(stage: Any) -> None:
     assert (told["state"], told["retry_delay_seconds"], told["retry_reason"]) == ("up_for_retry", 3, "busy")
 
 
-@pytest.mark.skipif(not HAS_TOLD_LIMIT, reason="programs name no limit before Airflow 3.4")
+@pytest.mark.skipif(not HAS_REPORTED_TIMEOUT, reason="programs name no limit before Airflow 3.4")
 def test_timeout_set_by_program(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """The process tree is stopped after Airflow's grace period."""
     from airflow.sdk.execution_time import supervisor

@@ -15,7 +15,7 @@ import pytest
 
 from airflow_handoff.bundles.metadata import BundleMetadata, DagEntry, Sdk, TaskOptions
 from airflow_handoff.bundles.readers import pack_executable
-from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_WHOLE_DAGS
+from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_NATIVE_DAGS
 from airflow_handoff.coordinators.languages import Executables, Jars, NodeBundles, PythonPrograms
 from airflow_handoff.exceptions import HandoffError
 
@@ -238,7 +238,7 @@ def test_java_runs_the_class_that_was_named(stage: Any, interpreter: Path) -> No
     assert arguments(stage.run(JavaCoordinator(**options, main_class="org.example.B")))[-1] == "org.example.B"
     stage.api.calls.clear()
     refused = stage.run(JavaCoordinator(**options))
-    assert refused.state == ("success" if HAS_WHOLE_DAGS else "failed")  # Airflow 3.4 uses the first JAR.
+    assert refused.state == ("success" if HAS_NATIVE_DAGS else "failed")  # Airflow 3.4 uses the first JAR.
     assert any("org.example.A" in line and "org.example.B" in line for line in refused.lines())
 
 

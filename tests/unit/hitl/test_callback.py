@@ -6,7 +6,7 @@ import pytest
 from tests.forged import forged_posts
 
 from airflow_handoff.hitl import callback
-from airflow_handoff.hitl.callback import Address, SignatureRefused
+from airflow_handoff.hitl.callback import Address, InvalidSignature
 from airflow_handoff.hitl.token import LinkKeys
 
 KEY, NOW = "a key for callbacks that is long enough", 1_800_000_000
@@ -20,9 +20,9 @@ def test_invalid_signatures_are_rejected() -> None:
     forged = set(forged_posts(KEY, ADDRESS, BODY, NOW, 10_000))
     assert len(forged) > 9_000, "nearly all differ"
     for body, signature in forged:
-        with pytest.raises(SignatureRefused):
+        with pytest.raises(InvalidSignature):
             callback.verify(keys, ADDRESS, signature, body, NOW)
     genuine = callback.sign(callback.secret_of(keys, ADDRESS), BODY, NOW)
     assert callback.verify(keys, ADDRESS, genuine, BODY, NOW)
-    with pytest.raises(SignatureRefused):
+    with pytest.raises(InvalidSignature):
         callback.verify(keys, ADDRESS, genuine, BODY, NOW, "a key that was not signed")

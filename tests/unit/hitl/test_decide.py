@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from airflow_handoff.hitl.people import open_to
+from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.policy import Excluded, GroupRule, Level, Rules, rule_problems
 from airflow_handoff.hitl.question import Answer, Question, Respondent, Vote
 from airflow_handoff.hitl.state import Delegation, RequestState

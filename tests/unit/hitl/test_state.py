@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from airflow_handoff.exceptions import UnknownStateVersion
-from airflow_handoff.hitl.people import open_to
+from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.policy import Level, Rules
 from airflow_handoff.hitl.question import FormField, Question, Respondent, Vote
-from airflow_handoff.hitl.state import HANDOFF_KEY, Delegation, Refusal, RequestState, unwrapped
+from airflow_handoff.hitl.state import HANDOFF_KEY, Delegation, InvalidAnswer, RequestState, unwrapped
 
 WHEN = datetime(2026, 3, 1, 12, tzinfo=timezone.utc)
 ADA = Respondent(id="1", name="ada")
@@ -28,7 +28,7 @@ STATE = RequestState(
     defaults=("Reject",),
     policy=Rules(required_approvals=2, first=(ADA,), levels=(Level(after=timedelta(hours=1)),)),
     votes=(Vote(chosen_options=("Approve",), respondent=ADA, responded_at=WHEN),),
-    refused=(Refusal(reasons=("no option was chosen.",), respondent=ADA, at=WHEN),),
+    refused=(InvalidAnswer(reasons=("no option was chosen.",), respondent=ADA, at=WHEN),),
     level=1,
     deadline=WHEN,
     digest="d" * 64,
@@ -132,7 +132,7 @@ def test_newer_state_version_is_reported(version: object) -> None:
 def test_invalid_answer_is_described_in_one_line() -> None:
     """These lines appear in the task's final error."""
     assert str(STATE.refused[0]) == "ada at 2026-03-01T12:00:00+00:00: no option was chosen."
-    assert str(Refusal(reasons=("a.", "b."))) == "unknown user: a. b."
+    assert str(InvalidAnswer(reasons=("a.", "b."))) == "unknown user: a. b."
 
 
 def test_a_ti_id_may_come_as_uuid() -> None:

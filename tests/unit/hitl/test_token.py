@@ -11,7 +11,7 @@ from tests.forged import forged_tokens
 pytest.importorskip("itsdangerous")
 
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.token import LinkClaim, LinkKeys, LinkRefused, NoKey, WeakKey, key_id
+from airflow_handoff.hitl.token import InvalidLink, LinkClaim, LinkKeys, NoKey, WeakKey, key_id
 
 NOW = datetime(2026, 1, 1, 12, tzinfo=timezone.utc)
 OLD, NEW = "old-key-old-key-old-key", "new-key-new-key-new-key"
@@ -52,7 +52,7 @@ def test_keys_rotate() -> None:
     old = LinkKeys.parse(OLD).sign(claim())
     assert KEYS.read(old, NOW) == claim()
     assert KEYS.sign(claim()).startswith(key_id(NEW))
-    with pytest.raises(LinkRefused, match="no longer in use"):
+    with pytest.raises(InvalidLink, match="no longer in use"):
         LinkKeys.parse(NEW).read(old, NOW)
 
 
@@ -60,7 +60,7 @@ def test_link_expires() -> None:
     """Expiry is accurate to the second."""
     token = KEYS.sign(claim())
     assert KEYS.read(token, NOW + timedelta(days=1, seconds=-1))
-    with pytest.raises(LinkRefused) as refused:
+    with pytest.raises(InvalidLink) as refused:
         KEYS.read(token, NOW + timedelta(days=1))
     assert refused.value.expired
 
@@ -71,7 +71,7 @@ def test_weak_and_missing_keys_are_reported() -> None:
         LinkKeys.parse("short")
     with pytest.raises(NoKey, match="secret_key"):
         LinkKeys.parse("").sign(claim())
-    with pytest.raises(LinkRefused):
+    with pytest.raises(InvalidLink):
         LinkKeys.parse(" , ").read(KEYS.sign(claim()), NOW)
     assert not LinkKeys.parse(None)
     assert "key-new" not in repr(KEYS)
@@ -95,7 +95,7 @@ def test_invalid_tokens_are_rejected() -> None:
     for token in forged:
         try:
             KEYS.read(token, NOW)
-        except LinkRefused:
+        except InvalidLink:
             continue
         read.append(token)
     assert not read

@@ -68,7 +68,7 @@ def test_type_is_inferred_from_the_default(default: Any, text: str, value: Any) 
 )
 def test_field_type_description(schema: dict[str, Any], told: str) -> None:
     """``handoff show`` prints it."""
-    assert typed.taken(schema) == told
+    assert typed.describe_input(schema) == told
 
 
 def test_deep_nesting_is_reported() -> None:

@@ -25,7 +25,7 @@ from tests.unit.notifications.slack_workspace import workspace
 
 from airflow_handoff.hitl.policy import EscalationStep
 from airflow_handoff.hitl.question import FormField, Question, Respondent
-from airflow_handoff.hitl.revocations import people_of
+from airflow_handoff.hitl.revocations import users_of
 from airflow_handoff.hitl.signature import is_genuine
 from airflow_handoff.hitl.state import THREADS, WITHDRAWN, RequestState
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys
@@ -138,7 +138,7 @@ def test_deactivated_users_are_not_notified(monkeypatch: pytest.MonkeyPatch) -> 
     """Explicit recipients of unsigned messages are exempt."""
     places = {"ada@example.org": "A", "bob": "B"}
     monkeypatch.setattr(
-        letters_module.comms, "pull_plainly", lambda ti, key: [one.id for one in people_of(key)][1:]
+        letters_module.comms, "pull_plainly", lambda ti, key: [one.id for one in users_of(key)][1:]
     )
     assert [letter.person for letter in letters(context(ADA, BOB), places)] == [ADA]
     assert [letter.person for letter in letters(context(), places, people=[ADA, BOB])] == [ADA]

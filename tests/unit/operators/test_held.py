@@ -14,7 +14,7 @@ from pydantic import BaseModel
 
 from airflow_handoff.hitl import callback
 from airflow_handoff.operators.callback import ExternalCallbackOperator
-from airflow_handoff.operators.taskflow import HELD_KEY, ApprovalFunctionOperator, decorator
+from airflow_handoff.operators.taskflow import RESULT_KEY, ApprovalFunctionOperator, decorator
 
 MIRA, OLAF = {"to": "Mira", "amount": 42}, {"to": "Olaf", "amount": 4200}
 
@@ -40,7 +40,7 @@ def held(value: Any, **arguments: Any) -> Any:
 def exchanged(driver: Driver, task: Any, answer: dict[str, Any]) -> Outcome:
     """Change the stored result before the task resumes."""
     parked = driver.start(task)
-    driver.supervisor.xcoms["ask", -1, HELD_KEY] = OLAF
+    driver.supervisor.xcoms["ask", -1, RESULT_KEY] = OLAF
     return driver.resume(task, parked, answer)
 
 

@@ -88,7 +88,7 @@ def test_timeout_waits_for_the_resume_delay(
     driver: Driver, monkeypatch: pytest.MonkeyPatch, early: bool, seconds: int
 ) -> None:
     """Resuming earlier would fail the task."""
-    monkeypatch.setattr("airflow_handoff.compat.park.HAS_EARLY_RESUME", early)
+    monkeypatch.setattr("airflow_handoff.compat.suspension.HAS_EARLY_RESUME", early)
     parked = driver.start(choose(response_timeout=timedelta(seconds=1)))
     assert parked.timeout == pytest.approx(seconds, abs=0.5)
 

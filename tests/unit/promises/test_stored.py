@@ -18,7 +18,7 @@ from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff.hitl import delegation
 from airflow_handoff.hitl.callback import Address
 from airflow_handoff.hitl.question import Answer, Vote
-from airflow_handoff.hitl.state import Refusal, RequestState, unwrapped
+from airflow_handoff.hitl.state import InvalidAnswer, RequestState, unwrapped
 from airflow_handoff.hitl.token import LinkKeys
 from airflow_handoff.operators import callback, taskflow
 from airflow_handoff.operators.conversation import AskedAnswer, Conversation
@@ -96,17 +96,17 @@ def test_other_resume_kwargs(rows: Rows) -> None:
     """Covers conversation answers and editable fields."""
     found = resumed(rows)
     # What the code leaves to the next process today has the same names, and is read by them.
-    run = SimpleNamespace(kept={})
+    run = SimpleNamespace(extra_kwargs={})
     known = [recovery.read(item) for item in found["known", -1]["known"]]
     Conversation(None, run, answered=[], known=known)._keep({})
-    assert found["known", -1].keys() - {"handoff"} == run.kept.keys()
-    assert found["asking", -1].keys() - {"handoff"} == run.kept.keys() - {"known"}
+    assert found["known", -1].keys() - {"handoff"} == run.extra_kwargs.keys()
+    assert found["asking", -1].keys() - {"handoff"} == run.extra_kwargs.keys() - {"known"}
     for task_id in ("edited", "invoice"):
-        assert taskflow._edited(SimpleNamespace(kept=found[task_id, -1]))
+        assert taskflow._edited(SimpleNamespace(extra_kwargs=found[task_id, -1]))
     (answered,) = found["asking", -1]["answered"]
     assert not list(lost(answered["answer"], dumped(AskedAnswer.model_validate(answered["answer"]))))
     for known in found["known", -1]["known"]:
-        assert not list(lost(known, recovery.read(known).kept()))
+        assert not list(lost(known, recovery.read(known).serialize()))
 
 
 @pytest.mark.parametrize("version", ["3.1", "3.2"])
@@ -127,7 +127,7 @@ def test_xcoms(rows: Rows) -> None:
     readers = {
         "handoff": lambda value: {**value, "answer": dumped(Answer.model_validate(value["answer"]))},
         "votes": lambda value: [dumped(Vote.model_validate(vote)) for vote in value],
-        "handoff_refused": lambda value: [dumped(Refusal.model_validate(refusal)) for refusal in value],
+        "handoff_refused": lambda value: [dumped(InvalidAnswer.model_validate(refusal)) for refusal in value],
     }
     own = {"handoff_result", "fatal", "return_value", "link", "_link_handoff_answer_page"}
     assert {row["key"] for row in rows["xcom"]} == readers.keys() | own

@@ -11,9 +11,9 @@ import pytest
 from tests.unit.sdks import programs
 from tests.unit.sdks.descriptions import DAG_OPTIONS, TASK_OPTIONS, Generator, with_airflow
 
-from airflow_handoff.compat.versions import HAS_WHOLE_DAGS
+from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not HAS_WHOLE_DAGS, reason="requires native Dags")]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not HAS_NATIVE_DAGS, reason="requires native Dags")]
 
 DAG_FIELDS = {*DAG_OPTIONS, "dag_display_name", "owner"} - {"display_name"}
 TASK_FIELDS = {

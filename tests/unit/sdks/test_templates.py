@@ -27,7 +27,7 @@ def test_generated_test_passes(tmp_path, language, native):
     if shutil.which(command[0]) is None:
         (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)(f"{command[0]} is not installed")
     sdk = None if language == "python" else str(sdk_sources(language))
-    write_starter(language, folder, sdk=sdk, whole_dag=native)
+    write_starter(language, folder, sdk=sdk, native_dag=native)
     environment = {
         "CARGO_TARGET_DIR": str(sdk_sources("rust") / "target"),
         **os.environ,

@@ -333,7 +333,7 @@ async def test_new_callback_replaces_fatal_one_after_clear(api: Api, dag_id: str
     """The task was cleared while a user reviewed the fatal result."""
     rows.add_task(dag_id, "run", "paid", state="queued", row=False, ours=False)
     name = Address(dag_id, "run", "paid").variable
-    fatal = callback.kept(callback.Post(status="fatal"), rows.utcnow(), "", "an earlier attempt")
+    fatal = callback.queue_entry(callback.Post(status="fatal"), rows.utcnow(), "", "an earlier attempt")
     variables.change(name, lambda _: json.dumps([fatal]))
     response = await post(api, dag_id, GOOD)
     assert (response.status_code, response.json()["held"]) == (200, True), response.text

@@ -9,7 +9,7 @@ from airflow.utils.types import DagRunTriggeredByType
 from dev import rows
 
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
-from airflow_handoff.hitl.people import MayNot, eligibility
+from airflow_handoff.hitl.approvers import MayNot, eligibility
 from airflow_handoff.hitl.policy import Excluded, Rules
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import Delegation, RequestState

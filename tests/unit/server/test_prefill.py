@@ -90,7 +90,7 @@ def known(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
         places = [place for place in map(shown_question.task_key_of, details) if place]
         return {place: requests[0] for place in places if requests}
 
-    monkeypatch.setattr(airflow_ui, "_ours", ours)
+    monkeypatch.setattr(airflow_ui, "_managed_requests", ours)
     monkeypatch.setattr(settings, "switch", lambda name: True)
     return requests
 

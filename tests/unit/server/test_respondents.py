@@ -7,7 +7,7 @@ from dev import rows
 from tests.unit.server.test_answer import CHANNELS, give
 
 from airflow_handoff._store import records
-from airflow_handoff.hitl.people import was_admitted
+from airflow_handoff.hitl.approvers import was_admitted
 from airflow_handoff.hitl.policy import Excluded, Rules
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState

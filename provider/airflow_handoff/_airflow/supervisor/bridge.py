@@ -120,7 +120,7 @@ def _fetched(message: Any) -> Any:
         return message.model_copy(update={"root": value(SimpleNamespace(value=message.root))})
     if isinstance(message, _comms.XComSequenceSliceResult):
         return message.model_copy(
-            update={"root": [value(SimpleNamespace(value=kept)) for kept in message.root]}
+            update={"root": [value(SimpleNamespace(value=item)) for item in message.root]}
         )
     return message
 

@@ -86,14 +86,14 @@ def _translatable() -> tuple[str, ...]:
     return tuple(str(version) for version in get_schema_version_migrator()._version_values)
 
 
-def known_schema_versions(spoken: str | None = None) -> tuple[str, ...]:
+def known_schema_versions(schema: str | None = None) -> tuple[str, ...]:
     """
     Return the supervisor schemas that Airflow can translate, newest first.
 
-    :param spoken: The runtime's schema. Versions that are irrelevant to it may be omitted.
+    :param schema: The runtime's schema. Versions that are irrelevant to it may be omitted.
     """
     newest = newest_schema_version()
-    if not HAS_COORDINATORS or spoken is None or spoken >= newest:
+    if not HAS_COORDINATORS or schema is None or schema >= newest:
         return (newest,)
     return tuple(sorted(_translatable(), reverse=True))
 

@@ -8,7 +8,7 @@ from pathlib import Path, PurePath
 from typing import Any
 
 from airflow_handoff._airflow.supervisor.config import configured
-from airflow_handoff.compat.versions import HAS_WHOLE_DAGS
+from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 
 #: The class paths of Airflow's coordinators that parse native Dags, by class name.
 PARSERS = {
@@ -24,7 +24,7 @@ def is_native(dag_file: Any) -> bool:
 
 def unmapped_bundles() -> dict[str, str | None]:
     """Return the Dag bundles that Airflow has no parsing coordinator for, with Handoff's fallback if any."""
-    if not HAS_WHOLE_DAGS:
+    if not HAS_NATIVE_DAGS:
         return {}
     from airflow.sdk.execution_time.coordinator import CoordinatorManager
 
@@ -57,7 +57,7 @@ def needs_parser_fallback() -> bool:
     try:
         bundles = {bundle["name"] for bundle in configured("dag_processor", "dag_bundle_config_list")}
         unmapped = bundles.difference(configured("sdk", "dag_bundle_to_coordinator"))
-        return HAS_WHOLE_DAGS and len(configured("sdk", "coordinators")) > 1 and bool(unmapped)
+        return HAS_NATIVE_DAGS and len(configured("sdk", "coordinators")) > 1 and bool(unmapped)
     except (ValueError, TypeError, KeyError):  # Airflow reports invalid configuration itself.
         return False
 

@@ -7,7 +7,7 @@ import pkgutil
 import re
 from collections.abc import Iterable
 
-from airflow_handoff.compat.versions import HAS_TOLD_LIMIT, installed_airflow
+from airflow_handoff.compat.versions import HAS_REPORTED_TIMEOUT, installed_airflow
 from airflow_handoff.exceptions import EnvironmentUnfit
 
 _MODULE = "airflow.sdk.execution_time.supervisor"
@@ -60,7 +60,7 @@ SUPERVISOR_API = (
     "airflow.sdk.api.client:XComOperations.get(dag_id, run_id, task_id, key, map_index, include_prior_dates)",
     *(f"{_MODULE}:{name}" for name in _CONSTANTS),
     *(f"{_MODULE}:ActivitySubprocess.{name}" for name in _MEMBERS),
-    *(f"{_MODULE}:ActivitySubprocess.{name}" for name in _MEMBERS_SINCE_3_4 if HAS_TOLD_LIMIT),
+    *(f"{_MODULE}:ActivitySubprocess.{name}" for name in _MEMBERS_SINCE_3_4 if HAS_REPORTED_TIMEOUT),
 )
 
 

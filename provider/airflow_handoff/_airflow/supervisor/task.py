@@ -30,7 +30,7 @@ from airflow_handoff._airflow.supervisor.replies import (
     mask_structured,
     refusal,
 )
-from airflow_handoff.compat.versions import HAS_TERMINATION_RECEIPT, HAS_TOLD_LIMIT
+from airflow_handoff.compat.versions import HAS_REPORTED_TIMEOUT, HAS_TERMINATION_RECEIPT
 
 if HAS_COORDINATORS:
     probe()
@@ -207,7 +207,7 @@ class TaskSupervisor(ActivitySubprocess):
         finally:
             if token is not None:
                 _trace_context.detach(token)
-        if HAS_TOLD_LIMIT and self._execution_timeout_enforce_at is not None:
+        if HAS_REPORTED_TIMEOUT and self._execution_timeout_enforce_at is not None:
             self._limit(self._execution_timeout_seconds or 0, self._execution_timeout_enforce_at)
         if not self._replies:
             return failure(f"Airflow did not reply to {type(model).__name__}", 501)

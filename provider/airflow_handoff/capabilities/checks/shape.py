@@ -64,9 +64,11 @@ def missing_key(subject: Subject) -> Iterator[Finding]:
 
 def unknown_key(subject: Subject) -> Iterator[Finding]:
     """Report unknown keys."""
-    places: list[tuple[tuple[str, ...], Mapping[Any, Any], tuple[str, ...]]] = [((), subject.top, TOP_KEYS)]
-    places += [((section, name), fields, ENTRY_KEYS) for section, name, fields in subject.entries()]
-    for keys, mapping, known in places:
+    locations: list[tuple[tuple[str, ...], Mapping[Any, Any], tuple[str, ...]]] = [
+        ((), subject.top, TOP_KEYS)
+    ]
+    locations += [((section, name), fields, ENTRY_KEYS) for section, name, fields in subject.entries()]
+    for keys, mapping, known in locations:
         for key in mapping:
             if key not in known:
                 close = nearest(str(key), known)
@@ -114,14 +116,14 @@ def not_a_boolean(subject: Subject) -> Iterator[Finding]:
 
 def not_a_text(subject: Subject) -> Iterator[Finding]:
     """Report names, versions and notes that are not strings. YAML parses an unquoted 3.10 as 3.1."""
-    places: list[tuple[tuple[str, ...], object, bool]] = [
+    locations: list[tuple[tuple[str, ...], object, bool]] = [
         ((key,), subject.top[key], key == "$schema")
         for key in ("sdk", *VERSIONS, "$schema")
         if key in subject.top
     ]
     for section, name, fields in subject.entries():
-        places += [((section, name, key), fields[key], True) for key in ENTRY_KEYS[1:] if key in fields]
-    for keys, value, may_be_null in places:
+        locations += [((section, name, key), fields[key], True) for key in ENTRY_KEYS[1:] if key in fields]
+    for keys, value, may_be_null in locations:
         if not isinstance(value, str) and not (value is None and may_be_null):
             written = subject.document.written.get(keys, "")
             yield subject.finding(
@@ -136,11 +138,13 @@ def not_a_text(subject: Subject) -> Iterator[Finding]:
 
 def malformed_version(subject: Subject) -> Iterator[Finding]:
     """Report malformed versions and dates."""
-    places: list[tuple[tuple[str, ...], object]] = [
+    locations: list[tuple[tuple[str, ...], object]] = [
         ((key,), subject.top.get(key)) for key in ("sdk", *VERSIONS)
     ]
-    places += [((section, name, "since"), fields.get("since")) for section, name, fields in subject.entries()]
-    for keys, value in places:
+    locations += [
+        ((section, name, "since"), fields.get("since")) for section, name, fields in subject.entries()
+    ]
+    for keys, value in locations:
         pattern, kind, example = _PATTERNS[keys[-1]]
         # Use fullmatch for anchored patterns, because `$` also matches before a trailing newline.
         matches = re.fullmatch if pattern.startswith("^") else re.search

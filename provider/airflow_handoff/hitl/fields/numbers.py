@@ -61,12 +61,12 @@ def format_number(number: Decimal, formats: Formats, *, places: int = 0, grouped
     """Format a number with at least *places* decimal places, without rounding."""
     # Babel's format_decimal rounds to 28 digits, and drops Swiss apostrophes as if they were quotes.
     notation = _notation(formats.locale)
-    whole, _, fraction = f"{number.copy_abs():f}".partition(".")
+    integer_part, _, fraction = f"{number.copy_abs():f}".partition(".")
     if grouped:
         boundary = rf"(?<=\d)(?=(\d{{{notation.other_groups}}})*\d{{{notation.last_group}}}$)"
-        whole = re.sub(boundary, notation.separator, whole)
+        integer_part = re.sub(boundary, notation.separator, integer_part)
     fraction = fraction.ljust(places, "0")
-    return f"{'-' if number < 0 else ''}{whole}{notation.point if fraction else ''}{fraction}"
+    return f"{'-' if number < 0 else ''}{integer_part}{notation.point if fraction else ''}{fraction}"
 
 
 def _parse_number(text: str, formats: Formats) -> Decimal:
@@ -74,12 +74,14 @@ def _parse_number(text: str, formats: Formats) -> Decimal:
     if formats.locale is None or _PLAIN_POINT.fullmatch(text):
         return to_decimal(text)
     notation = _notation(formats.locale)
-    whole, point, fraction = text.partition(notation.point)
-    whole = re.sub(rf"[\s'\u2019{re.escape(notation.separator)}]", "_", whole)
+    integer_part, point, fraction = text.partition(notation.point)
+    integer_part = re.sub(rf"[\s'\u2019{re.escape(notation.separator)}]", "_", integer_part)
     groupings = ((notation.other_groups, notation.last_group), (3, 3))
-    if any(re.fullmatch(rf"[-+]?[1-9]\d{{0,{n - 1}}}(_\d{{{n}}})*_\d{{{m}}}", whole) for n, m in groupings):
-        whole = whole.replace("_", "")
-    return to_decimal(f"{whole}.{fraction}" if point else whole)
+    if any(
+        re.fullmatch(rf"[-+]?[1-9]\d{{0,{n - 1}}}(_\d{{{n}}})*_\d{{{m}}}", integer_part) for n, m in groupings
+    ):
+        integer_part = integer_part.replace("_", "")
+    return to_decimal(f"{integer_part}.{fraction}" if point else integer_part)
 
 
 class Number(FieldType):
@@ -141,16 +143,16 @@ class Number(FieldType):
         """Ask about input like "1.200" if the user may not be following the browser's locale."""
         if formats.locale is None or not (match := _AMBIGUOUS.fullmatch(text)):
             return
-        whole, mark, digits = match.groups()
+        integer_part, mark, digits = match.groups()
         point = _notation(formats.locale).point
         if mark == point:
             doubtful = digits.endswith("0") and max(self.max_places or 0, decimal_places(self.sample)) < 3
         else:
             doubtful = mark == "." and (self.max_places is None or self.max_places >= 3)
         if doubtful:
-            fraction = f"{whole}{point}{digits.removesuffix('0')}"
+            fraction = f"{integer_part}{point}{digits.removesuffix('0')}"
             alternative = "" if self.max_places == 0 else f" or {fraction}"
-            raise InvalidInput(f"{text} is ambiguous. Enter {whole}{digits}{alternative}")
+            raise InvalidInput(f"{text} is ambiguous. Enter {integer_part}{digits}{alternative}")
 
 
 class Integer(Number):

@@ -34,7 +34,7 @@ log = logging.getLogger(__name__)
 #: The cookie that stores the last error message.
 COOKIE = "handoff-refused"
 #: Its lifetime in seconds, and its size in bytes.
-KEPT, MOST = 600, 2000
+MAX_AGE, MAX_BYTES = 600, 2000
 _SALT = "airflow-handoff.refusal"
 
 
@@ -44,15 +44,15 @@ def fill(exchange: Exchange) -> BufferedResponse:
     from_a_page = shown_question.from_a_page(request.headers)
     content: Any = reply.json() if from_a_page or request.cookies else None
     details = content.get("hitl_details", [content]) if isinstance(content, dict) else []
-    ours = _ours([detail for detail in details if not detail.get("response_received")])
-    if not ours:
+    managed = _managed_requests([detail for detail in details if not detail.get("response_received")])
+    if not managed:
         return reply
     is_one = details == [content]
     # If this setting is off, answers go directly to Airflow's endpoint, which ignores the markers.
     guarded = settings.switch("guard_airflow_api")
     if not from_a_page:
         path = shown_question.answer_path(request.scope) if guarded and is_one else ""
-        cookie = shown_question.cookie(content, ours, path) if path else None
+        cookie = shown_question.cookie(content, managed, path) if path else None
         header = () if cookie is None else ((b"set-cookie", cookie.encode("latin-1")),)
         return replace(reply, headers=(*reply.headers, *header))
     if is_one and (task_key := shown_question.task_key_of(content)):
@@ -63,7 +63,7 @@ def fill(exchange: Exchange) -> BufferedResponse:
             notice = f"> **Your last answer was not accepted.** {escaped(' '.join(reason.split()))}"
             content["body"] = f"{notice}\n\n{content.get('body') or ''}".rstrip()
     if guarded:
-        shown_question.add(details, ours)
+        shown_question.add(details, managed)
     return reply.with_json(content)
 
 
@@ -80,7 +80,7 @@ def _query_of_the_page(request: Request, task_key: Coordinates) -> str:
     return address.query if task == tuple(map(str, task_key[:4])) else ""
 
 
-def _ours(details: list[Any]) -> dict[Any, OpenRequest]:
+def _managed_requests(details: list[Any]) -> dict[Any, OpenRequest]:
     """Load the Handoff requests among *details*. They may have changed since Airflow read them."""
     task_keys = [task_key for task_key in map(shown_question.task_key_of, details) if task_key is not None]
     found = {}
@@ -99,7 +99,10 @@ def error_cookie(reason: str, path: str) -> str:
     signer = signing.serializer(_SALT) if reason else None
     value, age = "", 0
     if signer is not None:
-        value, age = str(signer.dumps(reason.encode(errors="replace")[:MOST].decode(errors="ignore"))), KEPT
+        value, age = (
+            str(signer.dumps(reason.encode(errors="replace")[:MAX_BYTES].decode(errors="ignore"))),
+            MAX_AGE,
+        )
     return f"{COOKIE}={value}; Path={path}; Max-Age={age}; HttpOnly; SameSite=Strict"
 
 
@@ -111,14 +114,14 @@ def _last_error(request: Request) -> str:
     value = request.cookies.get(COOKIE)
     signer = signing.serializer(_SALT) if value else None
     try:
-        return str(signer.loads(value or "", max_age=KEPT)) if signer else ""
+        return str(signer.loads(value or "", max_age=MAX_AGE)) if signer else ""
     except itsdangerous.BadData:
         return ""
 
 
-def record_answer_error(task_key: TaskKey, who: str, refused: ApiError) -> None:
+def record_answer_error(task_key: TaskKey, who: str, error: ApiError) -> None:
     """Write the error to the task's audit log. Blocks on the database."""
-    facts = {"channel": "airflow", "code": refused.code, "reason": refused.detail}
+    facts = {"channel": "airflow", "code": error.code, "reason": error.detail}
     try:
         audit_log.append(keys.Event.INVALID_ANSWER, task_key, who, facts)
     except Exception:

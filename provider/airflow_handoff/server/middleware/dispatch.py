@@ -10,7 +10,7 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._store.keys import CALLS, XCom
-from airflow_handoff.server.scope import AIRFLOW, HELD_QUERY, VALIDATED
+from airflow_handoff.server.scope import AIRFLOW, HIDDEN_QUERY, VALIDATED
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -58,7 +58,7 @@ class HandoffMiddleware:
         elif path.startswith("/handoff/"):
             if path.rstrip("/") == "/handoff/link":
                 # Modify the server's own scope, so that the token does not appear in access logs.
-                scope[HELD_QUERY], scope["query_string"] = scope.get("query_string", b""), b""
+                scope[HIDDEN_QUERY], scope["query_string"] = scope.get("query_string", b""), b""
             await self.app(self._with_client(scope), receive, send)
         elif "/api/v2/" in path:
             await self._public_api(path, scope, receive, send)
@@ -114,7 +114,7 @@ class HandoffMiddleware:
     async def _answer(self, scope: Scope, receive: Receive, send: Send) -> None:
         task_key = None if scope.get(VALIDATED) or not self._is_on("guard_airflow_api") else _task_key(scope)
         try:
-            ours = task_key is not None and await _is_managed(task_key)
+            managed = task_key is not None and await _is_managed(task_key)
         except Exception:
             # This may be a Handoff task, which an unvalidated answer could fail.
             from airflow_handoff.server.errors import ProblemResponse
@@ -122,7 +122,7 @@ class HandoffMiddleware:
             log.exception("Could not load the request of %s", task_key)
             await ProblemResponse(503, "The request could not be loaded. Try again.", 5)(scope, receive, send)
             return
-        if not ours:
+        if not managed:
             await self.app(scope, receive, send)
             return
         from airflow_handoff.server.api.airflow_answer import guarded_answer_route
@@ -191,7 +191,7 @@ async def _is_managed(task_key: Coordinates) -> bool:
     from airflow_handoff.server.services.approval_keys import is_handoff_task
     from airflow_handoff.server.services.request import is_managed
 
-    def look() -> bool:
+    def check() -> bool:
         try:
             record = records.read_request(*task_key)
         except (ImportError, AttributeError):
@@ -204,4 +204,4 @@ async def _is_managed(task_key: Coordinates) -> bool:
         except HandoffError:
             return True  # The answer service reports the error to authorized users.
 
-    return await run_in_threadpool(look)
+    return await run_in_threadpool(check)

@@ -17,7 +17,7 @@ from airflow_handoff.hitl.question import RESUMES, Respondent
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.services import audit
 from airflow_handoff.server.services.request import TaskKey, is_managed
-from airflow_handoff.server.services.respondents import unknown_people, unknown_warning
+from airflow_handoff.server.services.respondents import unknown_users, unknown_warning
 
 log = logging.getLogger(__name__)
 
@@ -51,7 +51,7 @@ def _note_unknown(ti_id: str, upsert: dict[str, Any]) -> None:
 
     Airflow checks assignees only when a user answers, so a typo would otherwise go unnoticed until then.
     """
-    unknown = unknown_people(map(Respondent.of, upsert.get("assigned_users") or ()))
+    unknown = unknown_users(map(Respondent.of, upsert.get("assigned_users") or ()))
     record = records.read_attempt(ti_id) if unknown else None
     if not unknown or record is None:
         return

@@ -19,7 +19,7 @@ from airflow_handoff._airflow.supervisor import limits
 from airflow_handoff._store import audit_log, notes, records
 from airflow_handoff._store.keys import Call, Event, XCom
 from airflow_handoff._store.records import RequestRecord
-from airflow_handoff.hitl.revocations import people_of
+from airflow_handoff.hitl.revocations import users_of
 from airflow_handoff.hitl.token import decoded
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.services import audit, identity, recovery, respondents, superseding
@@ -59,7 +59,7 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
     ],
     Call.SUPERSEDED_BY: lambda record, text: superseding.superseded_by(record, decoded(text)),
     Call.RESUME_OLDER: lambda record, text: superseding.resume_older(record, decoded(text)),
-    Call.UNAVAILABLE_USERS: lambda record, text: respondents.unavailable(people_of(text), record.dag_id),
+    Call.UNAVAILABLE_USERS: lambda record, text: respondents.unavailable(users_of(text), record.dag_id),
 }
 
 

@@ -98,8 +98,8 @@ async def send_withdrawal(request: Request, task_key: TaskKeyParam, user: User, 
     asked = await run_in_threadpool(_found, task_key, user)
     try:
         await withdrawal.withdraw(asked, sent.get("ti_id", ""), sent.get("note", ""), user, airflow)
-    except ApiError as refused:
-        return await run_in_threadpool(_page, request, asked, user, refused.status, error=refused)
+    except ApiError as error:
+        return await run_in_threadpool(_page, request, asked, user, error.status, error=error)
     return RedirectResponse(
         f"{page_of(request, asked.record)}&{forms.notice(user, 'Request withdrawn.')}", 303
     )
@@ -121,9 +121,9 @@ async def submit_reassignment(request: Request, task_key: TaskKeyParam, user: Us
         await run_in_threadpool(
             delegations.reassign, asked, user, sent.get("from"), whom, sent.get("note", "")
         )
-    except ApiError as refused:
-        shown = {"error": ApiError(409, refused.detail), "reassignment": dict(sent)}
-        return await run_in_threadpool(_page, request, asked, user, refused.status, **shown)
+    except ApiError as error:
+        shown = {"error": ApiError(409, error.detail), "reassignment": dict(sent)}
+        return await run_in_threadpool(_page, request, asked, user, error.status, **shown)
     verified = await run_in_threadpool(delegations.can_verify_user, whom)
     caveat = "" if verified else "Airflow cannot verify this username, so check its spelling."
     notice = forms.notice(user, f"Request reassigned to {whom}.", caveat)
@@ -143,8 +143,8 @@ async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airf
             raise ApiError(403, f"You may not answer requests of the Dag {task_key.dag_id}.")
         given = await run_in_threadpool(forms.submission, user, sent, asked, "page")
         await AnswerService.configured().answer(task_key, given, airflow)
-    except ApiError as refused:
-        return await run_in_threadpool(_redisplay, request, task_key, user, sent, refused)
+    except ApiError as error:
+        return await run_in_threadpool(_redisplay, request, task_key, user, sent, error)
     position = lists.navigation(request).get("list")
     target = f"{home(request)}/next?{position}" if position else page_of(request, asked.record)
     notice = forms.notice(user, "Answer saved.", view.confirmation(asked, given.chosen_options))
@@ -183,8 +183,8 @@ def unpacked(text: str) -> str | None:
     except ValueError:
         return None
     # Prevent redirects to other hosts.
-    ours = path.startswith("/") and not path.startswith("//")
-    return path if ours and not set(path) & set("\\\r\n\t\0") else None
+    is_local = path.startswith("/") and not path.startswith("//")
+    return path if is_local and not set(path) & set("\\\r\n\t\0") else None
 
 
 def _login(request: Request) -> Response:

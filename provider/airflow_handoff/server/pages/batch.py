@@ -178,8 +178,8 @@ async def answer(
                 return Result(False, f"{name} {needs}", url_of(known))
             async with at_once:
                 alone = await service.answer(task_key, given(expected), airflow)
-        except HandoffError as refused:
-            reason = textwrap.shorten(str(refused), _MAX_REASON, placeholder=" …")
+        except HandoffError as error:
+            reason = textwrap.shorten(str(error), _MAX_REASON, placeholder=" …")
             return Result(False, f"{name}: {reason}" if name else reason)
         return Result(True, alone.progress or "")
 

@@ -229,7 +229,7 @@ class Table(Control):
             self._append(item)
 
     @property
-    def kept(self) -> list[Control]:
+    def remaining(self) -> list[Control]:
         """The rows that make up the value, which excludes removed rows and unused new ones."""
         used = (row for row in self.rows if row.original is not UNSET or row.touched)
         return [row for row in used if row.id not in self.removed]
@@ -242,7 +242,7 @@ class Table(Control):
     @property
     def blank(self) -> bool:
         """Whether there are no rows."""
-        return not self.kept
+        return not self.remaining
 
     def bind(self, sent: QueryParams) -> None:
         """Load the submitted rows, and append one if the user pressed "Add row"."""
@@ -268,7 +268,7 @@ class Table(Control):
 
     def find(self, path: Path) -> Control:
         """Return the innermost control for a location in the value."""
-        return self.kept[int(path[0])].find(path[1:]) if path else self
+        return self.remaining[int(path[0])].find(path[1:]) if path else self
 
     def _append(self, item: Any) -> None:
         index = len(self.rows)
@@ -276,7 +276,7 @@ class Table(Control):
         self.rows.append(_control(f"{self.id}-{index}", label, self.kind.item, item, True, self.formats))
 
     def _parse(self) -> list[Any]:
-        return [row.value() for row in self.kept]
+        return [row.value() for row in self.remaining]
 
 
 def _newlines(text: str) -> str:

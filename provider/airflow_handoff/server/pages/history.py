@@ -63,7 +63,7 @@ def record_page(request: Request, task_key: TaskKey, user: Any) -> Response:
         request,
         "record.html",
         **users.header(user),
-        place=task_key,
+        task_key=task_key,
         sections=[_summary(one) | _details(one, only) for one in attempts],
         current=current and current.row and page_of(request, current),
         deleted=not records.read_runs(task_key.run_id, task_key.dag_id),
@@ -75,7 +75,7 @@ def _summary(attempt: Attempt) -> dict[str, Any]:
     started = attempt.fact("requester")
     return {
         "subject": (attempt.fact("question") or {}).get("subject") or attempt.task_key.task_id,
-        "place": attempt.task_key,
+        "task_key": attempt.task_key,
         "requester": starter(started.get("name"), started.get("run_type")) if started else "",
         "status": _status(attempt),
         "answered_at": attempt.at,

@@ -18,14 +18,14 @@ from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import QueryParams
 
 from airflow_handoff._store import records
-from airflow_handoff.hitl.token import LinkClaim, LinkRefused
+from airflow_handoff.hitl.token import InvalidLink, LinkClaim
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import Rate
 from airflow_handoff.server.pages import forms, view
 from airflow_handoff.server.pages.html import home, page_of, render
 from airflow_handoff.server.pages.localization import formats_of
 from airflow_handoff.server.pages.status import why_closed
-from airflow_handoff.server.scope import HELD_QUERY
+from airflow_handoff.server.scope import HIDDEN_QUERY
 from airflow_handoff.server.services import audit, signing
 from airflow_handoff.server.services.answer import MAX_VOTE_ATTEMPTS, AnswerService
 from airflow_handoff.server.services.identity import SignedUser
@@ -84,8 +84,8 @@ def _open(request: Request, token: str, *, reads: bool = False) -> Opened:
         raise ApiError(404, _OFF)
     try:
         claim = keys.read(token, datetime.now(timezone.utc))
-    except LinkRefused as refused:
-        if refused.expired and reads:
+    except InvalidLink as error:
+        if error.expired and reads:
             claim = keys.read(token, datetime.min.replace(tzinfo=timezone.utc))
             late = Opened(token, claim, SignedUser.of(claim))
             if _asked(late).status in (RequestStatus.ANSWERED, RequestStatus.OVER):
@@ -93,7 +93,7 @@ def _open(request: Request, token: str, *, reads: bool = False) -> Opened:
         # Only invalid tokens count, because users behind a proxy share an address. A reload has no token.
         if token:
             _slow_down(_INVALID_TOKENS, request.client.host if request.client else "")
-        raise ApiError(410 if refused.expired else 403, str(refused)) from None
+        raise ApiError(410 if error.expired else 403, str(error)) from None
     return Opened(token, claim, SignedUser.of(claim))
 
 
@@ -136,7 +136,7 @@ def _was_answered(record: records.RequestRecord, claim: LinkClaim) -> bool:
 @router.api_route("/link", methods=["GET", "HEAD"])
 def show_link(request: Request) -> Response:
     """Show a link's request. This has no side effects, so email scanners can open it safely."""
-    token = QueryParams(request.scope.get(HELD_QUERY, b"")).get("token", "")
+    token = QueryParams(request.scope.get(HIDDEN_QUERY, b"")).get("token", "")
     link = _open(request, token, reads=True)
     asked = _asked(link)
     is_over = asked.status is RequestStatus.OVER
@@ -160,7 +160,7 @@ def _page(request: Request, asked: OpenRequest, link: Opened, status: int = 200,
 @router.post("/link")
 async def answer_link(request: Request) -> Response:
     """Process the form of a link's page: submit the answer, or add a row to a table."""
-    if request.scope.get(HELD_QUERY):
+    if request.scope.get(HIDDEN_QUERY):
         # The page sends the token in the body, because URLs are logged.
         raise ApiError(400, "Open the link, then answer on its page.")
     sent = await forms.sent_by(request)
@@ -178,9 +178,9 @@ async def answer_link(request: Request) -> Response:
         expected = {"ti_id": link.claim.ti_id, "digest": link.claim.digest}
         given = await run_in_threadpool(forms.submission, link.person, sent, asked, "link")
         await AnswerService.configured().answer(asked.task_key, replace(given, expected=expected))
-    except ApiError as refused:
-        again, shown = await run_in_threadpool(_asked, link), {"sent": sent, "error": refused}
-        return await run_in_threadpool(_page, request, again, link, refused.status, **shown)
+    except ApiError as error:
+        again, shown = await run_in_threadpool(_asked, link), {"sent": sent, "error": error}
+        return await run_in_threadpool(_page, request, again, link, error.status, **shown)
     return await run_in_threadpool(_confirm, request, link, asked, given.chosen_options)
 
 

@@ -78,8 +78,8 @@ class ListQuery:
         """Return the query of this list, with some values changed."""
         values = {**asdict(self), **changed}
         # The order is always included, because the history has a different default.
-        kept = {name for name in values if name == "order" or values[name] != getattr(ListQuery, name)}
-        return urlencode({name: value for name, value in values.items() if name in kept})
+        retained = {name for name in values if name == "order" or values[name] != getattr(ListQuery, name)}
+        return urlencode({name: value for name, value in values.items() if name in retained})
 
     def at(self, number: int) -> str:
         """Return the query of one request in this list, by its position starting at 1."""
@@ -199,7 +199,7 @@ def _row(request: OpenRequest, formats: Formats, abandoned: bool, names: users.N
     status, state = status_of(request, names), request.state
     row = {
         "subject": request.question.subject,
-        "place": request.task_key,
+        "task_key": request.task_key,
         "requester": names.with_username(requester(request)),
         "status": status,
     }

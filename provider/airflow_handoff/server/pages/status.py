@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import datetime, timezone
 from typing import NamedTuple
 
-from airflow_handoff.hitl.people import listed, turns
+from airflow_handoff.hitl.approvers import listed, turns
 from airflow_handoff.hitl.question import APPROVE, REJECT, Vote
 from airflow_handoff.hitl.text import starter
 from airflow_handoff.hitl.votes import progress

@@ -9,7 +9,7 @@ from airflow_handoff._airflow.accounts import Account
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.respondents import unknown_people
+from airflow_handoff.server.services.respondents import unknown_users
 
 _MAX_LISTED, _MAX_SUGGESTED = 500, 5
 
@@ -52,7 +52,7 @@ def resolve(text: str) -> str:
         exact = [user for user in found if getattr(user, field).casefold() == text.casefold()]
         if len(exact) == 1:
             return exact[0].username
-    if not found or not unknown_people([Respondent.of(text)]):
+    if not found or not unknown_users([Respondent.of(text)]):
         return text
     names = ", ".join(f"{user.display_name} ({user.username})" for user in found[:_MAX_SUGGESTED])
     raise ApiError(400, f"{text} does not identify one user. Did you mean: {names}?")

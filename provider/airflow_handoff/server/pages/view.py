@@ -15,9 +15,9 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.assignees import have_left
 from airflow_handoff._store import records
 from airflow_handoff.hitl import links, text
+from airflow_handoff.hitl.approvers import listed, open_to
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.markdown import MAX_CHARS
-from airflow_handoff.hitl.people import listed, open_to
 from airflow_handoff.hitl.question import COMMENT
 from airflow_handoff.hitl.values import shortened
 from airflow_handoff.hitl.votes import corrections, progress

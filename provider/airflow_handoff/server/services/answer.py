@@ -22,8 +22,8 @@ from sqlalchemy.exc import OperationalError
 from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._store import answers, keys, records
-from airflow_handoff.compat.park import settle_time
-from airflow_handoff.hitl.people import was_admitted
+from airflow_handoff.compat.suspension import resume_delay
+from airflow_handoff.hitl.approvers import was_admitted
 from airflow_handoff.hitl.state import LOOK_UP, RequestState
 from airflow_handoff.hitl.verdict import Counted, Decision, Rejected, Revised
 from airflow_handoff.hitl.votes import progress, tally
@@ -84,7 +84,7 @@ class AnswerService:
     @functools.cache
     def configured(cls) -> AnswerService:
         """Return the service of this process, configured by ``[handoff] settle_seconds``."""
-        return cls(settle_time(), turn=WriteLimiter(1 if answers.is_sqlite() else AT_ONCE))
+        return cls(resume_delay(), turn=WriteLimiter(1 if answers.is_sqlite() else AT_ONCE))
 
     async def answer(
         self, task_key: TaskKey, given: Submission, airflow: AirflowClient | None = None
@@ -96,8 +96,8 @@ class AnswerService:
         """
         try:
             return await self._take(task_key, given, airflow)
-        except ApiError as refused:
-            telemetry.refused(refused.code)
+        except ApiError as error:
+            telemetry.refused(error.code)
             raise
 
     async def answer_together(
@@ -151,7 +151,7 @@ class AnswerService:
         self, task_key: TaskKey, given: Submission, request: OpenRequest
     ) -> tuple[OpenRequest, Decision | None]:
         """Validate the answer and wait until Airflow can safely accept it."""
-        read, give_up, counted, held = request, 0.0, None, False
+        read, give_up, counted, delayed = request, 0.0, None, False
         # The user may already have seen a correction that is being counted. Validation checks the digest.
         is_ahead = (
             request.digest != given.expected.get("digest") == request.once_counted().digest
@@ -167,15 +167,15 @@ class AnswerService:
                 _check_can_wait(request, give_up, _COUNTING if counting else _RUNNING)
                 why, wait = "counting" if counting else "running", POLL_INTERVAL
             elif (validated := await self._validate(request, given)) is None:
-                give_up, held, why, wait = time.monotonic() + self.running_wait, True, "running", 0.0
+                give_up, delayed, why, wait = time.monotonic() + self.running_wait, True, "running", 0.0
             elif (wait := request.settled_in(datetime.now(timezone.utc), self.settle)) <= 0:
                 return validated
             else:
                 # Add a margin, because the resume delay must be strictly exceeded.
                 why, wait = "settling", wait + 0.02
-            if not held:
+            if not delayed:
                 telemetry.held(why)
-            held = True
+            delayed = True
             await asyncio.sleep(wait)
             request = await _read(task_key, None if is_ahead and given.expected.get("ti_id") else read)
 
@@ -218,7 +218,7 @@ class AnswerService:
         if airflow is None:
             raise ApiError(403, "Log in to answer this request.")
         response = await other_providers.forward(request, given, airflow)
-        telemetry.taken(request, given, decided)
+        telemetry.accepted(request, given, decided)
         return AcceptedAnswer(response, request)
 
 
@@ -270,7 +270,7 @@ def _progress(request: OpenRequest, decided: Decision | None) -> str | None:
 
 
 def _valid_answer(request: OpenRequest, given: Submission, decided: Decision | None) -> answers.ValidAnswer:
-    person, kwargs, state = given.respondent_of(request), request.record.next_kwargs, request.state
+    user, kwargs, state = given.respondent_of(request), request.record.next_kwargs, request.state
     entries = {keys.Event.ANSWER: audit.answer_facts(request, given, decided)}
     if not isinstance(given.user, SignedUser):
         entries[keys.Event.AIRFLOW_ANSWER] = {
@@ -279,7 +279,7 @@ def _valid_answer(request: OpenRequest, given: Submission, decided: Decision | N
         }
     if state is not None:
         # The task cannot ask the auth manager, and delegations may change before it resumes.
-        admitted = () if was_admitted(state, person) else (person.id,)
+        admitted = () if was_admitted(state, user) else (user.id,)
         channel = given.channel if state.policy is not None or state.events else None
         kwargs = RequestState.amended(
             kwargs, admitted=admitted, channel=channel, delegations=state.delegations
@@ -288,7 +288,7 @@ def _valid_answer(request: OpenRequest, given: Submission, decided: Decision | N
         request.record,
         kwargs,
         **given.values,
-        person=person.model_dump(),
+        person=user.model_dump(),
         username=str(given.user.get_name()),
         audit=entries,
     )
@@ -316,7 +316,7 @@ def _store(
         if isinstance(at, str):
             results.append(at)
             continue
-        telemetry.taken(request, given, decided)
+        telemetry.accepted(request, given, decided)
         response = {**given.values, "responded_by": answer.person, "responded_at": to_jsonable_python(at)}
         results.append(AcceptedAnswer(response, request, _progress(request, decided)))
     return results

@@ -15,7 +15,7 @@ from airflow_handoff._store import audit_log, keys, requesters
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import secrets, settings
 from airflow_handoff.hitl import callback
-from airflow_handoff.hitl.people import MayAnswer, eligibility
+from airflow_handoff.hitl.approvers import MayAnswer, eligibility
 from airflow_handoff.hitl.question import COMMENT, Question
 from airflow_handoff.hitl.state import unwrapped
 from airflow_handoff.hitl.values import shortened
@@ -148,7 +148,7 @@ def _entry(line: audit_log.LogEntry) -> AuditEntry:
 
 def answer_facts(request: OpenRequest, given: Submission, decided: Decision | None) -> dict[str, Any]:
     """Build the details of an answer's entry, which must be enough to recover the vote after a retry."""
-    state, person = request.state, given.respondent_of(request)
+    state, user = request.state, given.respondent_of(request)
     values = {} if given.facts else given.params_input
     facts = {
         "channel": given.channel,
@@ -158,14 +158,14 @@ def answer_facts(request: OpenRequest, given: Submission, decided: Decision | No
         "params_input": {name: value for name, value in values.items() if name != COMMENT},
         "comment": values.get(COMMENT),
         "level": state.level if state else 0,
-        "respondent": person.model_dump(),
+        "respondent": user.model_dump(),
         **_context(request.record, request.question, values),
     }
     giver = None
     if isinstance(decided, Counted):
         giver, facts["level"] = decided.vote.on_behalf_of, decided.vote.level
     elif state is not None:
-        found = eligibility(state, person, datetime.now(timezone.utc), admitted=True)
+        found = eligibility(state, user, datetime.now(timezone.utc), admitted=True)
         giver = found.on_behalf_of if isinstance(found, MayAnswer) else None
     if giver is not None:
         facts["on_behalf_of"] = giver.model_dump()

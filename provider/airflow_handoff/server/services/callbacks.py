@@ -23,7 +23,7 @@ from starlette.concurrency import run_in_threadpool
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import answers, attempts, audit_log, dags, keys, records, variables
 from airflow_handoff.hitl import callback
-from airflow_handoff.hitl.callback import Address, Post, SignatureRefused
+from airflow_handoff.hitl.callback import Address, InvalidSignature, Post
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import CallbackSettings, Event, RequestState, unwrapped
 from airflow_handoff.hitl.text import escaped
@@ -82,7 +82,7 @@ class Posted:
             "respondent": {"id": callback.SYSTEM.id, "name": self.who},
         }
 
-    def taken(self, facts: Mapping[str, Any]) -> CallbackTaken:
+    def accepted(self, facts: Mapping[str, Any]) -> CallbackTaken:
         """Build the response from an audit log entry."""
         return CallbackTaken(
             **self.task_key._asdict(),
@@ -97,9 +97,9 @@ async def take(request: Request, address: Address) -> CallbackTaken:
     """Process a callback. The address may omit the Dag ID if the run ID is unique."""
     try:
         return await _act(AnswerService.configured(), *await _read(request, address))
-    except ApiError as refused:
-        if refused.code not in _COUNTED_ELSEWHERE:
-            telemetry.refused(refused.code)
+    except ApiError as error:
+        if error.code not in _COUNTED_ELSEWHERE:
+            telemetry.refused(error.code)
         raise
 
 
@@ -159,8 +159,8 @@ def _signed(signature: str, body: bytes, named: str, candidates: list[Address]) 
         try:
             callback.verify(keys, address, signature, body, time.time(), named)
             return address
-        except SignatureRefused as refused:
-            problem = str(refused)
+        except InvalidSignature as error:
+            problem = str(error)
     raise ApiError(401, problem, code="signature")
 
 
@@ -178,14 +178,14 @@ async def _act(service: AnswerService, posted: Posted, terms: CallbackSettings) 
         asked = await _asked(service, posted.task_key)
         if asked is None:
             if await _keep_early(service, posted, terms):
-                return posted.taken(posted.facts(held=True))
+                return posted.accepted(posted.facts(held=True))
         elif asked.state is not None and asked.state.callback is None:
             text = f"Request {posted.address.key} is now waiting for a user, not for a callback."
             raise ApiError(409, text, code="closed")
         elif posted.post.status == "progress":
             async with service.turn:
                 if await run_in_threadpool(_progress, asked, posted):
-                    return posted.taken(posted.facts())
+                    return posted.accepted(posted.facts())
         else:
             return await _end(service, posted)
     raise ApiError(425, "The request is being updated. Try again in a few seconds.", retry_after=5)
@@ -220,7 +220,7 @@ async def _end(service: AnswerService, posted: Posted) -> CallbackTaken:
         if (known := await run_in_threadpool(_known, posted)) is None:
             raise
         return known
-    return posted.taken(given.facts)
+    return posted.accepted(given.facts)
 
 
 def _progress(asked: OpenRequest, posted: Posted) -> bool:
@@ -272,7 +272,7 @@ def _write_early(posted: Posted) -> None:
         if len(queue) >= MAX_EARLY:
             text = f"{MAX_EARLY} callbacks are already queued. Retry when the task is waiting."
             raise ApiError(429, text, retry_after=60)
-        return json.dumps([*queue, callback.kept(posted.post, posted.received_at, posted.idempotency)])
+        return json.dumps([*queue, callback.queue_entry(posted.post, posted.received_at, posted.idempotency)])
 
     facts = {**posted.facts(held=True), "iteration": posted.address.iteration}
     entry = audit_log.entry(keys.Event.CALLBACK, record or posted.task_key, posted.who, facts)
@@ -308,7 +308,7 @@ def _known(posted: Posted) -> CallbackTaken | None:
         if facts.get("body_sha256") != posted.digest:
             text = "This Idempotency-Key was already used with a different body. Use a unique key."
             raise ApiError(409, text, code="reused")
-        return None if _was_missed(posted, entry) else posted.taken(facts)
+        return None if _was_missed(posted, entry) else posted.accepted(facts)
     if posted.post.status == "progress" and len(lines) >= MAX_POSTS:
         raise ApiError(429, f"This callback has reached the limit of {MAX_POSTS} progress updates.")
     return None

@@ -16,8 +16,8 @@ from airflow_handoff._airflow import accounts, apiserver
 from airflow_handoff._store import answers, audit_log, keys, variables
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl import delegation, revocations
+from airflow_handoff.hitl.approvers import MayAnswer, open_to
 from airflow_handoff.hitl.delegation import Delegated
-from airflow_handoff.hitl.people import MayAnswer, open_to
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import NOTIFY, Delegation, RequestState
 from airflow_handoff.server.errors import ApiError
@@ -25,7 +25,7 @@ from airflow_handoff.server.services import identity
 from airflow_handoff.server.services.answer import POLL_INTERVAL, RUNNING_WAIT, wake
 from airflow_handoff.server.services.identity import respondent
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.respondents import eligibility_of, unknown_people, with_live_rules
+from airflow_handoff.server.services.respondents import eligibility_of, unknown_users, with_live_rules
 from airflow_handoff.server.services.validation import require_pending
 
 log = logging.getLogger(__name__)
@@ -46,13 +46,13 @@ def delegate(user: Any, giver: str | None, receiver: str, until: datetime) -> tu
 
     :returns: The delegation, and the number of pending requests that were updated.
     """
-    now, person = datetime.now(timezone.utc), respondent(user)
+    now, approver = datetime.now(timezone.utc), respondent(user)
     giver, giver_id = _giver(user, giver)
     until = until.replace(tzinfo=timezone.utc) if until.tzinfo is None else until
     if until <= now:
         raise ApiError(400, f"until must be in the future, got {until.isoformat()}.")
     to = Respondent.of(receiver)
-    if unknown_people([to]):
+    if unknown_users([to]):
         raise ApiError(400, f"Unknown user {receiver}. Check the username.")
     if receiver in (giver, giver_id):
         raise ApiError(400, f"{receiver} cannot delegate to themselves. Choose another user.")
@@ -67,21 +67,21 @@ def delegate(user: Any, giver: str | None, receiver: str, until: datetime) -> tu
         giver_email=email,
         receiver=receiver,
         until=until,
-        by=person.name,
+        by=approver.name,
         at=now,
     )
 
     def add(known: list[Delegated]) -> list[Delegated]:
-        kept = [one for one in known if (one.giver, one.receiver) != (giver, receiver)]
-        if len(kept) >= delegation.MOST:
-            raise ApiError(409, f"The limit of {len(kept)} delegations is reached. End one first.")
-        if sum(one.giver == giver for one in kept) >= delegation.MAX_PER_USER:
+        retained = [one for one in known if (one.giver, one.receiver) != (giver, receiver)]
+        if len(retained) >= delegation.MOST:
+            raise ApiError(409, f"The limit of {len(retained)} delegations is reached. End one first.")
+        if sum(one.giver == giver for one in retained) >= delegation.MAX_PER_USER:
             raise ApiError(
                 409, f"{giver} already has {delegation.MAX_PER_USER} delegates. End a delegation first."
             )
-        return [*kept, made]
+        return [*retained, made]
 
-    return made, _change(person, add, made.model_dump(mode="json", by_alias=True))
+    return made, _change(approver, add, made.model_dump(mode="json", by_alias=True))
 
 
 def end(user: Any, giver: str | None, receiver: str) -> int:
@@ -89,10 +89,10 @@ def end(user: Any, giver: str | None, receiver: str) -> int:
     giver, _ = _giver(user, giver)
 
     def remove(known: list[Delegated]) -> list[Delegated]:
-        kept = [one for one in known if (one.giver, one.receiver) != (giver, receiver)]
-        if len(kept) == len(known):
+        retained = [one for one in known if (one.giver, one.receiver) != (giver, receiver)]
+        if len(retained) == len(known):
             raise ApiError(404, f"There is no delegation from {giver} to {receiver}.")
-        return kept
+        return retained
 
     ended = {"from": giver, "to": receiver, "ended": datetime.now(timezone.utc).isoformat()}
     return _change(respondent(user), remove, ended)
@@ -107,18 +107,18 @@ def reassignable(request: OpenRequest, user: Any) -> tuple[list[Respondent], lis
     state, dag_id = with_live_rules(request, user).state, request.record.dag_id
     if state is None or request.status is not RequestStatus.OPEN:
         return [], []
-    people, person, found = (
+    users, approver, found = (
         state.question.assigned_users,
         respondent(user, open_to(state)),
         eligibility_of(user, state),
     )
     mine, others = list[Respondent](), list[Respondent]()
     if isinstance(found, MayAnswer) and apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id):
-        mine = [found.on_behalf_of] if found.on_behalf_of else [*filter(person.is_same_as, people)]
+        mine = [found.on_behalf_of] if found.on_behalf_of else [*filter(approver.is_same_as, users)]
     if apiserver.may_edit_variable(user, delegation.VARIABLE):
-        others += people
+        others += users
     elif apiserver.may_access(user, "PUT", "RUN", dag_id):
-        others += unknown_people(people) or ()
+        others += unknown_users(users) or ()
     return mine, [one for one in others if one not in mine]
 
 
@@ -147,12 +147,12 @@ def reassign(request: OpenRequest, user: Any, giver: str | None, receiver: str, 
         raise ApiError(400, objection)
     given = Delegation(giver=assignee.id, receiver=receiver, until=delegation.NO_EXPIRY)
     handed = (*(one for one in state.handed if one.giver != assignee.id), given)
-    people = open_to(state.model_copy(update={"handed": handed}), datetime.now(timezone.utc))
+    users = open_to(state.model_copy(update={"handed": handed}), datetime.now(timezone.utc))
     kwargs = RequestState.amended(record.next_kwargs, handed=handed)
     detail = f"{new.name} for {assignee.name}, reassigned by {caller.name}"
     facts = {"detail": detail, "note": note, "from": assignee.id, "to": receiver}
     if not answers.reassign(
-        record, kwargs, [one.model_dump() for one in people], delegation.HANDED_OVER, caller.name, facts
+        record, kwargs, [one.model_dump() for one in users], delegation.HANDED_OVER, caller.name, facts
     ):
         raise ApiError(409, "This request has changed. Reload it and try again.")
     _notify_assignees(state, record.ti_id, note)
@@ -173,19 +173,19 @@ def _notify_assignees(state: RequestState, ti_id: str, note: str = "") -> None:
 
 def can_verify_user(name: str) -> bool:
     """Return whether the auth manager supports checking that a user exists."""
-    return unknown_people([Respondent.of(name)]) is not None
+    return unknown_users([Respondent.of(name)]) is not None
 
 
-def _against(state: RequestState, dag_id: str, person: Respondent) -> str | None:
-    """Return why the request cannot be reassigned to *person*, or ``None``."""
-    if person.is_one_of(state.question.assigned_users):
-        return f"{person.name} is already assigned. Choose another user."
-    if unknown_people([person]):
-        return f"Unknown user {person.name}. Check the username."
-    if state.policy and (reason := state.policy.excludes(person)):
+def _against(state: RequestState, dag_id: str, user: Respondent) -> str | None:
+    """Return why the request cannot be reassigned to *user*, or ``None``."""
+    if user.is_one_of(state.question.assigned_users):
+        return f"{user.name} is already assigned. Choose another user."
+    if unknown_users([user]):
+        return f"Unknown user {user.name}. Check the username."
+    if state.policy and (reason := state.policy.excludes(user)):
         return reason
-    if not _may_answer(identity.find_account(person), dag_id):
-        return f"{person.name} may not answer requests of the Dag {dag_id}. Choose another user."
+    if not _may_answer(identity.find_account(user), dag_id):
+        return f"{user.name} may not answer requests of the Dag {dag_id}. Choose another user."
     return None
 
 
@@ -196,17 +196,17 @@ def _may_answer(account: Any, dag_id: str | None) -> bool:
 
 def _giver(user: Any, giver: str | None) -> tuple[str, str | None]:
     """Return the delegator's name, and their ID if the delegator is the caller."""
-    person = respondent(user)
-    if not giver or giver in person.known_by:
-        return (person.name if person.name in person.known_by else person.id), person.id
+    approver = respondent(user)
+    if not giver or giver in approver.known_by:
+        return (approver.name if approver.name in approver.known_by else approver.id), approver.id
     _check_variables(user, giver, delegation.VARIABLE, f"delegate for {giver}")
     return giver, None
 
 
-def _check_variables(user: Any, person: str, name: str, what: str) -> None:
-    """Require that the caller is *person* or has permission to edit Variables."""
-    if person not in respondent(user).known_by and not apiserver.may_edit_variable(user, name):
-        raise ApiError(403, f"Only {person}, or a user with permission to edit Variables, can {what}.")
+def _check_variables(user: Any, approver: str, name: str, what: str) -> None:
+    """Require that the caller is *approver* or has permission to edit Variables."""
+    if approver not in respondent(user).known_by and not apiserver.may_edit_variable(user, name):
+        raise ApiError(403, f"Only {approver}, or a user with permission to edit Variables, can {what}.")
 
 
 def _sentence(holding: Any) -> str:
@@ -214,20 +214,20 @@ def _sentence(holding: Any) -> str:
     return f"Active delegations: {', '.join(descriptions)}." if descriptions else "No active delegations."
 
 
-def revoke_links(user: Any, person: str) -> tuple[datetime, int]:
-    """Revoke all existing links of *person*, given by ID or name.
+def revoke_links(user: Any, approver: str) -> tuple[datetime, int]:
+    """Revoke all existing links of *approver*, given by ID or name.
 
     :returns: The revocation time, and the number of pending requests with signed links assigned to the user.
     """
     caller, now = respondent(user), datetime.now(timezone.utc)
-    _check_variables(user, person, revocations.VARIABLE, f"revoke the links of {person}")
+    _check_variables(user, approver, revocations.VARIABLE, f"revoke the links of {approver}")
     entry = audit_log.entry(
-        keys.Event.LINKS_REVOKED, None, caller.name, {"person": person, "ended": now.isoformat()}
+        keys.Event.LINKS_REVOKED, None, caller.name, {"person": approver, "ended": now.isoformat()}
     )
     variables.change(
-        revocations.VARIABLE, lambda stored: revocations.add_revocation(stored, person, now), entry
+        revocations.VARIABLE, lambda stored: revocations.add_revocation(stored, approver, now), entry
     )
-    states = (OpenRequest.leniently(record).state for record in answers.pending([person]))
+    states = (OpenRequest.leniently(record).state for record in answers.pending([approver]))
     return now, sum(state.signed_links for state in states if state)
 
 
@@ -267,13 +267,13 @@ def _update_request(record: RequestRecord, active: list[Delegated], who: str) ->
     if state is None:
         return False
     current = delegation.concerning(active, state, datetime.now(timezone.utc))
-    people = [one.model_dump() for one in open_to(state.model_copy(update={"delegations": current}))]
+    users = [one.model_dump() for one in open_to(state.model_copy(update={"delegations": current}))]
     if set(current) == set(state.delegations):
         return False
     try:
         kwargs = RequestState.amended(record.next_kwargs, delegations=current)
         updated = answers.reassign(
-            record, kwargs, people, keys.Event.DELEGATION, who, {"detail": _sentence(current)}
+            record, kwargs, users, keys.Event.DELEGATION, who, {"detail": _sentence(current)}
         )
         if updated and current:
             _notify_assignees(state, record.ti_id)

@@ -51,11 +51,11 @@ def respondent(user: Any, assignees: Iterable[Respondent] = ()) -> Respondent:
     That is the username, unless they are listed only by email address. Tasks cannot look up accounts, so
     this is how they match the answer to its assignee.
     """
-    person, assignees = Respondent(id=str(user.get_id()), name=str(user.get_name())), list(assignees)
-    if not assignees or person.is_one_of(assignees) or not (email := accounts.email_of(user)):
-        return person
+    approver, assignees = Respondent(id=str(user.get_id()), name=str(user.get_name())), list(assignees)
+    if not assignees or approver.is_one_of(assignees) or not (email := accounts.email_of(user)):
+        return approver
     listed = (name for one in assignees for name in one.known_by if name.lower() == email.lower())
-    return Respondent(id=person.id, name=next(listed, person.name))
+    return Respondent(id=approver.id, name=next(listed, approver.name))
 
 
 def aliases(account: Account) -> list[Respondent]:
@@ -63,10 +63,10 @@ def aliases(account: Account) -> list[Respondent]:
     return [Respondent(id=account.id, name=name) for name in (account.username, account.email) if name]
 
 
-def find_account(person: Respondent) -> Any:
+def find_account(user: Respondent) -> Any:
     """Return the auth manager's active user, or ``None`` if there is none or it cannot look users up."""
     try:
-        return accounts.account(person.id, person.name)
+        return accounts.account(user.id, user.name)
     except accounts.NoAccount:
         return None
 

@@ -15,10 +15,10 @@ from starlette.concurrency import run_in_threadpool
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store import inbox, records
-from airflow_handoff.compat.park import settle_time
+from airflow_handoff.compat.suspension import resume_delay
 from airflow_handoff.compat.versions import HAS_ANSWER_HISTORY, HAS_REGIONS
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl.people import MayAnswer, open_to
+from airflow_handoff.hitl.approvers import MayAnswer, open_to
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.votes import describe_vote, progress
@@ -30,7 +30,7 @@ from airflow_handoff.server.services import shown_question
 from airflow_handoff.server.services.identity import respondent
 from airflow_handoff.server.services.inbox import ANSWER, READ, is_pending
 from airflow_handoff.server.services.request import OpenRequest, TaskKey
-from airflow_handoff.server.services.respondents import eligibility_of, unknown_people, unknown_warning
+from airflow_handoff.server.services.respondents import eligibility_of, unknown_users, unknown_warning
 
 #: Filters of Airflow's list in all supported versions. Newer ones are passed on undocumented.
 _TEXT_FILTERS = ["dag_id_pattern", "task_id", "task_id_pattern", "subject_search", "body_search"]
@@ -62,13 +62,21 @@ async def listed(filters: Sequence[tuple[str, str]], user: Any, airflow: Airflow
     for name, value in filters:
         if name in ("map_index", "limit", "offset") and len(value) > _MAX_DIGITS:
             raise ApiError(400, f"{name} is out of range.")
-    ours = {name: value for name, value in filters if name in ("dag_id", "run_id")}
-    for name, value in ours.items():
+    path_filters = {name: value for name, value in filters if name in ("dag_id", "run_id")}
+    for name, value in path_filters.items():
         # The value becomes part of a path, so a slash could reach another Airflow endpoint.
         if "/" in value:
             raise ApiError(400, f"{name} must not contain a slash.")
-    path = ("dags", ours.get("dag_id") or "~", "dagRuns", ours.get("run_id") or "~", "hitlDetails")
-    page = _content(await airflow.call(*path, query=[pair for pair in filters if pair[0] not in ours]))
+    path = (
+        "dags",
+        path_filters.get("dag_id") or "~",
+        "dagRuns",
+        path_filters.get("run_id") or "~",
+        "hitlDetails",
+    )
+    page = _content(
+        await airflow.call(*path, query=[pair for pair in filters if pair[0] not in path_filters])
+    )
     await run_in_threadpool(_enrich, page["hitl_details"], user)
     return Requests(hitl_details=page["hitl_details"], total_entries=page["total_entries"])
 
@@ -126,8 +134,8 @@ class _Viewer:
 
     def __init__(self, user: Any) -> None:
         self.user, self.respondent = user, respondent(user)
-        self.resume_delay = settle_time()
-        self.unknown_people = functools.cache(unknown_people)
+        self.resume_delay = resume_delay()
+        self.unknown_users = functools.cache(unknown_users)
         self.decisions: dict[tuple[Respondent, ...], bool] = {}
 
 
@@ -190,7 +198,7 @@ def _additions(
     item: Mapping[str, Any], state: RequestState | None, at: datetime | None, viewer: _Viewer, may_write: bool
 ) -> dict[str, Any]:
     if state is None:
-        ids = [person["id"] for person in item.get("assigned_users") or ()]  # Airflow compares only IDs.
+        ids = [user["id"] for user in item.get("assigned_users") or ()]  # Airflow compares only IDs.
         return {"handoff": None, "mine": may_write and (not ids or apiserver.admits(viewer.user, ids))}
     facts = _facts(state, at, viewer, may_write)
     return {"handoff": facts, "mine": facts.mine}
@@ -204,12 +212,14 @@ def _state(kwargs: Any) -> RequestState | None:
         return None
 
 
-def _facts(state: RequestState, parked_at: datetime | None, viewer: _Viewer, may_write: bool) -> HandoffFacts:
+def _facts(
+    state: RequestState, suspended_at: datetime | None, viewer: _Viewer, may_write: bool
+) -> HandoffFacts:
     """Build the ``handoff`` field of a request."""
     now = datetime.now(timezone.utc)
-    people = open_to(state, now)
+    users = open_to(state, now)
     found, decision = eligibility_of(viewer.user, state, viewer.decisions), progress(state, now)
-    unknown = viewer.unknown_people(tuple(people))
+    unknown = viewer.unknown_users(tuple(users))
     return HandoffFacts(
         approval_key=state.approval_key,
         kind=state.kind,
@@ -217,11 +227,11 @@ def _facts(state: RequestState, parked_at: datetime | None, viewer: _Viewer, may
         level=state.level,
         asked_at=state.asked_at,
         expires_at=state.deadline,
-        answerable_at=None if parked_at is None else parked_at + viewer.resume_delay,
+        answerable_at=None if suspended_at is None else suspended_at + viewer.resume_delay,
         mine=may_write and isinstance(found, MayAnswer),
-        assigned=_people(people),
+        assigned=_people(users),
         assigned_checked=unknown is not None,
-        warnings=[unknown_warning(person) for person in unknown or ()],
+        warnings=[unknown_warning(user) for user in unknown or ()],
         votes=[
             Vote(
                 by=vote.respondent.name if vote.respondent else None,
@@ -238,15 +248,15 @@ def _facts(state: RequestState, parked_at: datetime | None, viewer: _Viewer, may
         voted=describe_vote(state, viewer.respondent),
         refused=[
             Vote(
-                by=refusal.respondent.name if refusal.respondent else None,
-                at=refusal.at,
-                options=list(refusal.chosen_options),
-                reasons=list(refusal.reasons),
+                by=invalid.respondent.name if invalid.respondent else None,
+                at=invalid.at,
+                options=list(invalid.chosen_options),
+                reasons=list(invalid.reasons),
             )
-            for refusal in state.refused
+            for invalid in state.refused
         ],
     )
 
 
-def _people(people: Iterable[Respondent]) -> list[Person]:
-    return [Person(id=person.id, name=person.name) for person in people]
+def _people(users: Iterable[Respondent]) -> list[Person]:
+    return [Person(id=user.id, name=user.name) for user in users]

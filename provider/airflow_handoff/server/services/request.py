@@ -12,7 +12,7 @@ from pydantic import ValidationError
 from airflow_handoff._store import answers, dags, records
 from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord
 from airflow_handoff.exceptions import HandoffError, UnknownStateVersion
-from airflow_handoff.hitl import people
+from airflow_handoff.hitl import approvers
 from airflow_handoff.hitl.question import COMMENT, Answer, FormField, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Approved, Counted, Decision, Refused, Rejected, after, decide
@@ -116,15 +116,15 @@ class OpenRequest:
             return RequestStatus.OVER
         if row is None:
             return RequestStatus.NOT_ASKED
-        is_parked = record.state in SUSPENDED_STATES
+        is_suspended = record.state in SUSPENDED_STATES
         is_resuming = record.next_kwargs is not None and record.state in _RESUMING
         # An older row belongs to the previous attempt.
         is_new = record.queued_at is None or row.created_at >= record.queued_at
-        if not (is_parked or is_resuming or (record.state == "running" and is_new)):
+        if not (is_suspended or is_resuming or (record.state == "running" and is_new)):
             return RequestStatus.NOT_ASKED
         if row.responded_at is not None:
             return RequestStatus.ANSWERED
-        return RequestStatus.OPEN if is_parked else RequestStatus.BUSY
+        return RequestStatus.OPEN if is_suspended else RequestStatus.BUSY
 
     def settled_in(self, now: datetime, settle: timedelta) -> float:
         """Return the seconds to wait before checking again, or 0 if it is safe to answer.
@@ -132,14 +132,14 @@ class OpenRequest:
         Up to Airflow 3.3, the scheduler fails a task that is queued again before it has seen the previous
         process exit. The process exits within *settle* of suspending, and a scheduler loop must then run.
         """
-        parked = self.record.updated_at
-        if parked is None or not settle:
+        suspended_at = self.record.updated_at
+        if suspended_at is None or not settle:
             return 0.0
-        young = (parked + settle - now).total_seconds()
+        young = (suspended_at + settle - now).total_seconds()
         if young > 0:
             return young
         seen = self.record.scheduler_seen_at
-        if seen is None or now - seen > DEAD_AFTER or seen >= parked + settle - min(settle / 8, _EARLY):
+        if seen is None or now - seen > DEAD_AFTER or seen >= suspended_at + settle - min(settle / 8, _EARLY):
             return 0.0
         return HEARTBEAT_POLL
 
@@ -190,7 +190,7 @@ class OpenRequest:
 
     def may_name_others(self, at: datetime) -> bool:
         """Return whether the task can run its resolver again now to find new assignees."""
-        return self.state is not None and people.may_name_others(self.state, at) and answers.can_wake()
+        return self.state is not None and approvers.may_name_others(self.state, at) and answers.can_wake()
 
     @property
     def deadline(self) -> datetime | None:
@@ -231,7 +231,7 @@ class OpenRequest:
                 )
                 for name, field in row.fields.items()
             },
-            assigned_users=tuple(Respondent.of(person) for person in row.assignees),
+            assigned_users=tuple(Respondent.of(user) for user in row.assignees),
         )
 
 
@@ -251,5 +251,5 @@ def is_managed(record: RequestRecord) -> bool:
     """
     if record.non_python and record.row is not None:
         return True
-    ours = OpenRequest.of(record).state is not None
-    return ours or record.task_id in approval_keys.of_dag(record.dag_id, record.dag_version_id)
+    has_state = OpenRequest.of(record).state is not None
+    return has_state or record.task_id in approval_keys.of_dag(record.dag_id, record.dag_version_id)

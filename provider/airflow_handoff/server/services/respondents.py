@@ -12,7 +12,7 @@ from airflow_handoff._airflow import accounts, apiserver
 from airflow_handoff._store import variables
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import CALLBACK_ID, delegation, revocations
-from airflow_handoff.hitl.people import Eligibility, eligibility, open_to
+from airflow_handoff.hitl.approvers import Eligibility, eligibility, open_to
 from airflow_handoff.hitl.policy import Excluded, Rules, needed_approvals
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
@@ -30,46 +30,46 @@ def link_denial(user: SignedUser, dag_id: str) -> str | None:
 
     A link has its user's current permissions, if the auth manager can check them without a login.
     """
-    person, claim = user.person, user.claim
+    approver, claim = user.person, user.claim
     if claim is None:
         return None
     stored = variables.stored(revocations.VARIABLE)
     names = identity.aliases(accounts.Account.of(account_of(user) or user))
     if ended := revocations.ended_at(stored, (*names, claim.person), claim.made_at):
-        return f"All links of {person.name} created before {ended:%Y-%m-%d %H:%M} UTC were revoked."
+        return f"All links of {approver.name} created before {ended:%Y-%m-%d %H:%M} UTC were revoked."
     try:
-        account = accounts.account(person.id, person.name)
+        account = accounts.account(approver.id, approver.name)
     except accounts.NoAccount as error:
         if not error.certain:
             return (
-                f"{person.name} has no active account yet. Log in to Airflow once, then open this link again."
+                f"{approver.name} has no active account yet. Log in to Airflow once, then reopen this link."
             )
         return (
-            f"This link is disabled because {person.name} has no active account. If this is a mistake, "
+            f"This link is disabled because {approver.name} has no active account. If this is a mistake, "
             "contact your Airflow administrator."
         )
     if account is not None and not apiserver.may_access(account, "PUT", "HITL_DETAIL", dag_id):
-        return f"This link is disabled because {person.name} may not answer requests of the Dag {dag_id}."
+        return f"This link is disabled because {approver.name} may not answer requests of the Dag {dag_id}."
     return None
 
 
-def may_answer(user: Any, people: Iterable[Respondent]) -> bool:
-    """Ask the auth manager whether *user* may answer a request assigned to *people*.
+def may_answer(user: Any, assignees: Iterable[Respondent]) -> bool:
+    """Ask the auth manager whether *user* may answer a request assigned to *assignees*.
 
     This does not check the permission on the Dag; see :func:`airflow_handoff._airflow.apiserver.may_access`.
 
     :param user: The auth manager's user, or a :class:`SignedUser`.
-    :param people: The assignees. If empty, the request is unrestricted.
+    :param assignees: The assignees. If empty, the request is unrestricted.
     """
-    people, account = list(people), account_of(user)
+    assignees, account = list(assignees), account_of(user)
     if account is None:
         # Without an account, match the assignees directly. The worker created the link for one of them.
-        return not people or user.person.is_one_of(people)
-    ids: list[Any] = [person.id for person in people]
+        return not assignees or user.person.is_one_of(assignees)
+    ids: list[Any] = [approver.id for approver in assignees]
     # Auth managers compare only IDs, without converting types. Add the user's own if they match otherwise.
-    if respondent(account, people).is_one_of(people):
+    if respondent(account, assignees).is_one_of(assignees):
         ids.append(account.get_id())
-    return not people or apiserver.admits(account, ids)
+    return not assignees or apiserver.admits(account, ids)
 
 
 def eligibility_of(
@@ -87,18 +87,18 @@ def eligibility_of(
     return eligibility(state, respondent(user, assignees), now, admitted=admitted)
 
 
-def unknown_people(people: Iterable[Respondent]) -> tuple[Respondent, ...] | None:
-    """Return the *people* that match no user by ID or name, or ``None`` if users cannot be listed."""
-    people = [person for person in people if person.id != CALLBACK_ID]
-    users = apiserver.known_users({name for person in people for name in (person.id, person.name)})
+def unknown_users(assignees: Iterable[Respondent]) -> tuple[Respondent, ...] | None:
+    """Return the *assignees* that match no user by ID or name, or ``None`` if users cannot be listed."""
+    assignees = [user for user in assignees if user.id != CALLBACK_ID]
+    users = apiserver.known_users({name for user in assignees for name in (user.id, user.name)})
     if users is None:
         return None
-    return tuple(person for person in people if not {person.id, person.name} & users)
+    return tuple(user for user in assignees if not {user.id, user.name} & users)
 
 
-def unknown_warning(person: Respondent) -> str:
+def unknown_warning(user: Respondent) -> str:
     """Return the warning about an unknown assignee."""
-    called = person.id if person.id == person.name else f"{person.id} or {person.name}"
+    called = user.id if user.id == user.name else f"{user.id} or {user.name}"
     return f"Unknown user {called} is assigned to this request. Check the username."
 
 
@@ -132,7 +132,7 @@ def read_delegations() -> Delegations:
 
 def _further_exclusions(request: OpenRequest, rules: Rules, user: Any) -> Iterator[Excluded]:
     """Exclude the requester if the task knew only their name, and *user* if they could be excluded."""
-    person, is_user = respondent(user), False
+    approver, is_user = respondent(user), False
     if by_name := rules.excludes_by_name(request.record.started_by):
         requester = identity.requester_of(request.record)
         aliases = [alias for account in requester.candidates for alias in identity.aliases(account)]
@@ -140,18 +140,18 @@ def _further_exclusions(request: OpenRequest, rules: Rules, user: Any) -> Iterat
         if requester.unknown:
             reason = f"The account of {by_name.person.name}, who triggered this run, is unknown, so "
             yield Excluded(
-                person=person, reason=f"{reason}self-approval cannot be ruled out. Trigger a new run."
+                person=approver, reason=f"{reason}self-approval cannot be ruled out. Trigger a new run."
             )
         is_user = requester.is_user
     if not (isinstance(user, SignedUser) and user.claim and account_of(user) is None):
         return
     excluded = [one.person for one in rules.excluded if is_user or one is not by_name]
-    if not _is_distinguishable(person, excluded, rules):
+    if not _is_distinguishable(approver, excluded, rules):
         reason = "This link does not identify your account, which this approval requires. Log in to answer."
-        yield Excluded(person=person, reason=reason)
+        yield Excluded(person=approver, reason=reason)
 
 
-def _is_distinguishable(person: Respondent, excluded: Sequence[Respondent], rules: Rules) -> bool:
+def _is_distinguishable(user: Respondent, excluded: Sequence[Respondent], rules: Rules) -> bool:
     """Return whether a link without an account certainly belongs to no excluded user and no other voter."""
     if not rules.first and needed_approvals(rules) > 1:
         return False  # There are no assignees through which a link and a login could be matched.
@@ -160,9 +160,7 @@ def _is_distinguishable(person: Respondent, excluded: Sequence[Respondent], rule
         if any(names & assignee.known_by for assignee in rules.first):
             continue  # They are listed as another assignee.
         comparable = (
-            any("@" in name for name in names)
-            if "@" in person.id
-            else len(names) > 1 or person.id == person.name
+            any("@" in name for name in names) if "@" in user.id else len(names) > 1 or user.id == user.name
         )
         if not comparable:
             return False
@@ -183,15 +181,15 @@ def _excluding(state: RequestState, more: Iterable[Excluded]) -> RequestState:
     return state.model_copy(update={"policy": rules})
 
 
-def unavailable(people: Iterable[Respondent], dag_id: str) -> list[str]:
+def unavailable(users: Iterable[Respondent], dag_id: str) -> list[str]:
     """Return the IDs of the users who must not be sent a Dag's requests, as far as accounts are known."""
     found = []
-    for person in people:
+    for user in users:
         try:
-            account = accounts.account(person.id, person.name)
+            account = accounts.account(user.id, user.name)
         except accounts.NoAccount as error:
-            found += [person.id] if error.certain else []
+            found += [user.id] if error.certain else []
         else:
             if account is not None and not apiserver.may_access(account, "GET", "HITL_DETAIL", dag_id):
-                found.append(person.id)
+                found.append(user.id)
     return found

@@ -70,9 +70,9 @@ def answer_path(scope: Mapping[str, Any]) -> str:
     """Return the answer endpoint's path as the browser sent it, or an empty string."""
     path = scope.get("raw_path", b"").decode("latin-1").partition("?")[0]
     root = scope.get("root_path", "")
-    whole = path if path.startswith(root) else root + path  # A proxy may have stripped the prefix.
+    full_path = path if path.startswith(root) else root + path  # A proxy may have stripped the prefix.
     one = path.endswith("/hitlDetails") and "/taskInstances/" in path
-    return re.sub("(%E2%80%8[0-7])+", "", whole, flags=re.IGNORECASE) if one else ""
+    return re.sub("(%E2%80%8[0-7])+", "", full_path, flags=re.IGNORECASE) if one else ""
 
 
 def expectation(text: object) -> dict[str, Any]:

@@ -36,7 +36,7 @@ OLDEST = "handoff.oldest_pending"
 ABANDONED = "handoff.abandoned"
 
 
-def taken(request: OpenRequest, given: Submission, decided: Decision | None) -> None:
+def accepted(request: OpenRequest, given: Submission, decided: Decision | None) -> None:
     """Count an answer that was written."""
     outcome = _outcome(request, given.chosen_options, decided)
     metrics.incr(ANSWERS, {"channel": given.channel, "outcome": outcome})

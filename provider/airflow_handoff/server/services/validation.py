@@ -10,8 +10,8 @@ from typing import Any
 from uuid import uuid4
 
 from airflow_handoff._airflow import apiserver
+from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.links import required_actions_url
-from airflow_handoff.hitl.people import open_to
 from airflow_handoff.hitl.question import Answer, FormField, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.values import value_reasons
@@ -160,8 +160,8 @@ def asked_again(request: OpenRequest) -> ApiError:
     """Return the error for an answer to an outdated question."""
     try:
         require_pending(request)
-    except ApiError as refused:
-        return refused
+    except ApiError as error:
+        return error
     page = _page_of(request)
     return ApiError(
         409,
@@ -228,7 +228,7 @@ def obstacle(request: OpenRequest, user: Any, delegations: Delegations | None = 
     """Find the options that *user* cannot choose with any form values. Blocks on the database."""
     question, dag_id = request.question, request.record.dag_id
     state = with_live_rules(request, user, delegations).state
-    by_link, person, now = (
+    by_link, approver, now = (
         isinstance(user, SignedUser),
         respondent(user, open_to(state) if state else ()),
         datetime.now(timezone.utc),
@@ -236,17 +236,17 @@ def obstacle(request: OpenRequest, user: Any, delegations: Delegations | None = 
     if not by_link and not apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id):
         text = f"You can view this request, but do not have permission to answer requests of Dag {dag_id}."
         return Obstacle(text, question.options)
-    people = question.assigned_users if state is None else open_to(state, now)
-    is_excluded = state is not None and state.policy is not None and state.policy.excludes(person)
-    if not is_excluded and not may_answer(user, people):
-        names = ", ".join(person.name for person in people)
+    users = question.assigned_users if state is None else open_to(state, now)
+    is_excluded = state is not None and state.policy is not None and state.policy.excludes(approver)
+    if not is_excluded and not may_answer(user, users):
+        names = ", ".join(approver.name for approver in users)
         if by_link or not request.may_name_others(now):
             return Obstacle(f"You cannot answer this request. It is assigned to {names}.", question.options)
         return Obstacle(
             f"This request is assigned to {names}. If you answer, your eligibility is checked again."
         )
-    shut = {} if state is None else _denied_options(state, person, now)
-    why = next(iter(shut.values()), None) or (describe_vote(state, person) if state else None)
+    shut = {} if state is None else _denied_options(state, approver, now)
+    why = next(iter(shut.values()), None) or (describe_vote(state, approver) if state else None)
     if why is None:
         return Obstacle()
     # Until it is decided, voters may change their vote.
@@ -255,8 +255,8 @@ def obstacle(request: OpenRequest, user: Any, delegations: Delegations | None = 
     return Obstacle(f"{sentence(why)}{more}", tuple(shut))
 
 
-def _denied_options(state: RequestState, person: Respondent, now: datetime) -> dict[str, str]:
-    """Return the options that the policy denies to *person*, with the reasons."""
+def _denied_options(state: RequestState, user: Respondent, now: datetime) -> dict[str, str]:
+    """Return the options that the policy denies to *user*, with the reasons."""
     if state.policy is None:
         return {}
     # A voter may approve different values, so probe with a unique value in each editable field.
@@ -267,7 +267,7 @@ def _denied_options(state: RequestState, person: Respondent, now: datetime) -> d
     bare = state.model_copy(update={"question": question, "policy": rules})
     other, found = dict.fromkeys(free, uuid4().hex), {}
     for option in question.options:
-        answer = Answer(chosen_options=(option,), params_input=other, respondent=person)
+        answer = Answer(chosen_options=(option,), params_input=other, respondent=user)
         decided = decide(bare, answer, now, admitted=True)
         if isinstance(decided, Refused) and decided.because != "answer":
             found[option] = " ".join(decided.reasons)

@@ -13,7 +13,7 @@ from starlette.concurrency import run_in_threadpool
 from airflow_handoff._airflow.slack import connect
 from airflow_handoff._store import keys, records
 from airflow_handoff.hitl import slack
-from airflow_handoff.hitl.people import open_to
+from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.question import COMMENT, REJECT, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.token import LinkClaim
@@ -153,9 +153,9 @@ def _authorize(interaction: Interaction) -> tuple[OpenRequest, SignedUser]:
             else _OUTDATED,
         )
     # A click has the same authority as a signed link from when the request opened, and is revoked like one.
-    person, now = _user_of(interaction.member, state), datetime.now(timezone.utc)
+    approver, now = _user_of(interaction.member, state), datetime.now(timezone.utc)
     user = SignedUser.of(
-        LinkClaim(record.ti_id, click.digest, person, now, made_at=state.asked_at or record.row.created_at)
+        LinkClaim(record.ti_id, click.digest, approver, now, made_at=state.asked_at or record.row.created_at)
     )
     if reason := link_denial(user, record.dag_id):
         raise ApiError(403, reason, code="barred")

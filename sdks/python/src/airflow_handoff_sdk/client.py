@@ -11,7 +11,7 @@ import os
 import threading
 from struct import Struct
 
-from airflow_handoff_sdk.errors import ConnectionLost, SdkError, WireError, refusal
+from airflow_handoff_sdk.errors import ConnectionLost, SdkError, WireError, supervisor_error
 from airflow_handoff_sdk.msgpack import packb, unpackb
 
 TYPE_CHECKING = False
@@ -88,7 +88,7 @@ class Client:
                 return {}
             if answer.get("type") != "ErrorResponse":
                 return answer  # type: ignore[no-any-return]
-        raise refusal(error or answer, body.get("type", "?"))
+        raise supervisor_error(error or answer, body.get("type", "?"))
 
     def settle(self) -> None:
         """Release the lock if this thread's last request was interrupted."""

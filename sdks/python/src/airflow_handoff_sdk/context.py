@@ -427,11 +427,11 @@ class Assets:
         ascending: bool = True,
     ) -> list[AssetEventResponse]:
         """Return the events of an asset or of an alias, oldest first unless ``ascending`` is false."""
-        from airflow_handoff_sdk.outcomes import iso_moment
+        from airflow_handoff_sdk.outcomes import iso_timestamp
 
         window = {
-            "after": iso_moment(after) if after else None,
-            "before": iso_moment(before) if before else None,
+            "after": iso_timestamp(after) if after else None,
+            "before": iso_timestamp(before) if before else None,
             "limit": limit,
             "ascending": ascending,
         }
@@ -463,8 +463,8 @@ def _expiry(expires: Any) -> str | None:
         return None
     from datetime import timedelta
 
-    from airflow_handoff_sdk.outcomes import iso_moment, now, seconds
+    from airflow_handoff_sdk.outcomes import iso_timestamp, now, seconds
 
     if hasattr(expires, "utcoffset"):
-        return iso_moment(expires)
-    return iso_moment(now() + timedelta(seconds=seconds(expires)))
+        return iso_timestamp(expires)
+    return iso_timestamp(now() + timedelta(seconds=seconds(expires)))

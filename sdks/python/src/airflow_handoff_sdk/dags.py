@@ -279,10 +279,10 @@ class Plan:
 
     def free_id(self, task_id: str) -> str:
         """Return an unused task ID. As in Airflow, repeated calls get a numeric suffix."""
-        whole, count = _check_id(self.group + task_id), 0
-        while (whole if not count else f"{whole}__{count}") in self.nodes:
+        full_id, count = _check_id(self.group + task_id), 0
+        while (full_id if not count else f"{full_id}__{count}") in self.nodes:
             count += 1
-        return whole if not count else f"{whole}__{count}"
+        return full_id if not count else f"{full_id}__{count}"
 
     def check(self) -> None:
         """Raise an error for dependency cycles and for conflicts between task and group IDs."""

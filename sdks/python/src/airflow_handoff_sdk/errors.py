@@ -65,7 +65,7 @@ class HumanTimeout(SdkError):
     """A human-in-the-loop request without defaults timed out."""
 
 
-def refusal(body: Any, request: str) -> SupervisorError:
+def supervisor_error(body: Any, request: str) -> SupervisorError:
     """Return the exception for an ``ErrorResponse``, which may be malformed."""
     if not isinstance(body, dict):
         body = {"detail": {"message": str(body)}}

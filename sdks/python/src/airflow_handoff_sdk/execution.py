@@ -7,7 +7,7 @@ import logging
 from airflow_handoff_sdk.binding import bind, bound_arguments
 from airflow_handoff_sdk.context import Context, _current
 from airflow_handoff_sdk.errors import HumanTimeout, SdkError, TriggerFailed
-from airflow_handoff_sdk.outcomes import Fail, Park, Retry, Skip, iso_moment, now, seconds
+from airflow_handoff_sdk.outcomes import Fail, Suspend, Retry, Skip, iso_timestamp, now, seconds
 from airflow_handoff_sdk.replay import ASKED
 from airflow_handoff_sdk.requests import UNSET, RetryTask, SucceedTask, TaskState
 
@@ -45,8 +45,8 @@ def run_task(
         if result is not None:
             context.xcom.push_result(result)
         return _succeeded(context)
-    except Park as park:
-        return park.message
+    except Suspend as suspension:
+        return suspension.message
     except BaseException as error:
         try:
             return _report_error(error, context, found)
@@ -184,4 +184,4 @@ def _label(context: Context) -> Any:
 
 
 def _now() -> str:
-    return iso_moment(now())
+    return iso_timestamp(now())

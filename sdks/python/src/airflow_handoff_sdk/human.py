@@ -7,7 +7,7 @@ import logging
 from airflow_handoff_sdk.context import current_context
 from airflow_handoff_sdk.errors import HumanTimeout
 from airflow_handoff_sdk.jsonsafe import check, revive
-from airflow_handoff_sdk.outcomes import Park, iso_duration
+from airflow_handoff_sdk.outcomes import Suspend, iso_duration
 from airflow_handoff_sdk.replay import ASKED
 from airflow_handoff_sdk.requests import UNSET, AwaitInputTask, CreateHITLDetailPayload
 
@@ -88,10 +88,10 @@ def ask_human(
             assigned_users=[dict(user) for user in assigned_users or ()],  # type: ignore[misc]
         )
     )
-    raise Park(
+    raise Suspend(
         AwaitInputTask(
             next_method=ASKED,
-            next_kwargs=replay.kept(subject, context.next_method, context.next_kwargs),
+            next_kwargs=replay.resume_kwargs(subject, context.next_method, context.next_kwargs),
             timeout=UNSET if timeout is None else iso_duration(timeout),
         )
     )

@@ -179,9 +179,9 @@ def _to_stderr(data: bytes) -> None:
 
 def to_line(record: logging.LogRecord) -> bytes:
     """Return the JSON line of a record, its newline included."""
-    whole = int(record.created)
-    stamp = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(whole))
-    micros = int((record.created - whole) * 1000000)
+    seconds = int(record.created)
+    stamp = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(seconds))
+    micros = int((record.created - seconds) * 1000000)
     fields: dict[str, Any] = {
         "timestamp": f"{stamp}.{micros:06d}Z",
         "level": level_name(record.levelno),

@@ -33,7 +33,7 @@ class Retry(Exception):
         super().__init__(self.reason)
 
 
-class Park(BaseException):
+class Suspend(BaseException):
     """Suspends the task and lets its process exit.
 
     It is not an ``Exception``, so that ``except Exception`` in a task does not catch it.
@@ -62,14 +62,14 @@ def iso_duration(duration: Duration) -> str:
     return f"PT{seconds(duration):.6f}".rstrip("0").rstrip(".") + "S"
 
 
-def iso_moment(moment: datetime) -> str:
+def iso_timestamp(timestamp: datetime) -> str:
     """Format an aware datetime as RFC 3339.
 
     :raises ValueError: if it has no time zone.
     """
-    if moment.utcoffset() is None:
-        raise ValueError(f"expected a datetime with a time zone, got {moment!r}")
-    return moment.isoformat()
+    if timestamp.utcoffset() is None:
+        raise ValueError(f"expected a datetime with a time zone, got {timestamp!r}")
+    return timestamp.isoformat()
 
 
 def now() -> datetime:
@@ -99,7 +99,7 @@ def defer(
     from airflow_handoff_sdk.jsonsafe import check
     from airflow_handoff_sdk.requests import UNSET, DeferTask
 
-    raise Park(
+    raise Suspend(
         DeferTask(
             classpath=trigger,
             trigger_kwargs=check(_for_trigger(trigger_kwargs or {}), "trigger_kwargs"),
@@ -119,7 +119,7 @@ def _for_trigger(value: Any) -> Any:
     if hasattr(value, "total_seconds"):
         return {"__type": "timedelta", "__var": value.total_seconds()}
     if hasattr(value, "utcoffset") and hasattr(value, "timestamp"):
-        iso_moment(value)
+        iso_timestamp(value)
         return {"__type": "datetime", "__var": value.timestamp()}
     return value
 
@@ -137,5 +137,5 @@ def reschedule(when: datetime | Duration) -> NoReturn:
     from airflow_handoff_sdk.requests import RescheduleTask
 
     present = now()
-    moment: Any = when if hasattr(when, "utcoffset") else present + timedelta(seconds=seconds(when))
-    raise Park(RescheduleTask(reschedule_date=iso_moment(moment), end_date=iso_moment(present)))
+    timestamp: Any = when if hasattr(when, "utcoffset") else present + timedelta(seconds=seconds(when))
+    raise Suspend(RescheduleTask(reschedule_date=iso_timestamp(timestamp), end_date=iso_timestamp(present)))

@@ -81,8 +81,8 @@ def script(source: bytes, metadata: str) -> bytes:
     ):
         at += 1
     comment = b"# airflowMetadata=" + b64encode(metadata.encode()) + b"\n"
-    kept = [line for line in lines if not line.startswith(b"# airflowMetadata=")]
-    return b"".join([*kept[:at], comment, *kept[at:]])
+    retained = [line for line in lines if not line.startswith(b"# airflowMetadata=")]
+    return b"".join([*retained[:at], comment, *retained[at:]])
 
 
 def archive(folder: str, metadata: str) -> bytes:

@@ -43,12 +43,12 @@ class Replay:
         self.used += 1
         return answer["event"]  # type: ignore[no-any-return]
 
-    def kept(self, subject: str, method: str | None, kwargs: dict[str, Any] | None) -> dict[str, Any]:
+    def resume_kwargs(self, subject: str, method: str | None, kwargs: dict[str, Any] | None) -> dict[str, Any]:
         """Return the ``next_kwargs`` for a new question.
 
         :param method: the resume function that is running with ``kwargs``, if any.
         """
-        kept: dict[str, Any] = {_ANSWERS: self.answers, _SUBJECT: subject}
+        state: dict[str, Any] = {_ANSWERS: self.answers, _SUBJECT: subject}
         if method is not None and method != ASKED:
-            kept[_RESUME] = {"name": method, "kwargs": kwargs or {}}
-        return kept
+            state[_RESUME] = {"name": method, "kwargs": kwargs or {}}
+        return state

@@ -6,7 +6,7 @@ from typing import Any, Dict, Mapping
 
 from airflow_handoff_sdk.binding import bind
 from airflow_handoff_sdk.context import Context, _current
-from airflow_handoff_sdk.errors import SdkError, refusal
+from airflow_handoff_sdk.errors import SdkError, supervisor_error
 from airflow_handoff_sdk.jsonsafe import revive, serialize
 from airflow_handoff_sdk.msgpack import packb, unpackb
 
@@ -91,5 +91,5 @@ class _MemoryClient:
         elif slot in self.replies:
             return unpackb(self.replies[slot])
         elif store != "XCOM":
-            raise refusal({"error": f"{store}_NOT_FOUND", "detail": {"key": slot[2]}}, name)
+            raise supervisor_error({"error": f"{store}_NOT_FOUND", "detail": {"key": slot[2]}}, name)
         return {}

@@ -150,7 +150,7 @@ def test_output_is_deterministic(form: str) -> None:
         "from airflow_handoff.capabilities.config import SdkSource, Target\n"
         "from airflow_handoff.capabilities.project import Project\n"
         "p = Project(tuple(SdkSource(Path(a)) for a in sys.argv[2:])); t = Target(Path('-'), sys.argv[1])\n"
-        "w = p.whole(t); sys.stdout.buffer.write((w() if w else p.section(t)('matrix')).encode())"
+        "w = p.file_renderer(t); sys.stdout.buffer.write((w() if w else p.section(t)('matrix')).encode())"
     )
     manifests = [str(DATA / name) for name in MANIFESTS[:3]]
     outputs = {

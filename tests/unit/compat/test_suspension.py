@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from airflow_handoff.compat import park as park_module
+from airflow_handoff.compat import suspension as park_module
 from airflow_handoff.compat.errors import TaskDeferred
-from airflow_handoff.compat.park import execution_timeout_paused, park, unusable_answer
+from airflow_handoff.compat.suspension import execution_timeout_paused, suspend_task, unusable_answer
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 
 
@@ -33,7 +33,7 @@ def parked(monkeypatch: pytest.MonkeyPatch, *, awaiting: bool) -> tuple[BaseExce
 
     monkeypatch.setattr(park_module, "HAS_AWAITING_INPUT", awaiting)
     with pytest.raises(BaseException) as caught:  # noqa: PT011 -- the two sides raise different things
-        park(
+        suspend_task(
             SimpleNamespace(defer=defer),  # type: ignore[arg-type]
             trigger=trigger,
             method_name="execute_complete",

@@ -47,40 +47,40 @@ def open_to(state: RequestState, at: datetime | None = None) -> tuple[Respondent
 
     :param at: If omitted, expired delegations are included.
     """
-    people = state.question.assigned_users
+    users = state.question.assigned_users
     receivers = dict.fromkeys(Respondent.of(item.receiver) for item in _delegations(state, at))
-    return (*people, *(one for one in receivers if not one.is_one_of(people)))
+    return (*users, *(one for one in receivers if not one.is_one_of(users)))
 
 
 def eligibility(
-    state: RequestState, person: Respondent, now: datetime, *, admitted: bool | None = None
+    state: RequestState, user: Respondent, now: datetime, *, admitted: bool | None = None
 ) -> Eligibility:
-    """Return whether *person* may answer at *now*, and either on whose behalf or why not.
+    """Return whether *user* may answer at *now*, and either on whose behalf or why not.
 
     :param admitted: The auth manager's decision for this user and :func:`open_to`, or ``None`` if the auth
         manager is unavailable, as it is in a task.
     """
-    people = state.question.assigned_users
-    if state.policy is None and not people:
+    users = state.question.assigned_users
+    if state.policy is None and not users:
         return MayAnswer()
-    if state.policy is not None and (reason := state.policy.excludes(person)):
+    if state.policy is not None and (reason := state.policy.excludes(user)):
         return MayNot(reason, "excluded")
     if admitted is None:
         # Airflow's row still lists a delegate after the delegation has expired.
-        expired = person.is_one_of(open_to(state)) and not person.is_one_of(open_to(state, now))
-        admitted = was_admitted(state, person) and not expired
+        expired = user.is_one_of(open_to(state)) and not user.is_one_of(open_to(state, now))
+        admitted = was_admitted(state, user) and not expired
     if not admitted:
         names = ", ".join(other.name for other in open_to(state, now))
-        return MayNot(f"{person.name} is not assigned to this request. Assignees: {names}.", "not_assigned")
-    givers = [] if person.is_one_of(people) else _givers(state, person, now)
-    objections = {one: _objection(state, one, now) for one in givers or [person]}
+        return MayNot(f"{user.name} is not assigned to this request. Assignees: {names}.", "not_assigned")
+    givers = [] if user.is_one_of(users) else _givers(state, user, now)
+    objections = {one: _objection(state, one, now) for one in givers or [user]}
     able = [one for one, objection in objections.items() if objection is None]
     if not able:
         return next(filter(None, objections.values()))
     if not givers:
         return MayAnswer()
     # A delegate updates their existing vote, or else votes for a delegator who has not voted.
-    own = state.vote_of(person)
+    own = state.vote_of(user)
     again = [giver for giver in able if own is not None and own.on_behalf_of == giver]
     return MayAnswer([*again, *(giver for giver in able if state.vote_of(giver) is None), *able][0])
 
@@ -99,29 +99,29 @@ def turns(state: RequestState, now: datetime) -> dict[Respondent, Respondent | N
     }
 
 
-def was_admitted(state: RequestState, person: Respondent) -> bool:
+def was_admitted(state: RequestState, user: Respondent) -> bool:
     """Return whether the auth manager authorized a respondent, as far as a task can determine.
 
     Airflow or the plugin checks authorization before storing an answer. The task only needs its own check if
     Airflow's row lists different assignees than the request.
     """
-    people = open_to(state)
-    if not people or {other.id for other in people} == {other.id for other in state.row_people}:
+    users = open_to(state)
+    if not users or {other.id for other in users} == {other.id for other in state.row_people}:
         return True
-    return person.is_one_of(people) or person.id in state.admitted
+    return user.is_one_of(users) or user.id in state.admitted
 
 
 def _delegations(state: RequestState, at: datetime | None) -> list[Delegation]:
-    people = state.question.assigned_users
+    users = state.question.assigned_users
     known = (*state.delegations, *state.handed)
     current = [item for item in known if at is None or at < item.until]
-    return [item for item in current if Respondent.of(item.giver).is_one_of(people)]
+    return [item for item in current if Respondent.of(item.giver).is_one_of(users)]
 
 
-def _givers(state: RequestState, person: Respondent, at: datetime) -> list[Respondent]:
-    """Return the assignees who have delegated to *person*."""
+def _givers(state: RequestState, user: Respondent, at: datetime) -> list[Respondent]:
+    """Return the assignees who have delegated to *user*."""
     known = _delegations(state, at)
-    givers = [Respondent.of(item.giver) for item in known if person.is_one_of([Respondent.of(item.receiver)])]
+    givers = [Respondent.of(item.giver) for item in known if user.is_one_of([Respondent.of(item.receiver)])]
     return [one for one in state.question.assigned_users if one.is_one_of(givers)]
 
 
@@ -145,8 +145,8 @@ def level_at(state: RequestState, at: datetime) -> int:
 
 def at_level(rules: Rules, level: int) -> tuple[Respondent, ...]:
     """Return the users who may answer at *level*. An empty result means unrestricted."""
-    begin, people = _reach(rules, level)
-    return people if begin or rules.first else ()
+    begin, users = _reach(rules, level)
+    return users if begin or rules.first else ()
 
 
 def _reach(rules: Rules, level: int) -> tuple[int, tuple[Respondent, ...]]:
@@ -159,29 +159,29 @@ def _reach(rules: Rules, level: int) -> tuple[int, tuple[Respondent, ...]]:
     return begin, unique_users(found)
 
 
-def _objection(state: RequestState, person: Respondent, now: datetime) -> MayNot | None:
-    """Return why the policy denies *person* a vote at the current level, or ``None``.
+def _objection(state: RequestState, user: Respondent, now: datetime) -> MayNot | None:
+    """Return why the policy denies *user* a vote at the current level, or ``None``.
 
     A user who is authorized by the auth manager but not listed at any level counts as an initial assignee.
     """
     rules, level = state.policy or Rules(), level_at(state, now)
-    if reason := rules.excludes(person):
+    if reason := rules.excludes(user):
         return MayNot(reason, "excluded")
     begin, now_open = _reach(rules, level)
-    if person.is_one_of(now_open):
+    if user.is_one_of(now_open):
         return None
     if begin:
         names = listed([other.name for other in now_open])
         return MayNot(
-            f"{person.name} can no longer answer because the request was escalated to {names}.", "person"
+            f"{user.name} can no longer answer because the request was escalated to {names}.", "person"
         )
-    later = [step for step in rules.levels[level:] if person.is_one_of(step.people)]
+    later = [step for step in rules.levels[level:] if user.is_one_of(step.people)]
     if not later or not rules.first:
         return None
     when = "later"
     if state.asked_at is not None:
         when = f"from {rules.due(state.asked_at, later[0].after).astimezone(timezone.utc):%Y-%m-%d %H:%M} UTC"
-    text = f"{person.name} cannot answer yet, but may answer {when} if the request is still pending."
+    text = f"{user.name} cannot answer yet, but may answer {when} if the request is still pending."
     return MayNot(text, "person")
 
 

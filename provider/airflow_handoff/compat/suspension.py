@@ -23,7 +23,7 @@ _NOTICED = 3
 _UNUSABLE = "event payload could not be serialized"
 
 
-def park(
+def suspend_task(
     operator: BaseOperator,
     *,
     trigger: Callable[[], BaseTrigger],
@@ -74,7 +74,7 @@ def wait_for(classpath: str, kwargs: Mapping[str, Any], *, method_name: str, tim
     raise TaskDeferred(trigger=trigger, method_name=method_name, kwargs={}, timeout=timeout)
 
 
-def settle_time(*, rescheduled: bool = False) -> timedelta:
+def resume_delay(*, rescheduled: bool = False) -> timedelta:
     """Return the minimum time between suspending and resuming a task (``[handoff] settle_seconds``).
 
     Before Airflow 3.4, the scheduler fails a task that is queued again before its previous process is

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from airflow_handoff.conformance.case import load_cases
-from airflow_handoff.conformance.judge import problems
+from airflow_handoff.conformance.expectations import problems
 from airflow_handoff.conformance.record import Record
 from airflow_handoff.conformance.startup import PARSE_REQUEST
 from airflow_handoff.sdk_path import python_sdk_path
