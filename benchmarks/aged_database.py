@@ -78,7 +78,8 @@ def _add_requests(db: Connection, other_rows: int) -> None:
     db.execute(text(log))
 
 
-def count_answers(url: str) -> int:
+def count_answers(url: str, since: str = "-infinity") -> int:
     """Return the number of answers in the audit log."""
+    query = text("SELECT count(*) FROM log WHERE event = 'handoff_answer' AND dttm >= :since")
     with create_engine(url).connect() as db:
-        return db.scalar(text("SELECT count(*) FROM log WHERE event = 'handoff_answer'"))
+        return db.scalar(query, {"since": since})

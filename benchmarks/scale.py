@@ -15,6 +15,7 @@ import statistics
 import subprocess
 import sys
 from collections.abc import Callable
+from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +30,8 @@ from dev.stack import Stack  # noqa: E402
 
 RESULT = ROOT / "benchmarks" / "results" / "scale.json"
 ANSWERED, PENDING = 50_000, (5_000, 50_000)
+#: The kernel reports CPU time in steps of 10 ms per process, so each page is averaged over several loads.
+LOADS = 8
 #: The assignees and the voters of each original run.
 RUNS = {
     "answered": (["alice", "bob"], ["alice", "bob"]),
@@ -36,9 +39,13 @@ RUNS = {
     "pending_voted": (["alice", "bob"], ["bob"]),
     "pending_other": (["bob", "carol"], []),
 }
+#: Exporting a quarter of the audit log shows whether the cost is linear.
+RECENT = f"{datetime.now(timezone.utc) - timedelta(days=182):%Y-%m-%d}T00:00:00Z"
+COMMANDS = {"pending": ["pending"], "audit": ["audit"], "audit_recent": ["audit", "--since", RECENT]}
 PAGES = {
     "inbox": "/handoff/inbox",
     "history": "/handoff/history",
+    "search": "/handoff/history?text=4711",
     "airflow": "/api/v2/dags/~/dagRuns/~/hitlDetails?response_received=false&limit=25&order_by=created_at",
 }
 
@@ -56,7 +63,7 @@ def seed(stack: Stack) -> None:
 
 
 def cpu_seconds(pids: list[int], action: Callable[[], object], repeat: int) -> float:
-    """Return the median CPU time that the processes and their descendants spend on *action*."""
+    """Return the mean CPU time that the processes and their descendants spend on *action*."""
 
     def used() -> float:
         total = 0.0
@@ -71,7 +78,7 @@ def cpu_seconds(pids: list[int], action: Callable[[], object], repeat: int) -> f
         before = used()
         action()
         samples.append(used() - before)
-    return round(statistics.median(samples), 2)
+    return round(statistics.mean(samples), 3)
 
 
 def measure(stack: Stack, database_pid: int, checkout: Path, commands: dict[str, int]) -> dict[str, float]:
@@ -86,12 +93,16 @@ def measure(stack: Stack, database_pid: int, checkout: Path, commands: dict[str,
     pids, results = [stack.pids["api-server"], database_pid], {}
     for name, path in PAGES.items():
         stack.client("alice").get(path)  # Warm up imports and caches.
-        results[name] = cpu_seconds(pids, lambda p=path: stack.client("alice").get(p).raise_for_status(), 3)
+        results[name] = cpu_seconds(
+            pids, lambda p=path: stack.client("alice").get(p).raise_for_status(), LOADS
+        )
 
     def run(command: str) -> None:
         token = stack.client().headers["Authorization"].split()[1]
         env = {**stack.env, "HANDOFF_URL": stack.url, "HANDOFF_TOKEN": token}
-        output = subprocess.check_output([stack.venv / "bin" / "handoff", command, "--json"], env=env)
+        output = subprocess.check_output(
+            [stack.venv / "bin" / "handoff", *COMMANDS[command], "--json"], env=env
+        )
         assert len(json.loads(output)) == commands[command], command
 
     for name in commands:
@@ -132,11 +143,12 @@ def main() -> None:
             print(f"growing to {size:,} pending requests", flush=True)
             multiply(url, "pending", range(start, size), days=14)
             commands = {"pending": size + 3}
-            if not start:
-                commands["audit"] = count_answers(url)
-            found = results["sizes"][size] = {"current": measure(stack, pid, ROOT, commands)}
+            audits = {"audit": count_answers(url), "audit_recent": count_answers(url, RECENT)}
+            found = results["sizes"][size] = {
+                "current": measure(stack, pid, ROOT, commands | audits),
+                "answers": audits,
+            }
             if baseline:  # Its commands can be quadratic, so only the smallest listing is run.
-                commands.pop("audit", None)
                 found["baseline"] = measure(stack, pid, baseline.resolve(), {} if start else commands)
             RESULT.write_text(json.dumps(results, indent=2) + "\n")
 

@@ -80,8 +80,10 @@ def scale(results: Any) -> Iterator[str]:
     labels = {
         "inbox": ("Inbox CPU time", "s", "<= 0.2"),
         "history": ("History CPU time", "s", "<= 0.1"),
+        "search": ("History search CPU time", "s", ""),
         "pending": ("`handoff pending` CPU time", "s", "<= 0.1"),
-        "audit": ("`handoff audit` CPU time for 100,000 answers", "s", ""),
+        "audit": ("`handoff audit` CPU time for {audit:,} answers", "s", ""),
+        "audit_recent": ("`handoff audit` CPU time for {audit_recent:,} answers", "s", ""),
         "delegation": ("Delegation CPU time", "s", "<= 0.05"),
         "memory": ("API server peak memory", "MB", ""),
     }
@@ -92,6 +94,7 @@ def scale(results: Any) -> Iterator[str]:
         )
         for key in filter(current.__contains__, labels):
             name, unit, target = labels[key]
+            name = name.format(**result["answers"])
             peer = (results["baseline"], baseline[key]) if key in baseline else None
             yield row(name + suffix, "3.4", unit, current[key], peer, target if peer else "")
 
