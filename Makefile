@@ -53,7 +53,8 @@ test-system: environments $(call ready,$(NEWEST)-fab) tools ## Run system, compa
 	@$(BUDGET) "make test-system" 2000 $(call TOGETHER,2) system slow fab model
 
 test-full: environments $(FAB) $(MINIMUM) tools ## Run all tests on all versions, databases and executors
-	@$(call TOGETHER,2) full-unit full-system mysql
+	@scripts/install-mysql.sh
+	@$(call TOGETHER,2) full-system mysql full-deployments full-unit
 
 test-language: environments ## Test one language SDK (LANGUAGE=rust|node|java|go|...)
 	@$(BIN)/python $(TESTS) tests -k $(LANGUAGE)
@@ -101,22 +102,32 @@ model: $(call ready,$(NEWEST)-fab) ## Run the short model-based test and its reg
 chaos: $(call ready,$(NEWEST)) tools ## Kill components at random while requests run (ARGS="--help")
 	@$(BIN)/python -m tests.chaos $(ARGS)
 
-# Run every part even if an earlier one fails.
-full-unit: $(ALL) $(FAB)
-	@failed=0; $(BIN)/python $(TESTS) tests/integration || failed=1; \
-	for version in $(VERSIONS); do \
-		.venv-$$version/bin/python $(TESTS) tests/unit || failed=1; \
-		.venv-$$version/bin/python $(TESTS) tests/inprocess || failed=1; \
-		HANDOFF_MODEL_EXAMPLES=$$([ $$version = $(NEWEST) ] && echo 10 || echo 2) \
-			.venv-$$version-fab/bin/python $(TESTS) tests/model || failed=1; \
-		.venv-$$version-fab/bin/python $(TESTS) tests/unit/fab || failed=1; done; exit $$failed
+FULL_UNIT := $(VERSIONS:%=full-unit-%)
+# The tests of the SDKs themselves run only once.
+SDK_TESTS := conformance/test_sdks.py sdks/test_go.py sdks/test_python.py sdks/test_rust.py
+full-unit: $(FULL_UNIT)
+$(FULL_UNIT): UNIT = tests/unit $(SDK_TESTS:%=--ignore=tests/unit/%)
+full-unit-$(NEWEST): UNIT = tests/unit tests/integration
+full-unit-$(NEWEST): export HANDOFF_MODEL_EXAMPLES ?= 10
 
-full-system: $(ALL) $(FAB) $(MINIMUM)
+# Run every part even if an earlier one fails.
+$(FULL_UNIT): full-unit-%: $(ALL) $(FAB)
 	@failed=0; \
-	HANDOFF_DATABASE=postgresql $(BIN)/python $(TESTS) tests/system || failed=1; \
-	$(BIN)/python $(TESTS) -m "$(DIFFERS)" tests/system || failed=1; \
+	.venv-$*/bin/python $(TESTS) $(UNIT) || failed=1; \
+	.venv-$*/bin/python $(TESTS) tests/inprocess || failed=1; \
+	.venv-$*-fab/bin/python $(TESTS) tests/model || failed=1; \
+	.venv-$*-fab/bin/python $(TESTS) tests/unit/fab || failed=1; exit $$failed
+
+full-system: $(ALL)
+	@failed=0; \
 	HANDOFF_DATABASE=postgresql HANDOFF_EXECUTOR=CeleryExecutor \
-		$(BIN)/python $(TESTS) -m "not full and not older" tests/system || failed=1; exit $$failed
+		$(BIN)/python $(TESTS) -m "shared and not full and not older" tests/system || failed=1; \
+	$(BIN)/python $(TESTS) -m "shared and $(DIFFERS)" tests/system || failed=1; \
+	HANDOFF_DATABASE=postgresql $(BIN)/python $(TESTS) -m shared tests/system || failed=1; exit $$failed
+
+# These tests choose their own database and executor.
+full-deployments: $(ALL) $(FAB) $(MINIMUM)
+	@$(BIN)/python $(TESTS) -m "not shared" tests/system
 
 # -- docs, releases and benchmarks
 
@@ -145,4 +156,5 @@ bench-answers: environments ## Benchmark answers; see docs/reference/benchmarks.
 bench-whole-dags: bench-native-dags # The former name.
 
 .PHONY: help venv environments constraints tools clean test test-system test-full test-language lint types unit \
-	compat inprocess smoke system slow fab model mysql chaos full-unit full-system docs release demo features $(BENCHMARKS) bench-answers
+	compat inprocess smoke system slow fab model mysql chaos full-unit $(FULL_UNIT) full-system full-deployments \
+	docs release demo features $(BENCHMARKS) bench-answers

@@ -121,6 +121,12 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     metafunc.parametrize("airflow_version", versions, scope="session")
 
 
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Mark the tests that depend on ``HANDOFF_DATABASE`` and ``HANDOFF_EXECUTOR``."""
+    if "stack" in getattr(item, "fixturenames", ()):
+        item.add_marker(pytest.mark.shared)
+
+
 def version_of(item: pytest.Item) -> str | None:
     """Return the Airflow version that a test runs on, or ``None`` for one that uses none."""
     callspec = getattr(item, "callspec", None)
@@ -150,7 +156,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         items[:] = [item for item in items if item not in unfit]
 
     def place(item: pytest.Item) -> tuple[Any, ...]:
-        shared = "stack" in getattr(item, "fixturenames", ())
+        shared = item.get_closest_marker("shared") is not None
         version = (version_of(item) or "") if shared else ""
         # Tests in a module consume its requests in source order.
         turn = () if shared else (item.path.name, item.location[1])
