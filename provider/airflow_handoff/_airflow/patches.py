@@ -235,7 +235,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "signals",
-            ("compat.park", "coordinators.attempt"),
+            ("compat.suspension", "coordinators.attempt"),
             "Temporarily replaces signal handlers and pauses the `execution_timeout` timer.",
             "Limits notifier run time, and terminates programs with the worker.",
         ),

@@ -101,7 +101,7 @@ async def test_invalid_delegations(api, dag_id, user, body, status, words):
     response = await delegate(api, user, **body)
     assert response.status_code == status, response.text
     assert words in response.text
-    assert json.loads(variables.stored(VARIABLE)) == []
+    assert variables.stored(VARIABLE) is None
 
 
 async def test_an_admin_delegates_for_others(api, dag_id):

@@ -43,7 +43,9 @@ class Replay:
         self.used += 1
         return answer["event"]  # type: ignore[no-any-return]
 
-    def resume_kwargs(self, subject: str, method: str | None, kwargs: dict[str, Any] | None) -> dict[str, Any]:
+    def resume_kwargs(
+        self, subject: str, method: str | None, kwargs: dict[str, Any] | None
+    ) -> dict[str, Any]:
         """Return the ``next_kwargs`` for a new question.
 
         :param method: the resume function that is running with ``kwargs``, if any.
