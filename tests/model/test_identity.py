@@ -5,11 +5,12 @@ from __future__ import annotations
 import json
 
 import pytest
-from airflow.models import Variable
+from airflow.models import Log, Variable
 from airflow.sdk import DAG
 from airflow.utils.session import create_session
 from cryptography.fernet import Fernet
-from sqlalchemy import text, update
+from sqlalchemy import event, update
+from sqlalchemy.exc import OperationalError
 from tests.model.run import CHANNELS, Run
 from tests.model.scenarios import APPROVAL, QUORUM, USERS
 
@@ -138,14 +139,16 @@ def test_distinct_from_fails_if_the_earlier_approvers_are_unknown(airflow):
 def test_answer_is_not_stored_without_its_audit_log_entry(airflow):
     run = Run(airflow, QUORUM)
     run.advance()
-    fail = "WHEN NEW.event = 'handoff_answer' BEGIN SELECT abs(-9223372036854775807 - 1); END"
-    with create_session() as session:
-        session.execute(text(f"CREATE TRIGGER fail BEFORE INSERT ON log {fail}"))
+
+    def disconnect(mapper, connection, entry):
+        if entry.event == "handoff_answer":
+            raise OperationalError("INSERT INTO log", None, ConnectionResetError())
+
+    event.listen(Log, "before_insert", disconnect)
     try:
         responses = [run.answer("ada", channel=channel) for channel in ("rest", "airflow")]
     finally:
-        with create_session() as session:
-            session.execute(text("DROP TRIGGER fail"))
+        event.remove(Log, "before_insert", disconnect)
     assert [(one.status_code, one.headers["retry-after"]) for one in responses] == [(503, "5")] * 2
     assert (run.state(), run.request()["response_received"]) == ("pending", False)
 
