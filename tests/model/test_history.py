@@ -73,7 +73,7 @@ def test_record_survives_run_deletion(deleted):
 def test_deleted_run_can_be_searched_and_sorted(deleted):
     for order in ("newest", "oldest", "dag", "subject"):
         assert len(rows(deleted, text="müller invoice", order=order)) == 1
-    assert rows(deleted, text="absent") == []
+    assert rows(deleted, text="absent") == rows(deleted, text="quantity") == []
 
 
 def test_record_requires_access_to_the_dag(airflow, deleted):

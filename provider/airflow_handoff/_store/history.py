@@ -18,7 +18,7 @@ from airflow_handoff._store import audit_log
 from airflow_handoff._store.inbox import ACTIVE_STATES, Filters, Order, select_requests
 from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import iteration_column, map_index_column
-from airflow_handoff._store.sql import contains, dialect, fetch, text_after
+from airflow_handoff._store.sql import contains, dialect, fetch, json_between, text_after
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 #: The events whose entries describe the request.
@@ -112,7 +112,7 @@ def _select_logged(filters: Filters) -> Any:
     from sqlalchemy import or_
 
     query = _last_entries(dialect()).where(*filters.conditions(Log))
-    question = text_after(Log.extra, _SUBJECT)
+    question = json_between(Log.extra, _SUBJECT, '"values": ')  # The subject and body, as for existing runs.
     for word in filters.words:
         # Escaped characters have no case in SQL, so try the common spellings.
         escaped = (json.dumps(one)[1:-1].lower() for one in (word, word.lower(), word.capitalize()))

@@ -47,3 +47,14 @@ def text_after(column: Any, marker: str, *length: int) -> Any:
 
     position = (func.strpos if dialect() == "postgresql" else func.instr)(column, marker)
     return case((position > 0, func.substr(column, position + len(marker), *length, type_=Text)), else_="")
+
+
+def json_between(column: Any, start: str, end: str) -> Any:
+    """Select the JSON text after the first *start*, up to *end* if it occurs."""
+    from sqlalchemy import Text, func
+
+    if dialect() == "postgresql":
+        # JSON is stored as ASCII there, and ignoring case is several times faster with this collation.
+        return func.split_part(func.split_part(column, start, 2), end, 1, type_=Text).collate("C")
+    rest = text_after(column, start)
+    return func.substr(rest, 1, func.instr(rest + end, end) - 1, type_=Text)
