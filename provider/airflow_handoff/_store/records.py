@@ -103,6 +103,7 @@ class RequestRecord:
     :param started_by: The name that Airflow recorded for the requester. It does not identify an account.
     :param triggered_by: What triggered the run, such as ``ui``, ``rest_api`` or ``cli``.
     :param times_out_at: When Airflow resumes the suspended task.
+    :param plain_kwargs: Whether *next_kwargs* is known to have no serialization envelopes.
     """
 
     dag_id: str
@@ -129,6 +130,7 @@ class RequestRecord:
     times_out_at: datetime | None = None
     dag_paused: bool = False
     triggered_by: str | None = None
+    plain_kwargs: bool = False
 
     @property
     def coordinates(self) -> Coordinates:
@@ -304,6 +306,7 @@ def as_record(found: Any) -> RequestRecord:
         updated_at=found.updated_at,
         queued_at=found.queued_dttm,
         next_kwargs=json.loads(found.next_kwargs or "null"),
+        plain_kwargs='"__' not in (found.next_kwargs or ""),
         dag_version_id=None if found.dag_version_id is None else str(found.dag_version_id),
         row=None if found.row_id is None else as_row(found),
         dag_paused=bool(found.dag_is_paused),

@@ -40,7 +40,9 @@ class Respondent(BaseModel):
     @model_validator(mode="before")
     @classmethod
     def _read(cls, value: Any) -> Any:
-        if isinstance(value, (dict, Mapping)):  # Checking for dict first is much faster.
+        if type(value) is dict and "id" in value and "name" in value:  # The stored form.
+            return value
+        if isinstance(value, Mapping):
             user = value.get("id", value.get("name"))
             return {"id": user, "name": value.get("name", user)}
         return value if isinstance(value, Respondent) else {"id": value, "name": value}
@@ -69,7 +71,8 @@ class Respondent(BaseModel):
 
     def is_one_of(self, users: Iterable[Respondent]) -> bool:
         """Return whether this user is in *users*, by ID or name."""
-        return any(self.known_by & other.known_by for other in users)
+        known_by = self.known_by
+        return any(known_by & other.known_by for other in users)
 
 
 @dataclass(frozen=True)

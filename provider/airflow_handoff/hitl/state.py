@@ -220,13 +220,16 @@ class RequestState(_Part):
         }
 
     @classmethod
-    def from_kwargs(cls, next_kwargs: Mapping[str, Any] | None) -> RequestState | None:
+    def from_kwargs(
+        cls, next_kwargs: Mapping[str, Any] | None, *, plain: bool = False
+    ) -> RequestState | None:
         """Load the state from resume kwargs, either deserialized or as stored in the database.
 
+        :param plain: Whether the kwargs have no envelopes. Searching for them takes as long as parsing.
         :returns: ``None`` if the task was not suspended by Handoff.
         :raises UnknownStateVersion: If a newer version of Handoff wrote the state.
         """
-        kwargs = unwrapped(next_kwargs)
+        kwargs = next_kwargs if plain else unwrapped(next_kwargs)
         if not isinstance(kwargs, Mapping) or not isinstance(raw := kwargs.get(HANDOFF_KEY), Mapping):
             return None
         version = raw.get("version")
@@ -301,15 +304,11 @@ class RequestState(_Part):
         return set(filter(user.is_same_as, assignees)) or {one for one in assignees if user.is_one_of([one])}
 
 
-#: Lists unwrap thousands of states, so values of these types are copied without a function call.
-_SCALARS = frozenset({str, int, float, bool, type(None)})
-
-
 def unwrapped(value: Any) -> Any:
     """Strip the envelopes of Airflow's two serializers. Datetimes become RFC 3339 strings."""
     if isinstance(value, (list, tuple)):
-        return [item if type(item) in _SCALARS else unwrapped(item) for item in value]
-    if not isinstance(value, (dict, Mapping)):
+        return [unwrapped(item) for item in value]
+    if not isinstance(value, Mapping):
         return value
     for kind, content in (("__type", "__var"), ("__classname__", "__data__")):
         if kind in value and content in value:
@@ -318,7 +317,7 @@ def unwrapped(value: Any) -> Any:
             if str(value[kind]).lower().endswith("datetime") and isinstance(seconds, (int, float)):
                 return datetime.fromtimestamp(seconds, timezone.utc).isoformat()
             return inner
-    return {key: item if type(item) in _SCALARS else unwrapped(item) for key, item in value.items()}
+    return {key: unwrapped(item) for key, item in value.items()}
 
 
 def _inside(value: Any) -> Any:

@@ -86,7 +86,7 @@ class OpenRequest:
         :raises UnreadableState: If it is invalid.
         """
         try:
-            return cls(record, RequestState.from_kwargs(record.next_kwargs))
+            return cls(record, RequestState.from_kwargs(record.next_kwargs, plain=record.plain_kwargs))
         except UnknownStateVersion:
             raise
         except ValueError as error:
