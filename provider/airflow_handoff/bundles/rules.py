@@ -149,8 +149,8 @@ def _manifest(stream: BinaryIO, text: bytes, source_start: int, source_end: int)
     yield _rule("source-digest", same, "the source was changed after packing: pack it again")
 
 
-def _rule(name: str, retained: bool, reason: str) -> Verdict:
-    return Verdict(name, retained, "" if retained else reason)
+def _rule(name: str, passed: bool, reason: str) -> Verdict:
+    return Verdict(name, passed, "" if passed else reason)
 
 
 def _digest(stream: BinaryIO, start: int, end: int) -> str:

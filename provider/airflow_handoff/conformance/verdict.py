@@ -174,8 +174,8 @@ def build_report(
     :param complete: whether all cases ran.
     """
     stale = _stale(results, claims) if complete and claims is not None else frozenset()
-    case_result = tuple(_case_verdict(result, claims, known, stale) for result in results)
-    return Report(sdk, sdk_version, schema, claims, case_result, complete, seconds)
+    verdicts = tuple(_case_verdict(result, claims, known, stale) for result in results)
+    return Report(sdk, sdk_version, schema, claims, verdicts, complete, seconds)
 
 
 def _stale(results: Sequence[CaseResult], claims: Mapping[str, bool]) -> frozenset[str]:

@@ -1,7 +1,7 @@
 """Keys under which the middleware passes data to Handoff's endpoints in the ASGI scope."""
 
 #: Scope key that marks an internal call as already validated, so that the middleware passes it through.
-VALIDATED = "airflow_handoff.judged"
+VALIDATED = "airflow_handoff.validated"
 #: Scope key under which Handoff's endpoints find the Airflow API client.
 AIRFLOW = "airflow_handoff.airflow"
 #: Scope key for a signed link's query string, which is removed from the URL.

@@ -7,7 +7,7 @@ import logging
 from airflow_handoff_sdk.binding import bind, bound_arguments
 from airflow_handoff_sdk.context import Context, _current
 from airflow_handoff_sdk.errors import HumanTimeout, SdkError, TriggerFailed
-from airflow_handoff_sdk.outcomes import Fail, Suspend, Retry, Skip, iso_timestamp, now, seconds
+from airflow_handoff_sdk.outcomes import Fail, Retry, Skip, Suspend, iso_timestamp, now, seconds
 from airflow_handoff_sdk.replay import ASKED
 from airflow_handoff_sdk.requests import UNSET, RetryTask, SucceedTask, TaskState
 
