@@ -150,6 +150,8 @@ def check_cli_outlives_its_token(site):
     assert site.pending() == ["Pay rent?"]
     site.provider.end_sessions()
     assert "handoff login" in site.until("the token to be denied", lambda: site.handoff("pending").stderr)
+    export = site.handoff("audit", "--json")
+    assert (export.returncode, "handoff login" in export.stderr) == (3, True)
     issue_token()
     assert site.pending() == ["Pay rent?"]
 

@@ -52,6 +52,16 @@ def email_of(user: Any) -> str:
     return str(profile.get("email", "")) if profile.get("email_verified") is True else ""
 
 
+def session_expired(user: Any) -> bool:
+    """Return whether Keycloak no longer accepts the access token inside a user's valid Airflow token."""
+    if type(user).__module__.startswith(_KEYCLOAK):
+        try:
+            _userinfo.__wrapped__(user.access_token)
+        except Exception as error:
+            return getattr(error, "response_code", None) == 401
+    return False
+
+
 def _keycloak_profile(user: Any) -> Mapping[str, Any]:
     if not type(user).__module__.startswith(_KEYCLOAK):
         return {}

@@ -140,7 +140,7 @@ def error_of(reply: Reply, call: Call) -> ClientError:
     # Airflow returns 403 for a malformed token.
     if (kind is NotAuthenticated and call.path != LOGIN) or detail == "Invalid JWT token":
         detail += " (The token is missing, invalid or expired. Run `handoff login`.)"
-    elif kind is NotAllowed and detail == "Forbidden" and call.path != LOGIN:
+    elif kind is NotAllowed and call.path != LOGIN and (call.method == "GET" or detail == "Forbidden"):
         # Keycloak reports an expired session in the same way as a missing permission.
         detail += " (If your session has expired, run `handoff login`.)"
     return kind(detail, status=reply.status, body=reply.body, retry_after=reply.retry_after)

@@ -22,6 +22,7 @@ from airflow_handoff.hitl.values import shortened
 from airflow_handoff.hitl.verdict import Counted, Decision
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Audit, AuditEntry
+from airflow_handoff.server.services.identity import require_session
 from airflow_handoff.server.services.request import OpenRequest, TaskKey
 from airflow_handoff.server.services.validation import Submission
 
@@ -104,7 +105,10 @@ def _position(cursor: str | None) -> tuple[datetime, int] | None:
 def _readable(user: Any, dag_ids: set[str]) -> tuple[set[str], set[str]]:
     """Split the readable Dags into those with and without audit log permission."""
     audited = permitted_dags(user, dag_ids, ("GET", "AUDIT_LOG"))
-    return audited, permitted_dags(user, dag_ids - audited)
+    others = permitted_dags(user, dag_ids - audited)
+    if audited != dag_ids:
+        require_session(user)
+    return audited, others
 
 
 def _withheld(dag_ids: list[str]) -> str:

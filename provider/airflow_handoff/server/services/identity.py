@@ -16,6 +16,7 @@ from airflow_handoff._store import requesters
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.token import LinkClaim
+from airflow_handoff.server.errors import ApiError
 
 
 @dataclass(frozen=True)
@@ -56,6 +57,15 @@ def respondent(user: Any, assignees: Iterable[Respondent] = ()) -> Respondent:
         return approver
     listed = (name for one in assignees for name in one.known_by if name.lower() == email.lower())
     return Respondent(id=approver.id, name=next(listed, approver.name))
+
+
+def require_session(user: Any) -> None:
+    """Raise 401 if the user's session has expired. Call this before omitting anything from a response.
+
+    The Keycloak auth manager then denies every permission, so an empty result would look complete.
+    """
+    if accounts.session_expired(user):
+        raise ApiError(401, "Your session has expired.")
 
 
 def aliases(account: Account) -> list[Respondent]:

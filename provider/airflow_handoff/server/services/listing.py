@@ -27,7 +27,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse
 from airflow_handoff.server.models import HandoffFacts, Person, Requests, Vote
 from airflow_handoff.server.services import shown_question
-from airflow_handoff.server.services.identity import respondent
+from airflow_handoff.server.services.identity import require_session, respondent
 from airflow_handoff.server.services.inbox import ANSWER, READ, is_pending
 from airflow_handoff.server.services.request import OpenRequest, TaskKey
 from airflow_handoff.server.services.respondents import eligibility_of, unknown_users, unknown_warning
@@ -102,6 +102,8 @@ def pending(user: Any, query: PendingQuery) -> bytes:
     keys = inbox.keys_after(filters, str(query.cursor) if query.cursor else None, query.limit)
     readable = permitted_dags(user, {key.dag_id for key in keys}, READ)
     writable = permitted_dags(user, readable, ANSWER)
+    if any(key.dag_id not in writable for key in keys):
+        require_session(user)
     found = inbox.stream([key.ti_id for key in keys if key.dag_id in readable])
     viewer, items = _Viewer(user), []
     for request in filter(is_pending, map(OpenRequest.leniently, found)):

@@ -11,6 +11,7 @@ from airflow_handoff.hitl.state import unwrapped
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Interrupt, RunError, RunStatus
 from airflow_handoff.server.services import approval_keys
+from airflow_handoff.server.services.identity import require_session
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 
 RETURN_VALUE = "return_value"
@@ -59,6 +60,7 @@ def _find_run(user: Any, named: Run) -> records.RunRecord:
     if dag_id is None:
         runs = [run for run in runs if apiserver.may_access(user, "GET", "RUN", run.dag_id)]
     if not runs:
+        require_session(user)
         raise ApiError(404, f"There is no run {run_id}" + (f" of {dag_id}." if dag_id else "."))
     if len(runs) > 1:
         names = [run.dag_id for run in runs]
