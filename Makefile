@@ -54,7 +54,7 @@ test-system: environments $(call ready,$(NEWEST)-fab) tools ## Run system, compa
 
 test-full: environments $(FAB) $(MINIMUM) tools ## Run all tests on all versions, databases and executors
 	@scripts/install-mysql.sh
-	@$(call TOGETHER,2) full-system mysql full-deployments full-unit
+	@$(call TOGETHER,3) full-system full-deployments full-unit-$(NEWEST) mysql full-unit
 
 test-language: environments ## Test one language SDK (LANGUAGE=rust|node|java|go|...)
 	@$(BIN)/python $(TESTS) tests -k $(LANGUAGE)
