@@ -95,3 +95,14 @@ def test_edited_early_callback_does_not_count(airflow):
     run.advance()
     assert run.received == [{"quantity": 42}]
     assert run.ok("olaf", "GET", "/api/v2/variables")["variables"] == []
+
+
+def test_repeated_callback_reaches_a_retry_that_could_not_recover_it(airflow, separate_execution_api):
+    run = Run(airflow, CALLBACK)
+    run.advance()
+    run.answer("ada", quantity=3)
+    assert run.advance(kill_after=1)
+    assert run.state() == "pending"
+    assert run.answer("ada", quantity=3).status_code == 200
+    run.advance()
+    assert run.received == [{"quantity": 3}]
