@@ -55,6 +55,7 @@ def play(run: Any) -> None:
 
 
 def _has_told(run: Any, task_id: str, event: str) -> bool:
+    assert run.states()[task_id] != "failed", run.describe()
     return f"TOLD {event}" in run.task_log(task_id)
 
 

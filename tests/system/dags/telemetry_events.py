@@ -12,6 +12,9 @@ from airflow.sdk import DAG, Param
 from airflow_handoff.operators.callback import ExternalCallbackOperator
 from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, HITLOperator
 
+#: Before Airflow 3.4, an overloaded scheduler can fail a task whose timer fires right after it suspends.
+DELAY = timedelta(seconds=45)
+
 
 def note(context):
     """Write a notifier's input to the task log."""
@@ -26,7 +29,7 @@ with DAG("telemetry_events", schedule=None, start_date=datetime(2026, 1, 1, tzin
         params={"field": Param("MARKER default", type="string", maxLength=40, description="MARKER")},
         assigned_users=["alice"],
         required_approvals=2,
-        escalation=EscalationStep(after=timedelta(seconds=5), users=["bob"]),
+        escalation=EscalationStep(after=DELAY, users=["bob"]),
         comment="optional",
         notifiers=note,
     )
@@ -35,7 +38,7 @@ with DAG("telemetry_events", schedule=None, start_date=datetime(2026, 1, 1, tzin
         task_id="slow",
         subject="MARKER slow",
         assigned_users=["alice"],
-        remind_after=timedelta(seconds=5),
+        remind_after=DELAY,
         notifiers=note,
     )
     HITLOperator(
@@ -43,7 +46,7 @@ with DAG("telemetry_events", schedule=None, start_date=datetime(2026, 1, 1, tzin
         subject="MARKER late",
         options=["MARKER one", "MARKER two"],
         defaults=["MARKER one"],
-        response_timeout=timedelta(seconds=10),
+        response_timeout=DELAY,
     )
     ExternalCallbackOperator(task_id="paid", subject="MARKER callback", payload_schema={"type": "string"})
     ExternalCallbackOperator(task_id="lost", on_fatal="skip")
