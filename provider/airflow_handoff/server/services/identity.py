@@ -65,7 +65,7 @@ def require_session(user: Any) -> None:
     The Keycloak auth manager then denies every permission, so an empty result would look complete.
     """
     if accounts.session_expired(user):
-        raise ApiError(401, "Your session has expired.")
+        raise ApiError(401, "Your session has expired. Log in again.")
 
 
 def aliases(account: Account) -> list[Respondent]:
