@@ -388,7 +388,7 @@ def test_model_validation_error_reopens_the_request(human: Human) -> None:
     assert "the stay ends before it begins" in run.xcom("talk", "handoff_refused")[0]["reasons"][0]
 
 
-def test_a_changed_sequence_says_what_differs(human: Human) -> None:
+def test_changed_sequence_reports_the_difference(human: Human) -> None:
     """An answer is never used for a different question."""
     TIMES.clear()
 

@@ -27,7 +27,7 @@ def flow(operator: Callable[..., Any], **arguments: Any) -> DAG:
     return dag
 
 
-def test_the_value_is_what_the_subclass_returns(human):
+def test_subclass_determines_the_return_value(human):
     """It replaces the full answer."""
     human.will("ask", "b")
     run = human.run(flow(mine.JustTheChoice, subject="Which?", options=["a", "b"]))
@@ -91,14 +91,14 @@ def test_form_validation_can_reopen_the_request_repeatedly(human):
     assert (len(run.asked), run.tries("ask")) == (3, 1)
 
 
-def test_a_timeout_ends_as_the_subclass_says(human):
+def test_subclass_handles_the_timeout(human):
     """The operator itself would fail."""
     human.will_time_out("ask")
     asked = {"subject": "Anybody?", "options": ["Yes"], "response_timeout": timedelta(days=2)}
     assert human.run(flow(mine.SkippedWhenLate, **asked)).states["ask"] == "skipped"
 
 
-def test_a_summary_has_what_a_subclass_adds(human):
+def test_summary_includes_subclass_fields(human):
     """By the property, and by ``hitl_summary_extra``."""
     human.will("ask", "Approve")
     run = human.run(flow(mine.OfATeam, subject="Go?", team="harbour", notifiers=mine.TellTeam()))

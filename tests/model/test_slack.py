@@ -61,7 +61,7 @@ def test_unauthenticated_interactions_change_nothing(run, slack):
     assert slack.feedback.empty()
 
 
-def test_ineligible_users_are_told_why(airflow, run, slack):
+def test_ineligible_users_see_the_reason(airflow, run, slack):
     """They are unmapped, not assigned, the requester, or deactivated."""
     airflow.edit_user("bob", active=False)
     for member, reason in {
@@ -122,7 +122,7 @@ def test_choices_and_a_required_comment(airflow, slack):
 
 
 @pytest.mark.parametrize("arguments", [{"body": "word " * 1000}, {"params": {"rows": [{"a": 1}]}}])
-def test_what_slack_cannot_show_is_answered_on_the_page(airflow, slack, arguments):
+def test_unsupported_request_links_to_the_page(airflow, slack, arguments):
     """Nothing can be approved unseen."""
     Run(airflow, APPROVAL, **arguments).advance()
     assert list(slack.buttons(CHANNEL)) == ["Review request"]

@@ -62,7 +62,7 @@ def test_a_form_is_answered_from_the_terminal(run: Any) -> None:
 
 
 @pytest.mark.run("client_gate")
-def test_a_gate_is_rejected_by_key_and_audited(run: Any) -> None:
+def test_approval_is_rejected_by_key_and_audited(run: Any) -> None:
     """The audit log has the user, option, comment and channel."""
     done = handoff(run.stack, "reject", run.run_id, "gate", "--comment", "no receipt")
     assert done.returncode == 0, done.stderr
@@ -75,7 +75,7 @@ def test_a_gate_is_rejected_by_key_and_audited(run: Any) -> None:
 
 
 @pytest.mark.run("client_gate", until={})
-def test_the_python_client_follows_a_run_past_its_person(run: Any) -> None:
+def test_python_client_follows_a_run_through_its_approval(run: Any) -> None:
     """Trigger, wait, RunInterrupted, approve, wait: the result arrives; a rejected run raises RunFailed."""
     env = environment(run.stack)
     with HandoffClient(env["HANDOFF_URL"], env["HANDOFF_TOKEN"]) as client:

@@ -16,7 +16,7 @@ from dev.stack import ROOT, Stack
 @pytest.mark.smoke
 @pytest.mark.proves("waiting", "resume")
 @pytest.mark.run("expense_approval")
-def test_a_person_holds_up_a_run(run: Any) -> None:
+def test_approval_pauses_a_run(run: Any) -> None:
     """The approval is answered over REST, and the downstream task receives the form."""
     assert run.task_instance("manager_approval")["state"] == run.stack.parked_state
     (request,) = run.hitl()

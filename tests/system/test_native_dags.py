@@ -75,7 +75,7 @@ def whole(name: str, build: Callable[[], None]) -> Any:
 @pytest.mark.parametrize(
     "name", [whole("rust", build_rust), whole("go", build_go), whole("python", build_python)]
 )
-def test_a_dag_without_a_python_file_asks_a_person(run: Any, name: str) -> None:
+def test_native_dag_requests_approval(run: Any, name: str) -> None:
     """The Dag is parsed, asks its question and resumes with the answer."""
     asked = run.hitl()
     assert [request["subject"] for request in asked] == ["Pay 37?"]

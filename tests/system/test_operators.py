@@ -123,7 +123,7 @@ def test_decisions_in_mapped_groups(run: Any) -> None:
 @pytest.mark.run("operators_cancelled")
 @pytest.mark.run("operators_cancelled")
 @pytest.mark.run("operators_cancelled")
-def test_what_was_cancelled_takes_no_answer(runs: list[Any]) -> None:
+def test_cancelled_request_accepts_no_answer(runs: list[Any]) -> None:
     """A failed or deleted task or run never continues as approved."""
     task, run, deleted = runs
     client = run.stack.client()

@@ -150,7 +150,7 @@ def test_fifty_answers_through_page_link_api_and_cli_are_one(run: Any) -> None:
     race(run)
 
 
-def test_a_mail_a_webhook_and_chats_bring_links_that_work(stack: Stack) -> None:
+def test_email_webhook_and_chat_links_work(stack: Stack) -> None:
     """Links sent by a real task open the page, and the email's button can answer."""
     client = stack.client()
     with (

@@ -134,7 +134,7 @@ def test_an_answer_in_the_second_of_a_reminder_or_before_a_deadline(run: Any) ->
 
 
 @pytest.mark.run("policy_people")
-def test_who_people_are(run: Any) -> None:
+def test_user_identity(run: Any) -> None:
     """Covers a Variable resolver, a delegation for a pending request, and mapped approvals."""
     client = run.stack.client()
     client.post("/api/v2/variables", json={"key": "policy_crew", "value": "alice carol"}).raise_for_status()
@@ -169,7 +169,7 @@ def test_who_people_are(run: Any) -> None:
 
 @pytest.mark.alone
 @pytest.mark.run("policies_quorum")
-def test_a_vote_outlives_what_looks_after_the_tasks(run: Any) -> None:
+def test_vote_survives_component_restart(run: Any) -> None:
     """kill -9 of scheduler and triggerer between two votes."""
     stack = run.stack
     taken(run, "ask", "alice")

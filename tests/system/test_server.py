@@ -53,7 +53,7 @@ def test_rejected_by_curl_is_failed_with_human_rejected(run: Any) -> None:
 @pytest.mark.compat
 @pytest.mark.proves("judged-answers")
 @pytest.mark.run("server_entry")
-def test_a_bad_answer_is_refused_and_the_request_stays_open(run: Any) -> None:
+def test_invalid_answer_leaves_the_request_open(run: Any) -> None:
     """Invalid, anonymous and unauthorized answers get errors on both endpoints."""
     bare = ["-H", "X-Nobody: 1"]
     route, patch = f"{run.route}/answer/fill", f"{run.api}/taskInstances/fill/-1/hitlDetails"
@@ -79,7 +79,7 @@ def test_a_bad_answer_is_refused_and_the_request_stays_open(run: Any) -> None:
 
 
 @pytest.mark.run("server_many", until={})
-def test_no_answer_is_lost_that_comes_the_moment_the_row_appears(run: Any) -> None:
+def test_immediate_answer_is_not_lost(run: Any) -> None:
     """Answers through Airflow's API are delayed until the task is suspended."""
 
     def one(index: int) -> int:
@@ -101,7 +101,7 @@ def test_no_answer_is_lost_that_comes_the_moment_the_row_appears(run: Any) -> No
 @pytest.mark.since("3.2")  # before, Airflow keeps the last answer only
 @pytest.mark.proves("history")
 @pytest.mark.run("server_rounds")
-def test_what_is_asked_now_is_shown_and_only_that_is_answered(run: Any) -> None:
+def test_only_the_current_question_is_shown_and_answered(run: Any) -> None:
     """Covers a second round, a retry and a clear. Each try's answer stays readable."""
 
     def asks(subject: str, options: list[str]) -> dict[str, Any]:

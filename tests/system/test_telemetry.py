@@ -27,7 +27,7 @@ DOCUMENTED = {
 
 
 @pytest.mark.run("telemetry_events")
-def test_what_a_deployment_sees_of_a_run(run: Any, collector: Collector) -> None:
+def test_run_emits_telemetry(run: Any, collector: Collector) -> None:
     """Traces and StatsD receive every event, but no user input."""
     play(run)
     wait_for_spans(run, collector)

@@ -42,7 +42,7 @@ def blocks(*languages: str) -> Iterator[pytest.param]:
 
 
 @pytest.mark.parametrize("source", list(blocks("python")))
-def test_python_blocks_compile_and_what_they_import_exists(source):
+def test_python_blocks_compile_and_their_imports_exist(source):
     """Every Python block is valid, and every name of ours that it imports is there."""
     tree = ast.parse(source)
     compile(tree, "block", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
@@ -135,7 +135,7 @@ def test_every_command_of_the_table_is_there(name):
     assert command.help
 
 
-def test_what_the_architecture_names_is_there() -> None:
+def test_architecture_references_exist() -> None:
     """Every module and package in its tables exists."""
     page = (ROOT / "docs" / "contributing/architecture.md").read_text(encoding="utf-8")
     paths = re.findall(r"`([\w/]+(?:\.py|/))`", "".join(re.findall(r"^\|.*", page, re.MULTILINE)))

@@ -516,7 +516,7 @@ def test_case_csv_column(server: ScriptedServer, sent: str) -> None:
     assert (row["channel"], row["door"]) == ("approve", "approve")
 
 
-def test_audit_without_the_plugin_says_what_is_missing(server: ScriptedServer) -> None:
+def test_audit_reports_missing_plugin(server: ScriptedServer) -> None:
     """The error names the package to install."""
     result = run("audit")
     assert result.exit_code == 4

@@ -19,7 +19,7 @@ def run(*arguments):
     return CliRunner().invoke(handoff, ["run", *map(str, arguments)])
 
 
-def test_a_task_runs_with_what_it_is_given():
+def test_task_runs_with_the_given_inputs():
     """XComs, variables, connections and the startup details come from the command line."""
     program = ["--", sys.executable, REFERENCE]
     done = run("--task", "conformance.xcom_roundtrip", "--xcom", 'upstream={"a": 1}', "--json", *program)

@@ -419,7 +419,7 @@ def test_resume_details_arrive(stage: Any) -> None:
     assert "go {'n': 1, 'event': {'chosen_options': ['yes']}}" in result.lines()
 
 
-def test_second_report_is_refused(stage: Any) -> None:
+def test_second_report_is_an_error(stage: Any) -> None:
     """Once a task has reported, another report changes nothing."""
     result = stage.script('succeed(); print(ask("TaskState", state="failed", end_date=NOW)[1]["detail"])')
     assert result.api.states == ["success"]

@@ -182,7 +182,7 @@ def test_a_number_that_the_supervisor_encodes_is_fine(number: float) -> None:
     assert json_problems({"n": number}) == []
 
 
-def test_very_deep_input_is_refused_without_recursion() -> None:
+def test_very_deep_input_is_invalid_without_recursion() -> None:
     """Depth is limited before anything recursive looks at the value."""
     value: list[object] = []
     for _ in range(100_000):

@@ -176,7 +176,7 @@ def test_failed_recipient_does_not_block_the_others() -> None:
     assert (letter.person, subject) == (BOB, "No 7: Pay <b>7</b>?")
 
 
-def test_a_mail_has_text_and_html_with_links_that_work(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_email_has_text_and_html_with_working_links(monkeypatch: pytest.MonkeyPatch) -> None:
     """An ID that is an email address needs no mapping, and HTML is escaped."""
     pytest.importorskip("airflow.providers.smtp")
     from airflow_handoff.notifications.smtp import RequestMail
@@ -249,7 +249,7 @@ def test_a_slack_message_has_a_button_for_each_link(monkeypatch: pytest.MonkeyPa
     assert not bob["unfurl_links"]
 
 
-def test_an_apprise_message_goes_to_the_tag_of_its_person(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_apprise_message_uses_the_recipient_tag(monkeypatch: pytest.MonkeyPatch) -> None:
     """Airflow's hook sends it to a local JSON service."""
     pytest.importorskip("airflow.providers.apprise")
     from airflow_handoff.notifications.apprise import RequestAppriseMessage

@@ -153,7 +153,7 @@ async def test_early_answer_is_delayed(api, dag_id, channel):
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_a_held_answer_holds_no_connection(api, dag_id, channel, monkeypatch):
+async def test_delayed_answer_holds_no_connection(api, dag_id, channel, monkeypatch):
     """Otherwise, delayed answers could exhaust the connection pool."""
     from airflow import settings
     from sqlalchemy import event
@@ -192,7 +192,7 @@ async def test_a_held_answer_holds_no_connection(api, dag_id, channel, monkeypat
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_a_login_that_expires_while_the_answer_is_held(api, dag_id, channel, monkeypatch):
+async def test_login_expires_while_answer_is_delayed(api, dag_id, channel, monkeypatch):
     """The user was authenticated when the answer arrived, so it is not lost."""
     import time_machine
 

@@ -57,7 +57,7 @@ async def subjects(
     return re.findall(r'<a href="[^"]*/answer\?[^"]*">([^<]*)</a>', shown.text)
 
 
-async def test_each_reader_sees_what_they_may_answer(api: Api, dag_id: str) -> None:
+async def test_users_see_the_requests_they_may_answer(api: Api, dag_id: str) -> None:
     """The inbox excludes requests that are assigned to others or that the user voted on."""
     ask(dag_id, "for everybody", age=90)
     ask(dag_id, "for bob", people=["bob"], age=80)

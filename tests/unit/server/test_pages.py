@@ -237,7 +237,7 @@ async def test_csrf_protection(api: Api, dag_id: str) -> None:
 
 
 @pytest.mark.asyncio
-async def test_a_button_that_is_disabled_says_why(api: Api, dag_id: str) -> None:
+async def test_disabled_button_shows_the_reason(api: Api, dag_id: str) -> None:
     """A viewer, and somebody who is not assigned."""
     rows.add_task(dag_id, "run", "ask", asked=rows.question(assigned_users=(Respondent.of("bob"),)))
     for user, words in (("viewer", "permission to answer"), ("alice", "assigned to bob")):

@@ -102,7 +102,7 @@ async def test_a_question_that_airflow_replaces_is_left_to_it(api, dag_id, monke
 
 
 @pytest.mark.parametrize(("can", "guarded"), [(True, "True"), (True, "False"), (False, "True")])
-async def test_response_says_whether_server_resumes_task(api, dag_id, monkeypatch, can, guarded):
+async def test_response_reports_whether_server_resumes_task(api, dag_id, monkeypatch, can, guarded):
     """The flag is not stored in the row."""
     monkeypatch.setattr("airflow_handoff._store.answers.can_resume", lambda: can)
     monkeypatch.setenv("AIRFLOW__HANDOFF__GUARD_AIRFLOW_API", guarded)

@@ -36,7 +36,7 @@ async def test_run_without_open_request_is_running(api, dag_id):
 
 @pytest.mark.parametrize("elsewhere", [None, "s3://bucket/xcom", {"encrypted": "gAAAA"}])
 @pytest.mark.parametrize(("code", "outcome"), [("HumanRejected", "rejected"), ("HumanTimeout", "timed_out")])
-async def test_a_failed_run_says_why(api, dag_id, code, outcome, elsewhere):
+async def test_failed_run_reports_the_reason(api, dag_id, code, outcome, elsewhere):
     """The error is the request's outcome, even with a custom XCom backend."""
     rows.add_task(dag_id, "run", "gate", state="failed")
     record = {"approval_key": "gate", "outcome": outcome, "code": code}

@@ -161,7 +161,7 @@ async def test_a_second_vote_waits_until_the_first_is_counted(api, dag_id):
     assert [json.loads(line.extra)["respondent"]["name"] for line in lines] == ["alice", "bob"]
 
 
-async def test_two_votes_at_the_same_moment_both_count(api, dag_id):
+async def test_concurrent_votes_both_count(api, dag_id):
     """The second is accepted after the first is counted."""
     ask(dag_id, ALICE, BOB, required_approvals=2)
     both = [asyncio.create_task(api.approve(dag_id, "gate", user=user)) for user in ("alice", "bob")]

@@ -34,7 +34,7 @@ def read(data: bytes, max_line: int = 1 << 20) -> list[LogRecord]:
     return [*decoder.feed(data), *decoder.end()]
 
 
-def test_record_arrives_whole() -> None:
+def test_record_arrives_intact() -> None:
     """Event, level, logger, time and fields are what the program sent."""
     line = b'{"event":"hi","level":"warning","logger":"a.b","timestamp":"2026-11-30T12:00:00.25Z","n":[1]}\n'
     assert read(line) == [LogRecord("hi", "warning", "a.b", NOON, {"n": [1]})]
@@ -173,7 +173,7 @@ def test_long_line_is_cut_in_linear_time() -> None:
     assert took < 60
 
 
-def test_long_line_without_newline_is_not_held() -> None:
+def test_long_line_without_newline_is_flushed() -> None:
     """Memory is bounded by the line limit."""
     decoder = LineDecoder(max_line=10)
     for _ in range(1000):

@@ -87,7 +87,7 @@ def airflow_refuses(body: Any) -> bool:
         ({"type": "GetPrevSuccessfulDagRun", "ti_id": "no-uuid"}, 422, "UUID"),
     ],
 )
-def test_unknown_request_says_what_is_wrong(body: Any, status: int, reason: str) -> None:
+def test_unknown_request_describes_the_error(body: Any, status: int, reason: str) -> None:
     """An unknown type is a 400 and a broken field a 422, each with its reason."""
     with pytest.raises(InvalidMessage, match=reason) as caught:
         parse_request(body)

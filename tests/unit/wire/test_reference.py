@@ -78,7 +78,7 @@ def test_decode_input_formats(tmp_path):
     assert run("wire", "decode", "-", input=f"{trace}\r\n{trace}\n").output.count("GetVariable") == 2
 
 
-def test_decode_says_where_a_frame_is_broken(tmp_path):
+def test_decode_reports_the_error_position(tmp_path):
     """What came before it is shown, and the exit code is 1."""
     raw = tmp_path / "raw"
     raw.write_bytes(

@@ -472,7 +472,7 @@ def test_invalid_task_transitions() -> None:
     del ours
 
 
-def test_task_may_report_again_where_its_report_was_refused() -> None:
+def test_task_may_report_again_after_a_failed_report() -> None:
     """Both ends go back to running together."""
     ours, theirs = pair()
     theirs.request(SucceedTask(end_date=NOW))
