@@ -97,12 +97,17 @@ def test_edited_early_callback_does_not_count(airflow):
     assert run.ok("olaf", "GET", "/api/v2/variables")["variables"] == []
 
 
-def test_repeated_callback_reaches_a_retry_that_could_not_recover_it(airflow, separate_execution_api):
+@pytest.mark.parametrize(
+    ("status", "state", "received"), [("success", "success", [{"quantity": 3}]), ("fatal", "failed", [])]
+)
+def test_repeated_callback_reaches_a_retry_that_could_not_recover_it(
+    airflow, separate_execution_api, status, state, received
+):
     run = Run(airflow, CALLBACK)
     run.advance()
-    run.answer("ada", quantity=3)
+    run.answer("ada", status, quantity=3)
     assert run.advance(kill_after=1)
     assert run.state() == "pending"
-    assert run.answer("ada", quantity=3).status_code == 200
+    assert run.answer("ada", status, quantity=3).status_code == 200
     run.advance()
-    assert run.received == [{"quantity": 3}]
+    assert (run.state(), run.received) == (state, received)

@@ -281,13 +281,12 @@ def _write_early(posted: Posted) -> None:
 
 def _was_missed(posted: Posted, entry: audit_log.LogEntry) -> bool:
     """Return whether an accepted result must be delivered again, because its task is waiting without it."""
-    is_early, status = entry.facts.get("held"), posted.post.status
-    if status == "progress" or not (is_early or status == "success"):
+    if posted.post.status == "progress":
         return False
     record = records.read_request(*posted.task_key)
     if record is None or not _awaits_callback(OpenRequest.of(record)):
         return False
-    if is_early:
+    if entry.facts.get("held"):
         return entry in recovery.early_callbacks(posted.task_key, record)
     # A retry cannot always recover the result of an earlier attempt.
     return entry.facts.get("ti_id") in {attempt.id for attempt in attempts.read(record).current[:-1]}
