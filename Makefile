@@ -54,7 +54,7 @@ test-system: environments $(call ready,$(NEWEST)-fab) tools ## Run system, compa
 
 test-full: environments $(FAB) $(MINIMUM) tools ## Run all tests on all versions, databases and executors
 	@scripts/install-mysql.sh
-	@$(call TOGETHER,3) full-system full-deployments full-unit-$(NEWEST) mysql full-unit
+	@$(call TOGETHER,3) full-system full-deployments full-unit-$(NEWEST) mysql full-unit full-history
 
 test-language: environments ## Test one language SDK (LANGUAGE=rust|node|java|go|...)
 	@$(BIN)/python $(TESTS) tests -k $(LANGUAGE)
@@ -125,6 +125,10 @@ full-system: $(ALL)
 	$(BIN)/python $(TESTS) -m "shared and $(DIFFERS)" tests/system || failed=1; \
 	HANDOFF_DATABASE=postgresql $(BIN)/python $(TESTS) -m shared tests/system || failed=1; exit $$failed
 
+# Some history queries are specific to PostgreSQL.
+full-history: $(FAB)
+	@HANDOFF_DATABASE=postgresql .venv-$(NEWEST)-fab/bin/python $(TESTS) tests/model/test_history.py
+
 # These tests choose their own database and executor.
 full-deployments: $(ALL) $(FAB) $(MINIMUM)
 	@$(BIN)/python $(TESTS) -m "not shared" tests/system
@@ -157,4 +161,4 @@ bench-whole-dags: bench-native-dags # The former name.
 
 .PHONY: help venv environments constraints tools clean test test-system test-full test-language lint types unit \
 	compat inprocess smoke system slow fab model mysql chaos full-unit $(FULL_UNIT) full-system full-deployments \
-	docs release demo features $(BENCHMARKS) bench-answers
+	full-history docs release demo features $(BENCHMARKS) bench-answers

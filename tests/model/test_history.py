@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import html
 import re
+from datetime import datetime, timedelta, timezone
 
 import pytest
 from airflow.providers.fab.auth_manager.models import Role
@@ -74,6 +75,32 @@ def test_deleted_run_can_be_searched_and_sorted(deleted):
     for order in ("newest", "oldest", "dag", "subject"):
         assert len(rows(deleted, text="müller invoice", order=order)) == 1
     assert rows(deleted, text="absent") == rows(deleted, text="quantity") == []
+
+
+@pytest.mark.parametrize(("body", "matches"), [(None, 0), ("Invoice 17", 0), ("Body is null", 1)])
+def test_search_ignores_json_syntax_in_the_audit_log(airflow, body, matches):
+    run = Run(airflow, APPROVAL, body=body)
+    run.approve()
+    run.ok("rita", "DELETE", run.path)
+    assert [len(rows(run, text=word)) for word in ("pay", "Body", "null")] == [1, matches, matches]
+
+
+@pytest.mark.parametrize("recent", [0, 2, 7])
+def test_newest_requests_do_not_depend_on_the_recent_period(airflow, monkeypatch, recent):
+    monkeypatch.setattr("airflow_handoff.server.services.history.MAX_COUNT", 2)
+    runs, times = [Run(airflow, APPROVAL) for _ in range(7)], []
+    for run in runs:
+        times.append(datetime.now(timezone.utc))
+        run.approve()
+    runs[-2].ok("rita", "DELETE", runs[-2].path)
+    period = datetime.now(timezone.utc) - times[-recent] if recent else timedelta(0)
+    monkeypatch.setattr("airflow_handoff._store.history._RECENT", period)
+
+    def dag_ids(**query):
+        markup = airflow.call("admin", "GET", "/handoff/history", params={"per_page": 2, **query}).text
+        return list(dict.fromkeys(re.findall(r"dag_id=(\w+)&", markup)))
+
+    assert dag_ids(page=1) + dag_ids(page=2) == [run.dag_id for run in reversed(runs[3:])]
 
 
 def test_record_requires_access_to_the_dag(airflow, deleted):

@@ -11,7 +11,7 @@ import functools
 import heapq
 import json
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import datetime, timedelta, timezone
 from typing import Any, NamedTuple
 
 from airflow_handoff._store import audit_log
@@ -26,6 +26,8 @@ _DESCRIBED = (Event.REQUESTED, Event.ANSWER, Event.OUTCOME)
 EVENTS = (*_DESCRIBED, Event.WITHDRAWN, Event.REASSIGNED)
 #: The text that precedes the subject in an entry.
 _SUBJECT = '"question": {"subject": "'
+#: The newest requests are first looked for in this period. It affects only speed, not the result.
+_RECENT = timedelta(days=30)
 
 
 class Key(NamedTuple):
@@ -51,7 +53,7 @@ def keys(filters: Filters, order: Order, limit: int, displayed: int) -> list[Key
     :param displayed: How many closed requests at the start of the list the caller displays. If the limit is
         reached, the remaining keys can have gaps, and are useful only for counting.
     """
-    answered, query = _sorted(_select_answered(filters), order, limit), _select_logged(filters)
+    answered, query = _answered(filters, order, limit), _select_logged(filters)
     if len(answered) == limit:
         # The audit log is expensive to search, so skip the entries that sort after the displayed requests.
         closed = [key for key in answered if not key.is_active]
@@ -84,11 +86,31 @@ def entries(attempts: Sequence[Key]) -> list[audit_log.LogEntry]:
     return audit_log.read_where(Log.event.in_(EVENTS), tasks, ids) if attempts else []
 
 
-def _sorted(query: Any, order: Order, limit: int) -> list[Key]:
+def _answered(filters: Filters, order: Order, limit: int) -> list[Key]:
+    query = _select_answered(filters)
+    if order == "newest" and filters == Filters():
+        # Allow for rows of earlier attempts, which the query excludes.
+        found = _sorted(_among_latest(query, 2 * limit), order, limit, parallel=False)
+        if len(found) == limit:
+            return found
+    return _sorted(query, order, limit)
+
+
+def _among_latest(query: Any, count: int) -> Any:
+    """Restrict a query to the latest answers, to avoid sorting the table. ``responded_at`` has no index."""
+    from airflow.models.hitl import HITLDetail
+    from sqlalchemy import select
+
+    recent = select(HITLDetail.ti_id).where(HITLDetail.responded_at >= datetime.now(timezone.utc) - _RECENT)
+    latest = recent.order_by(HITLDetail.responded_at.desc(), HITLDetail.ti_id).limit(count).subquery()
+    return query.join(latest, latest.c.ti_id == HITLDetail.ti_id)
+
+
+def _sorted(query: Any, order: Order, limit: int, *, parallel: bool = True) -> list[Key]:
     ti_id, dag_id, _, _, at, subject, _ = query.selected_columns
     first = {"dag": [dag_id], "subject": [subject]}.get(order, [])
     query = query.order_by(*first, at.desc() if order == "newest" else at, ti_id).limit(limit)
-    return [Key._make(row) for row in fetch(query)]
+    return [Key._make(row) for row in fetch(query, parallel=parallel)]
 
 
 def _up_to(query: Any, order: Order, last: Key) -> Any:
@@ -109,14 +131,16 @@ def _select_answered(filters: Filters) -> Any:
 
 def _select_logged(filters: Filters) -> Any:
     from airflow.models.log import Log
-    from sqlalchemy import or_
+    from sqlalchemy import Text, func, or_
 
     query = _last_entries(dialect()).where(*filters.conditions(Log))
     question = json_between(Log.extra, _SUBJECT, '"values": ')  # The subject and body, as for existing runs.
+    text = func.replace(func.replace(question, '"body": null', ""), '"body": ', "", type_=Text)
     for word in filters.words:
         # Escaped characters have no case in SQL, so try the common spellings.
         escaped = (json.dumps(one)[1:-1].lower() for one in (word, word.lower(), word.capitalize()))
-        matches = [contains(question, spelling) for spelling in sorted({word, *escaped})]
+        searched = text if word.lower() in '"body": null' else question  # Removing the key is slow.
+        matches = [contains(searched, spelling) for spelling in sorted({word, *escaped})]
         query = query.where(or_(*matches, contains(Log.dag_id, word), contains(Log.run_id, word)))
     return query
 

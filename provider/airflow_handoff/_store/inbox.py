@@ -6,7 +6,6 @@ MySQL's sort buffer if a request is large.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timezone
@@ -14,7 +13,7 @@ from typing import Any, Literal, NamedTuple
 
 from airflow_handoff._store import keys as names
 from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord, as_record, native, request_columns
-from airflow_handoff._store.sql import contains, equals, fetch
+from airflow_handoff._store.sql import contains, equals, fetch, parse_json
 
 Order = Literal["oldest", "newest", "deadline", "dag", "subject"]
 #: Further search terms are ignored.
@@ -91,15 +90,16 @@ def keys(filters: Filters, order: Order, *, active: bool = True) -> list[Key]:
     return [Key._make(row) for row in fetch(_select_keys(filters, active).order_by(*_sort_columns(order)))]
 
 
-def keys_after(filters: Filters, ti_id: str | None, limit: int) -> list[Key]:
-    """Return a page of active requests in the order of their IDs, the only order that has an index."""
+def ids_after(filters: Filters, ti_id: str | None, limit: int) -> dict[str, str]:
+    """Map a page of active requests to their Dags, in the order of their IDs. No other order has an index."""
     from airflow.models.hitl import HITLDetail
     from airflow.models.taskinstance import TaskInstance as TI
+    from sqlalchemy import Text, cast
 
-    query = _select_keys(filters, True)
+    query = select_requests(filters, cast(TI.id, Text), TI.dag_id).where(TI.state.in_(ACTIVE_STATES))
     if ti_id is not None:
         query = query.where(TI.id > native(TI.id, ti_id), HITLDetail.ti_id > native(TI.id, ti_id))
-    return [Key._make(row) for row in fetch(query.order_by(TI.id).limit(limit))]
+    return dict(fetch(query.order_by(TI.id).limit(limit)))
 
 
 def load(ti_ids: Sequence[str]) -> dict[str, RequestRecord]:
@@ -119,7 +119,7 @@ def votes(ti_ids: Sequence[str]) -> dict[str, Any]:
     from sqlalchemy import select
 
     rows = _by_id(select(TI.id, _state_field("votes")), ti_ids)
-    return {ti_id: json.loads(row[1] or "null") for ti_id, row in rows.items()}
+    return {ti_id: parse_json(row[1]) for ti_id, row in rows.items()}
 
 
 def waiting_by_dag() -> dict[str, tuple[int, datetime]]:

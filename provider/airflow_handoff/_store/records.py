@@ -5,10 +5,8 @@ Each function opens its own session, so no connection is held between calls.
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import importlib
-import json
 import uuid
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -18,12 +16,23 @@ from typing import Any, NamedTuple
 
 from pydantic import TypeAdapter
 
+from airflow_handoff._store.sql import parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 #: States in which a request is open.
 SUSPENDED_STATES = frozenset({"awaiting_input", "deferred"})
 #: The operator names of non-Python tasks.
 NON_PYTHON_OPERATORS = frozenset({"@task.stub", "@task.runtime", "ExternalRuntimeOperator"})
+#: The JSON columns of ``hitl_detail``.
+_JSON_COLUMNS = (
+    "options",
+    "defaults",
+    "params",
+    "assignees",
+    "responded_by",
+    "chosen_options",
+    "params_input",
+)
 
 
 class Region(NamedTuple):
@@ -241,22 +250,16 @@ def request_columns() -> Any:
         TI.queued_dttm,
         # Parsing one row at a time, in as_record(), spares the garbage collector in long lists.
         cast(raw_next_kwargs(), Text).label("next_kwargs"),
+        *(cast(getattr(HITLDetail, name), Text).label(name) for name in _JSON_COLUMNS),
         TI.dag_version_id,
         TI.custom_operator_name,
         TI.trigger_timeout,
         HITLDetail.ti_id.label("row_id"),
         HITLDetail.subject,
         HITLDetail.body,
-        HITLDetail.options,
-        HITLDetail.defaults,
         HITLDetail.multiple,
-        HITLDetail.params,
-        HITLDetail.assignees,
         HITLDetail.created_at,
         HITLDetail.responded_at,
-        HITLDetail.responded_by,
-        HITLDetail.chosen_options,
-        HITLDetail.params_input,
         Job.latest_heartbeat.label("scheduler_seen_at"),
         DagModel.is_stale.label("dag_is_stale"),
         DagModel.is_paused.label("dag_is_paused"),
@@ -294,7 +297,8 @@ def as_row(found: Any) -> RequestRow:
 
 def as_record(found: Any) -> RequestRecord:
     """Convert a result row of :func:`request_columns`."""
-    found = SimpleNamespace(**dict(zip(found._fields, found, strict=True)))  # Row attributes are slow.
+    values = dict(zip(found._fields, found, strict=True))
+    found = SimpleNamespace(**values | {name: parse_json(values[name]) for name in _JSON_COLUMNS})
     return RequestRecord(
         dag_id=found.dag_id,
         run_id=found.run_id,
@@ -305,7 +309,7 @@ def as_record(found: Any) -> RequestRecord:
         state=None if found.state is None else str(getattr(found.state, "value", found.state)),
         updated_at=found.updated_at,
         queued_at=found.queued_dttm,
-        next_kwargs=json.loads(found.next_kwargs or "null"),
+        next_kwargs=parse_json(found.next_kwargs),
         plain_kwargs='"__' not in (found.next_kwargs or ""),
         dag_version_id=None if found.dag_version_id is None else str(found.dag_version_id),
         row=None if found.row_id is None else as_row(found),
@@ -462,7 +466,12 @@ def read_run_version(dag_id: str, run_id: str) -> str | None:
 
 def native(column: Any, value: str) -> Any:
     """Convert an ID to the column's type: a string on Airflow 3.1, and a UUID later."""
-    with contextlib.suppress(NotImplementedError):
-        if column.type.python_type is uuid.UUID:
-            return uuid.UUID(value)
-    return value
+    return uuid.UUID(value) if _is_uuid(column.type) else value
+
+
+@functools.cache
+def _is_uuid(column_type: Any) -> bool:
+    try:
+        return column_type.python_type is uuid.UUID
+    except NotImplementedError:
+        return False

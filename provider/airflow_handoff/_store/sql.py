@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
+
+from pydantic_core import from_json
 
 
 def dialect() -> str:
@@ -12,12 +15,26 @@ def dialect() -> str:
     return str(settings.engine.dialect.name) if settings.engine else ""
 
 
-def fetch(query: Any) -> list[Any]:
-    """Return all rows of a query, using a separate session."""
+def fetch(query: Any, *, parallel: bool = True) -> list[Any]:
+    """Return all rows of a query, using a separate session.
+
+    :param parallel: Whether PostgreSQL may start worker processes, which can cost more than a short query.
+    """
     from airflow.utils.session import create_session
+    from sqlalchemy import text
 
     with create_session(scoped=False) as session:
+        if not parallel and dialect() == "postgresql":
+            session.execute(text("SET LOCAL max_parallel_workers_per_gather = 0"))
         return list(session.execute(query).all())
+
+
+def parse_json(text: str | None) -> Any:
+    """Parse a JSON column that was selected as text."""
+    try:
+        return from_json(text) if text else None
+    except (TypeError, ValueError):  # Only the slower parser accepts lone surrogates and deep nesting.
+        return json.loads(str(text))
 
 
 def is_storable(column: Any, text: str) -> bool:

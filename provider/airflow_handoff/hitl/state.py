@@ -237,10 +237,11 @@ class RequestState(_Part):
             raise UnknownStateVersion(version, STATE_VERSION)
         state = cls.model_validate(raw)
         form = state.question.form
-        ordered = {name: form[name] for name in (*(raw.get("fields") or ()), *form) if name in form}
-        if list(ordered) == list(form):
-            return state
-        return state.model_copy(update={"question": state.question.model_copy(update={"form": ordered})})
+        # The database does not preserve the order of keys. Validation made a copy, so reorder it in place.
+        for name in dict.fromkeys((*(raw.get("fields") or ()), *form)):
+            if name in form:
+                form[name] = form.pop(name)
+        return state
 
     @staticmethod
     def amended(
@@ -306,6 +307,8 @@ class RequestState(_Part):
 
 def unwrapped(value: Any) -> Any:
     """Strip the envelopes of Airflow's two serializers. Datetimes become RFC 3339 strings."""
+    if value is None or isinstance(value, (str, int, float)):  # The check for Mapping is slow.
+        return value
     if isinstance(value, (list, tuple)):
         return [unwrapped(item) for item in value]
     if not isinstance(value, Mapping):

@@ -99,19 +99,19 @@ def pending(user: Any, query: PendingQuery) -> bytes:
     if not apiserver.may_access(user, *READ, query.dag_id or None):
         raise ApiError(403, "You do not have permission to read these requests.")
     filters = inbox.Filters([query.dag_id] if query.dag_id else None, "", query.run_id, query.task_id)
-    keys = inbox.keys_after(filters, str(query.cursor) if query.cursor else None, query.limit)
-    readable = permitted_dags(user, {key.dag_id for key in keys}, READ)
+    page = inbox.ids_after(filters, str(query.cursor) if query.cursor else None, query.limit)
+    readable = permitted_dags(user, set(page.values()), READ)
     writable = permitted_dags(user, readable, ANSWER)
-    if any(key.dag_id not in writable for key in keys):
+    if writable != set(page.values()):
         require_session(user)
-    found = inbox.stream([key.ti_id for key in keys if key.dag_id in readable])
+    found = inbox.stream([ti_id for ti_id, dag_id in page.items() if dag_id in readable])
     viewer, items = _Viewer(user), []
     for request in filter(is_pending, map(OpenRequest.leniently, found)):
         record, item = request.record, _detail(request.record)
         state = request.once_counted().state
         item |= _additions(item, state, record.updated_at, viewer, record.dag_id in writable)
         items.append(to_json(item, inf_nan_mode="null"))
-    cursor = keys[-1].ti_id if len(keys) == query.limit else None
+    cursor = list(page)[-1] if len(page) == query.limit else None
     return b'{"hitl_details":[%b],"next_cursor":%b}' % (b",".join(items), to_json(cursor))
 
 
