@@ -14,6 +14,7 @@ import re
 import statistics
 import subprocess
 import sys
+import time
 from collections.abc import Callable
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
@@ -30,8 +31,9 @@ from dev.stack import Stack  # noqa: E402
 
 RESULT = ROOT / "benchmarks" / "results" / "scale.json"
 ANSWERED, PENDING = 50_000, (5_000, 50_000)
-#: The kernel reports CPU time in steps of 10 ms per process, so each page is averaged over several loads.
-LOADS = 8
+#: Measurements are repeated for this long, because the kernel reports CPU time in steps of 10 ms and a single
+#: full garbage collection costs more than a page.
+MIN_SECONDS = 10
 #: The assignees and the voters of each original run.
 RUNS = {
     "answered": (["alice", "bob"], ["alice", "bob"]),
@@ -62,7 +64,7 @@ def seed(stack: Stack) -> None:
         stack.stop(name)
 
 
-def cpu_seconds(pids: list[int], action: Callable[[], object], repeat: int) -> float:
+def cpu_seconds(pids: list[int], action: Callable[[], object], seconds: float = MIN_SECONDS) -> float:
     """Return the mean CPU time that the processes and their descendants spend on *action*."""
 
     def used() -> float:
@@ -73,8 +75,9 @@ def cpu_seconds(pids: list[int], action: Callable[[], object], repeat: int) -> f
                     total += sum(process.cpu_times()[:4])
         return total
 
-    samples = []
-    for _ in range(repeat):
+    samples: list[float] = []
+    deadline = time.monotonic() + seconds
+    while not samples or time.monotonic() < deadline:
         before = used()
         action()
         samples.append(used() - before)
@@ -93,9 +96,7 @@ def measure(stack: Stack, database_pid: int, checkout: Path, commands: dict[str,
     pids, results = [stack.pids["api-server"], database_pid], {}
     for name, path in PAGES.items():
         stack.client("alice").get(path)  # Warm up imports and caches.
-        results[name] = cpu_seconds(
-            pids, lambda p=path: stack.client("alice").get(p).raise_for_status(), LOADS
-        )
+        results[name] = cpu_seconds(pids, lambda p=path: stack.client("alice").get(p).raise_for_status())
 
     def run(command: str) -> None:
         token = stack.client().headers["Authorization"].split()[1]
@@ -107,10 +108,10 @@ def measure(stack: Stack, database_pid: int, checkout: Path, commands: dict[str,
 
     for name in commands:
         print(f"running handoff {name}; so far: {results}", flush=True)
-        results[name] = cpu_seconds(pids, lambda name=name: run(name), 1)
+        results[name] = cpu_seconds(pids, lambda name=name: run(name))
     client, delegation = stack.client("operator"), {"to": "admin", "until": "2099-01-01T00:00:00Z"}
     results["delegation"] = cpu_seconds(
-        pids, lambda: client.post("/handoff/v1/delegations", json=delegation).raise_for_status(), 1
+        pids, lambda: client.post("/handoff/v1/delegations", json=delegation).raise_for_status(), seconds=0
     )
     client.delete("/api/v2/variables/handoff_delegations").raise_for_status()
     status = Path(f"/proc/{pids[0]}/status").read_text()
