@@ -11,7 +11,9 @@ from airflow.providers.fab.auth_manager.models import Role
 from airflow.utils.session import create_session
 from sqlalchemy import select
 from tests.model.run import Forms, Run
-from tests.model.scenarios import APPROVAL, QUORUM, TIMEOUT, Scenario
+from tests.model.scenarios import APPROVAL, CALLBACK, QUORUM, TIMEOUT, Scenario
+
+from airflow_handoff.hitl import callback
 
 
 def text(markup):
@@ -101,6 +103,28 @@ def test_newest_requests_do_not_depend_on_the_recent_period(airflow, monkeypatch
         return list(dict.fromkeys(re.findall(r"dag_id=(\w+)&", markup)))
 
     assert dag_ids(page=1) + dag_ids(page=2) == [run.dag_id for run in reversed(runs[3:])]
+
+
+@pytest.mark.parametrize(
+    ("option", "phrase"), [("Pay", callback.FATAL_PREFIX), (callback.RECEIVED, callback.PROGRESS_PREFIX)]
+)
+def test_body_that_resembles_a_callback_is_recorded_in_full(airflow, option, phrase):
+    run = Run(airflow, Scenario("HITLOperator", option, None), body=f"{phrase} Pay 9,000.50 EUR")
+    run.approve()
+    run.ok("rita", "DELETE", run.path)
+    assert "Pay 9,000.50 EUR" in request_page(run).text
+
+
+def test_escalated_callback_payload_is_not_recorded(airflow):
+    run = Run(airflow, CALLBACK, on_fatal="hitl_escalate")
+    run.advance()
+    assert run.answer("ada", "fatal", quantity=3).is_success
+    run.advance()
+    run.ok("ada", "POST", f"{run.handoff_path}/answer/ask", options=["Approve"])
+    run.advance()
+    log = airflow.call("admin", "GET", "/api/v2/eventLogs", params={"dag_id": run.dag_id}).text
+    assert "payload omitted" in log
+    assert "quantity" not in log
 
 
 def test_record_requires_access_to_the_dag(airflow, deleted):

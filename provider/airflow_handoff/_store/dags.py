@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from datetime import timedelta
 from typing import Any
 
@@ -98,3 +98,8 @@ def read_teams(dag_ids: Collection[str]) -> dict[str, str | None]:
     query = select(DagModel.dag_id, Team.name).select_from(DagModel).where(DagModel.dag_id.in_(dag_ids))
     query = query.join(DagBundleModel, DagBundleModel.name == DagModel.bundle_name)
     return {dag_id: team for dag_id, team in fetch(query.outerjoin(DagBundleModel.teams))}
+
+
+def is_callback(task: Mapping[str, Any]) -> bool:
+    """Return whether a serialized task is an ``ExternalCallbackOperator``."""
+    return "payload_schema" in (task.get("template_fields") or ())

@@ -11,7 +11,7 @@ from typing import Any
 from pydantic import BaseModel, Field
 
 from airflow_handoff._airflow.permissions import permitted_dags
-from airflow_handoff._store import audit_log, keys, requesters
+from airflow_handoff._store import audit_log, dags, keys, requesters
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import secrets, settings
 from airflow_handoff.hitl import callback
@@ -215,13 +215,18 @@ def _last_event(record: RequestRecord) -> str | None:
     return next((one.event for one in reversed(entries) if one.facts.get("ti_id") == record.ti_id), None)
 
 
-def _audited_body(question: Question) -> str:
+def _audited_body(record: RequestRecord, question: Question) -> str:
     """Return the body without a callback's payload or progress message, which are never audited."""
     body = question.body or ""
-    if callback.RECEIVED in question.options:
-        return body.partition(callback.PROGRESS_PREFIX)[0].rstrip()
-    before, fatal, _ = body.partition(callback.FATAL_PREFIX)
-    return f"{before}{fatal} (payload omitted)" if fatal else body
+    is_waiting = callback.RECEIVED in question.options
+    before, prefix, _ = body.partition(callback.PROGRESS_PREFIX if is_waiting else callback.FATAL_PREFIX)
+    if not prefix:
+        return body
+    # A requester must not be able to hide the body of another request by quoting the prefix.
+    task = dags.read_dag(record.dag_id, record.dag_version_id).get(record.task_id)
+    if task is not None and not dags.is_callback(task):
+        return body
+    return before.rstrip() if is_waiting else f"{before}{prefix} (payload omitted)"
 
 
 def _context(record: RequestRecord, question: Question | None, values: Mapping[str, Any]) -> dict[str, Any]:
@@ -239,7 +244,7 @@ def _context(record: RequestRecord, question: Question | None, values: Mapping[s
         form = {
             name: values.get(name, field.value) for name, field in question.form.items() if name != COMMENT
         }
-        shown = masked({"subject": question.subject, "body": _audited_body(question), "values": form})
+        shown = masked({"subject": question.subject, "body": _audited_body(record, question), "values": form})
         text = json.dumps(shown["values"], ensure_ascii=False)
         facts["question"] = {
             "subject": shortened(shown["subject"], MAX_SUBJECT_CHARS),

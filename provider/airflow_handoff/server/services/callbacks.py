@@ -324,8 +324,7 @@ def _task_of(address: Address) -> tuple[TaskKey, CallbackSettings]:
     mine = [
         task_id
         for task_id, task in tasks.items()
-        if "payload_schema" in (task.get("template_fields") or ())
-        and address.key in (task_id, keys.get(task_id))
+        if dags.is_callback(task) and address.key in (task_id, keys.get(task_id))
     ]
     # A templated key is rendered only once the request exists.
     for run in () if mine else records.read_runs(address.run_id, address.dag_id):
