@@ -8,8 +8,6 @@ import pytest
 
 from airflow_handoff.conformance.match import mismatch, missing_from
 
-NOW = datetime.now(timezone.utc)
-
 
 @pytest.mark.parametrize(
     ("expected", "found"),
@@ -24,7 +22,6 @@ NOW = datetime.now(timezone.utc)
         ({"$seconds": 5}, "PT5S"),
         ({"$seconds": 5}, "PT5.0S"),
         ({"$seconds": 90}, 90.0),
-        ({"$moment": 1}, NOW),
         ({"$length": 3}, "abc"),
         ({"$has": ["a"]}, ["b", "a"]),
         ({"$lacks": ["c"]}, ["b", "a"]),
@@ -47,8 +44,6 @@ def test_matching_values(expected, found):
         ({"$seconds": 5}, "PT6S", "PT6S"),
         ({"$seconds": 1}, True, "true"),
         (5, 5.0, "expected 5, got 5.0"),
-        ({"$moment": 1}, NOW.replace(tzinfo=None), "got"),
-        ({"$moment": 1}, NOW + timedelta(minutes=345), "got"),
         ({"$lacks": ["a"]}, ["a"], "got"),
         ({"a": 1}, "text", "expected a map"),
     ],
@@ -56,6 +51,14 @@ def test_matching_values(expected, found):
 def test_mismatch_reports_path(expected, found, says):
     """The message locates the difference."""
     assert says in (mismatch(expected, found) or "it fits")
+
+
+def test_timestamp_must_be_recent_and_have_a_time_zone():
+    """A naive timestamp and one in the wrong time zone do not match."""
+    now = datetime.now(timezone.utc)
+    assert mismatch({"$moment": 1}, now) is None
+    assert "got" in mismatch({"$moment": 1}, now.replace(tzinfo=None))
+    assert "got" in mismatch({"$moment": 1}, now + timedelta(minutes=345))
 
 
 def test_expectations_are_met_in_order_with_others_between():
