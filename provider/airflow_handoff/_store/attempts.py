@@ -14,7 +14,7 @@ from typing import Any
 from uuid import UUID
 
 from airflow_handoff._store import dags
-from airflow_handoff._store.records import RequestRecord, RequestRow, as_row, native
+from airflow_handoff._store.records import RequestRecord, RequestRow, as_row, native, row_columns
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 _EPOCH = datetime.fromtimestamp(0, timezone.utc)
@@ -125,10 +125,10 @@ def latest_row(record: RequestRecord, attempts: Iterable[Attempt]) -> RequestRow
 
     if record.row is not None or not HAS_REGIONS:
         return record.row
-    table = HITLDetail.__table__
+    columns = HITLDetail.__table__.c
+    query = select(*row_columns(columns)).where(columns.ti_id.in_([UUID(one.id) for one in attempts]))
     with create_session(scoped=False) as session:
-        rows = session.execute(select(table).where(table.c.ti_id.in_([UUID(one.id) for one in attempts])))
-        return max(map(as_row, rows), key=lambda row: row.created_at, default=None)
+        return max(map(as_row, session.execute(query)), key=lambda row: row.created_at, default=None)
 
 
 def _id_columns() -> list[Any]:

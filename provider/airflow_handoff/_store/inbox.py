@@ -12,7 +12,14 @@ from datetime import datetime, timezone
 from typing import Any, Literal, NamedTuple
 
 from airflow_handoff._store import keys as names
-from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord, as_record, native, request_columns
+from airflow_handoff._store.records import (
+    SUSPENDED_STATES,
+    RequestRecord,
+    as_record,
+    native,
+    request_columns,
+    task_columns,
+)
 from airflow_handoff._store.sql import contains, equals, fetch, parse_json
 
 Order = Literal["oldest", "newest", "deadline", "dag", "subject"]
@@ -105,12 +112,12 @@ def ids_after(filters: Filters, ti_id: str | None, limit: int) -> dict[str, str]
 def load(ti_ids: Sequence[str]) -> dict[str, RequestRecord]:
     """Read requests in the given order, omitting any that have been deleted since."""
     rows = _by_id(request_columns(), ti_ids)
-    return {ti_id: as_record(row) for ti_id, row in rows.items() if row.row_id is not None}
+    return {ti_id: as_record(row) for ti_id, row in rows.items() if row.subject is not None}
 
 
 def stream(ti_ids: Sequence[str]) -> Iterator[RequestRecord]:
-    """Like :func:`load`, but parse each request only when it is needed."""
-    return (as_record(row) for row in _by_id(request_columns(), ti_ids).values() if row.row_id is not None)
+    """Like :func:`load`, but parse lazily and omit the details of the Dag, run and scheduler."""
+    return (as_record(row) for row in _by_id(task_columns(), ti_ids).values() if row.subject is not None)
 
 
 def votes(ti_ids: Sequence[str]) -> dict[str, Any]:

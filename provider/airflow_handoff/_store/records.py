@@ -8,10 +8,10 @@ from __future__ import annotations
 import functools
 import importlib
 import uuid
+from collections import namedtuple
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from types import SimpleNamespace
 from typing import Any, NamedTuple
 
 from pydantic import TypeAdapter
@@ -225,18 +225,23 @@ def _is_at(map_index: int, iteration: Iteration | None) -> Any:
     return and_(inside, regional.region_index == iteration.region_index)
 
 
+def row_columns(table: Any) -> list[Any]:
+    """Select the columns of a :class:`RequestRow` from the ``hitl_detail`` model or its table's columns."""
+    from sqlalchemy import Text, cast
+
+    # Parsing JSON one row at a time, in as_row(), spares the garbage collector in long lists.
+    texts = [cast(getattr(table, name), Text).label(name) for name in _JSON_COLUMNS]
+    return [table.subject, table.body, table.multiple, table.created_at, table.responded_at, *texts]
+
+
 @functools.cache
-def request_columns() -> Any:
-    """Select the columns of a :class:`RequestRecord`."""
-    from airflow.jobs.job import Job
-    from airflow.models.dag import DagModel
-    from airflow.models.dagrun import DagRun
+def task_columns() -> Any:
+    """Select a :class:`RequestRecord` without the details of its Dag, run and scheduler."""
     from airflow.models.hitl import HITLDetail
     from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import Text, and_, cast, select
+    from sqlalchemy import Text, cast, select
 
-    of_run = and_(DagRun.dag_id == TI.dag_id, DagRun.run_id == TI.run_id)
-    query = select(
+    return select(
         TI.dag_id,
         TI.run_id,
         TI.task_id,
@@ -248,18 +253,23 @@ def request_columns() -> Any:
         TI.state,
         TI.updated_at,
         TI.queued_dttm,
-        # Parsing one row at a time, in as_record(), spares the garbage collector in long lists.
         cast(raw_next_kwargs(), Text).label("next_kwargs"),
-        *(cast(getattr(HITLDetail, name), Text).label(name) for name in _JSON_COLUMNS),
-        TI.dag_version_id,
         TI.custom_operator_name,
         TI.trigger_timeout,
-        HITLDetail.ti_id.label("row_id"),
-        HITLDetail.subject,
-        HITLDetail.body,
-        HITLDetail.multiple,
-        HITLDetail.created_at,
-        HITLDetail.responded_at,
+        *row_columns(HITLDetail),
+    ).outerjoin(HITLDetail, HITLDetail.ti_id == TI.id)
+
+
+@functools.cache
+def request_columns() -> Any:
+    """Select all columns of a :class:`RequestRecord`."""
+    from airflow.jobs.job import Job
+    from airflow.models.dag import DagModel
+    from airflow.models.dagrun import DagRun
+    from airflow.models.taskinstance import TaskInstance as TI
+
+    query = task_columns().add_columns(
+        TI.dag_version_id,
         Job.latest_heartbeat.label("scheduler_seen_at"),
         DagModel.is_stale.label("dag_is_stale"),
         DagModel.is_paused.label("dag_is_paused"),
@@ -268,37 +278,42 @@ def request_columns() -> Any:
         DagRun.run_type,
         DagRun.triggering_user_name.label("started_by"),
         DagRun.start_date.label("started_at"),
-    ).outerjoin(HITLDetail, HITLDetail.ti_id == TI.id)
-    running = and_(Job.id == TI.queued_by_job_id, Job.state == "running")
+    )
     return (
-        query.outerjoin(Job, running)
-        .outerjoin(DagRun, of_run)
+        query.outerjoin(Job, (Job.id == TI.queued_by_job_id) & (Job.state == "running"))
+        .outerjoin(DagRun, (DagRun.dag_id == TI.dag_id) & (DagRun.run_id == TI.run_id))
         .outerjoin(DagModel, DagModel.dag_id == TI.dag_id)
     )
 
 
+@functools.cache
+def _result_type() -> Any:
+    """Return a named tuple for :func:`request_columns`. Reading attributes of SQLAlchemy's rows is slow."""
+    names = [column["name"] for column in request_columns().column_descriptions]
+    return namedtuple("Result", names, defaults=[None] * len(names))
+
+
 def as_row(found: Any) -> RequestRow:
-    """Convert the columns of ``hitl_detail``."""
+    """Convert a result row of :func:`row_columns`."""
     return RequestRow(
         subject=found.subject,
         body=found.body,
-        options=tuple(found.options or ()),
+        options=tuple(parse_json(found.options) or ()),
         multiple=bool(found.multiple),
-        params=found.params or {},
-        assignees=tuple(found.assignees or ()),
+        params=parse_json(found.params) or {},
+        assignees=tuple(parse_json(found.assignees) or ()),
         created_at=found.created_at,
         responded_at=found.responded_at,
-        responded_by=found.responded_by,
-        chosen_options=tuple(found.chosen_options or ()),
-        params_input=found.params_input or {},
-        defaults=found.defaults,
+        responded_by=parse_json(found.responded_by),
+        chosen_options=tuple(parse_json(found.chosen_options) or ()),
+        params_input=parse_json(found.params_input) or {},
+        defaults=parse_json(found.defaults),
     )
 
 
-def as_record(found: Any) -> RequestRecord:
-    """Convert a result row of :func:`request_columns`."""
-    values = dict(zip(found._fields, found, strict=True))
-    found = SimpleNamespace(**values | {name: parse_json(values[name]) for name in _JSON_COLUMNS})
+def as_record(result: Any) -> RequestRecord:
+    """Convert a result row of :func:`request_columns` or :func:`task_columns`."""
+    found = _result_type()(*result)
     return RequestRecord(
         dag_id=found.dag_id,
         run_id=found.run_id,
@@ -312,7 +327,7 @@ def as_record(found: Any) -> RequestRecord:
         next_kwargs=parse_json(found.next_kwargs),
         plain_kwargs='"__' not in (found.next_kwargs or ""),
         dag_version_id=None if found.dag_version_id is None else str(found.dag_version_id),
-        row=None if found.row_id is None else as_row(found),
+        row=None if found.subject is None else as_row(found),
         dag_paused=bool(found.dag_is_paused),
         triggered_by=found.triggered_by and found.triggered_by.value,
         scheduler_seen_at=found.scheduler_seen_at,

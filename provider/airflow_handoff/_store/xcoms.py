@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Any
+from uuid import UUID
 
 from airflow_handoff._store.records import (
     Coordinates,
+    RequestRecord,
     iteration_column,
     map_index_column,
 )
+from airflow_handoff._store.sql import fetch
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 
@@ -35,18 +38,22 @@ def read_xcoms(
     return _by_task_instance(query, read or _decoded)
 
 
-def read_xcoms_at(keys: Sequence[Coordinates], key: str) -> dict[Coordinates, Any]:
+def read_xcoms_of(records: Collection[RequestRecord], key: str) -> dict[Coordinates, Any]:
     """Read the serialized XComs named *key* of several task instances."""
     from airflow.models.xcom import XComModel
-    from sqlalchemy import tuple_
+    from sqlalchemy import select, tuple_
 
-    tasks = tuple_(XComModel.dag_id, XComModel.run_id, XComModel.task_id, _xcom_index())
-    found = (
-        _by_task_instance(_xcoms(key).where(tasks.in_([task_key[:4] for task_key in keys])), _decoded)
-        if keys
-        else {}
-    )
-    return {task_key: found[task_key] for task_key in keys if task_key in found}
+    if not records:
+        return {}
+    stored: Any = XComModel
+    if not HAS_REGIONS:
+        task = tuple_(stored.dag_id, stored.run_id, stored.task_id, stored.map_index)
+        return _by_task_instance(
+            _xcoms(key).where(task.in_([one.coordinates[:4] for one in records])), _decoded
+        )
+    task_keys = {UUID(record.ti_id): record.coordinates for record in records}
+    query = select(stored.task_instance_id, stored.value).where(stored.task_instance_id.in_(task_keys))
+    return {task_keys[ti_id]: _decoded(value) for ti_id, value in fetch(query.where(stored.key == key))}
 
 
 def _by_task_instance(xcoms: Any, read: Callable[[Any], Any]) -> dict[Coordinates, Any]:

@@ -48,6 +48,8 @@ def open_to(state: RequestState, at: datetime | None = None) -> tuple[Respondent
     :param at: If omitted, expired delegations are included.
     """
     users = state.question.assigned_users
+    if not state.delegations and not state.handed:
+        return users
     receivers = dict.fromkeys(Respondent.of(item.receiver) for item in _delegations(state, at))
     return (*users, *(one for one in receivers if not one.is_one_of(users)))
 

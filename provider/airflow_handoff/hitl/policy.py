@@ -308,6 +308,8 @@ def unfilled(groups: Sequence[GroupRule], users: Iterable[Respondent]) -> dict[s
 
     Uses maximum bipartite matching, so that as few slots as possible stay unfilled.
     """
+    if not groups:
+        return {}
     slots = [group for group in groups for _ in range(group.required)]
     taken_by: dict[int, Respondent] = {}
 

@@ -62,9 +62,9 @@ def listed(
 
 def is_pending(request: OpenRequest) -> bool:
     """Return whether a request is open, or will be once its task has processed a vote or a timer."""
-    if request.status is RequestStatus.BUSY:
+    if (status := request.status) is RequestStatus.BUSY:
         return request.state is not None
-    return request.status is RequestStatus.OPEN or request.vote_being_counted is not None
+    return status is RequestStatus.OPEN or request.vote_being_counted is not None
 
 
 def _still_pending(keys: Sequence[inbox.Key]) -> dict[str, OpenRequest]:

@@ -30,7 +30,12 @@ from airflow_handoff.server.services import shown_question
 from airflow_handoff.server.services.identity import require_session, respondent
 from airflow_handoff.server.services.inbox import ANSWER, READ, is_pending
 from airflow_handoff.server.services.request import OpenRequest, TaskKey
-from airflow_handoff.server.services.respondents import eligibility_of, unknown_users, unknown_warning
+from airflow_handoff.server.services.respondents import (
+    Decisions,
+    eligibility_of,
+    unknown_users,
+    unknown_warning,
+)
 
 #: Filters of Airflow's list in all supported versions. Newer ones are passed on undocumented.
 _TEXT_FILTERS = ["dag_id_pattern", "task_id", "task_id_pattern", "subject_search", "body_search"]
@@ -138,7 +143,7 @@ class _Viewer:
         self.user, self.respondent = user, respondent(user)
         self.resume_delay = resume_delay()
         self.unknown_users = functools.cache(unknown_users)
-        self.decisions: dict[tuple[Respondent, ...], bool] = {}
+        self.decisions: Decisions = {}
 
 
 async def shown(

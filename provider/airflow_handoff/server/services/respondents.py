@@ -23,6 +23,8 @@ from airflow_handoff.server.services.request import OpenRequest
 log = logging.getLogger(__name__)
 
 Delegations = tuple[delegation.Delegated, ...]
+#: Maps assignees to the identity of one user among them, and the auth manager's decision for that user.
+Decisions = dict[tuple[Respondent, ...], tuple[Respondent, bool]]
 
 
 def link_denial(user: SignedUser, dag_id: str) -> str | None:
@@ -72,9 +74,7 @@ def may_answer(user: Any, assignees: Iterable[Respondent]) -> bool:
     return not assignees or apiserver.admits(account, ids)
 
 
-def eligibility_of(
-    user: Any, state: RequestState, decisions: dict[tuple[Respondent, ...], bool] | None = None
-) -> Eligibility:
+def eligibility_of(user: Any, state: RequestState, decisions: Decisions | None = None) -> Eligibility:
     """Apply the rules of the request to *user*, with the auth manager's decision.
 
     :param decisions: A cache of those decisions by assignees, for one user and one response.
@@ -82,9 +82,10 @@ def eligibility_of(
     state, now = with_exclusions(user, state), datetime.now(timezone.utc)
     assignees = tuple(open_to(state, now))
     decisions = {} if decisions is None else decisions
-    if (admitted := decisions.get(assignees)) is None:
-        admitted = decisions[assignees] = may_answer(user, assignees)
-    return eligibility(state, respondent(user, assignees), now, admitted=admitted)
+    if (decision := decisions.get(assignees)) is None:
+        decision = decisions[assignees] = respondent(user, assignees), may_answer(user, assignees)
+    approver, admitted = decision
+    return eligibility(state, approver, now, admitted=admitted)
 
 
 def unknown_users(assignees: Iterable[Respondent]) -> tuple[Respondent, ...] | None:

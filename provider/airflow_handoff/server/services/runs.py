@@ -121,14 +121,14 @@ def asked_in(run: records.RunRecord) -> list[Asked]:
 def outcomes_of(requests: Sequence[OpenRequest]) -> dict[str, Outcome]:
     """Read the outcomes of the latest attempts of *requests*, by attempt; blocks on the database."""
     attempts = {one.record.coordinates: one.record for one in requests}
-    task_keys, found = list(attempts), dict[str, Outcome]()
+    found: dict[str, Outcome] = {}
     for name in (keys.XCom.OUTCOME, keys.XCom.OUTCOME_SUMMARY):
-        for task_key, value in xcoms.read_xcoms_at(task_keys, name).items():
+        for task_key, value in xcoms.read_xcoms_of(attempts.values(), name).items():
             outcome, record = unwrapped(value), attempts[task_key]
             formats.OUTCOME.check(outcome)
             # With a custom XCom backend, the value may be only a reference.
             if isinstance(outcome, Mapping) and isinstance(outcome.get("outcome"), str):
-                task_keys.remove(task_key)
+                del attempts[task_key]
                 if outcome.get("try_number", record.try_number) == record.try_number:
                     found[record.ti_id] = outcome
     return found
