@@ -102,4 +102,5 @@ def read_teams(dag_ids: Collection[str]) -> dict[str, str | None]:
 
 def is_callback(task: Mapping[str, Any]) -> bool:
     """Return whether a serialized task is an ``ExternalCallbackOperator``."""
-    return "payload_schema" in (task.get("template_fields") or ())
+    fields = task.get("template_fields") or ()
+    return "approval_key" in fields and ("payload_schema" in fields or "on_fatal" in fields)

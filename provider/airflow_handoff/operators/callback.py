@@ -84,6 +84,13 @@ class ExternalCallbackOperator(HITLOperator):
     _queue: EarlyCallbacks | None = None
     template_fields: Sequence[str] = (*HITLOperator.template_fields, "escalate_to", "payload_schema")
 
+    def __init_subclass__(cls, **kwargs: Any) -> None:
+        """Keep a template field by which the API server identifies callback tasks."""
+        super().__init_subclass__(**kwargs)
+        if {"payload_schema", "on_fatal"}.isdisjoint(cls.template_fields):
+            # Rendering cannot change on_fatal, but it could change a schema.
+            cls.template_fields = (*cls.template_fields, "on_fatal")
+
     def __init__(
         self,
         *,

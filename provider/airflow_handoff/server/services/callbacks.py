@@ -24,8 +24,8 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import answers, attempts, audit_log, dags, keys, records, variables
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.callback import Address, InvalidSignature, Post
-from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.state import CallbackSettings, Event, RequestState, unwrapped
+from airflow_handoff.hitl.question import FormField, Respondent, form_problems
+from airflow_handoff.hitl.state import PAYLOAD, CallbackSettings, Event, RequestState, unwrapped
 from airflow_handoff.hitl.text import escaped
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import CallbackTaken
@@ -45,6 +45,8 @@ MAX_POSTS = 2_000
 MAX_EARLY = 50
 _MAX_IDEMPOTENCY_KEY = 200
 _ATTEMPTS = 20
+#: How templates, XComs and Dag params appear in a serialized argument.
+_UNRESOLVED = ("{{", "{%", '"xcomref"', "DagParam")
 #: Error codes that the answer service has already counted in metrics.
 _COUNTED_ELSEWHERE = frozenset({"answered", "asked_again", "busy"})
 
@@ -336,5 +338,14 @@ def _task_of(address: Address) -> tuple[TaskKey, CallbackSettings]:
     if not mine:
         raise ApiError(404, f"This run has no callback {address.key}.")
     task_key = TaskKey(address.dag_id, address.run_id, mine[0], address.map_index, address.iteration)
-    schema = unwrapped(tasks.get(mine[0], {}).get("payload_schema"))
-    return task_key, CallbackSettings(schema_=schema) if isinstance(schema, dict) else CallbackSettings()
+    return task_key, CallbackSettings(schema_=_literal_schema(tasks.get(mine[0], {})))
+
+
+def _literal_schema(task: dict[str, Any]) -> dict[str, Any]:
+    """Return the payload schema of a serialized task, or an empty one if only the running task knows it."""
+    serialized = task.get("partial_kwargs", task).get("payload_schema")
+    schema, text = unwrapped(serialized), json.dumps(serialized)
+    if not isinstance(schema, dict) or any(marker in text for marker in _UNRESOLVED):
+        return {}
+    # The arguments of a mapped task are not validated until it runs.
+    return {} if form_problems({PAYLOAD: FormField(PAYLOAD, schema)}) else schema

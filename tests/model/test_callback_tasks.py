@@ -1,0 +1,102 @@
+"""The API server recognizes callback tasks in the serialized Dag, including mapped tasks and subclasses."""
+
+from __future__ import annotations
+
+import pytest
+from airflow.sdk import task
+from tests.model.run import Run
+from tests.model.scenarios import CALLBACK, Scenario
+
+from airflow_handoff.operators.callback import ExternalCallbackOperator
+
+SCHEMA = {"type": "object", "properties": {"quantity": {"type": "integer"}}}
+
+
+class VendorCallback(ExternalCallbackOperator):
+    """A subclass that replaces the template fields."""
+
+    template_fields = ("subject",)
+
+
+@pytest.fixture(params=[ExternalCallbackOperator, VendorCallback])
+def operator(request):
+    return request.param
+
+
+@pytest.fixture(params=[-1, 0], ids=["unmapped", "mapped"])
+def target(request, monkeypatch, operator):
+    """Replace the scenario's task, and return the end of its URLs."""
+
+    def build(_, **arguments):
+        if request.param < 0:
+            return operator(**arguments).output
+        return operator.partial(**arguments).expand(subject=["Export"]).output
+
+    monkeypatch.setattr(Scenario, "_task", build)
+    return f"ask?map_index={request.param}"
+
+
+def test_escalated_payload_is_not_audited(airflow, target):
+    run = Run(airflow, CALLBACK, on_fatal="hitl_escalate")
+    run.advance()
+    assert run.answer("ada", "fatal", quantity=3, task_id=target).is_success
+    run.advance()
+    run.ok("ada", "POST", f"{run.handoff_path}/answer/{target}", options=["Approve"])
+    run.advance()
+    log = airflow.call("admin", "GET", "/api/v2/eventLogs", params={"dag_id": run.dag_id}).text
+    assert "payload omitted" in log
+    assert "quantity" not in log
+
+
+def test_early_callback_is_delivered(airflow, target):
+    run = Run(airflow, CALLBACK, payload_schema=SCHEMA)
+    assert run.answer("ada", quantity=3, task_id=target).is_success
+    run.advance()
+    assert run.state() == "success"
+
+
+def test_invalid_early_callback_leaves_the_task_waiting(airflow, operator, target):
+    run = Run(airflow, CALLBACK, payload_schema=SCHEMA)
+    response = run.answer("ada", quantity="three", task_id=target)
+    if "payload_schema" in operator.template_fields:  # Otherwise only the task has the schema.
+        assert response.status_code == 400
+    run.advance()
+    assert run.state() == "pending"
+    assert run.answer("ada", quantity=3, task_id=target).is_success
+    run.advance()
+    assert run.state() == "success"
+
+
+@pytest.mark.parametrize("operator", [ExternalCallbackOperator])
+def test_early_callback_is_validated_against_the_rendered_schema(airflow, target):
+    run = Run(airflow, CALLBACK, payload_schema={"properties": {"quantity": {"const": "{{ 1 + 2 }} kg"}}})
+    assert run.answer("ada", quantity="3 kg", task_id=target).is_success
+    run.advance()
+    assert run.state() == "success"
+
+
+@pytest.mark.parametrize("target", [0], indirect=True)
+def test_invalid_schema_fails_the_mapped_task_and_not_the_sender(airflow, target):
+    run = Run(airflow, CALLBACK, payload_schema={"type": "amount"}, retries=0)
+    assert run.answer("ada", quantity=3, task_id=target).is_success
+    run.advance()
+    assert run.state() == "failed"
+
+
+@pytest.mark.parametrize("source", ["xcom", "param"])
+def test_mapped_task_resolves_references_in_its_schema(airflow, monkeypatch, source):
+    def build(_, **arguments):
+        count = task(task_id="count")(lambda: 3)()
+        quantity = count if source == "xcom" else count.operator.dag.param("quantity", 3)
+        schema = {"properties": {"quantity": {"const": quantity}}}
+        return (
+            ExternalCallbackOperator.partial(payload_schema=schema, **arguments)
+            .expand(subject=["Export"])
+            .output
+        )
+
+    monkeypatch.setattr(Scenario, "_task", build)
+    run = Run(airflow, CALLBACK)
+    assert run.answer("ada", quantity=3, task_id="ask?map_index=0").is_success
+    run.advance()
+    assert run.state() == "success"
