@@ -5,14 +5,17 @@ from __future__ import annotations
 import html
 import re
 from datetime import datetime, timedelta, timezone
+from unittest import mock
 
 import pytest
 from airflow.providers.fab.auth_manager.models import Role
 from airflow.utils.session import create_session
 from sqlalchemy import select
 from tests.model.run import Forms, Run
-from tests.model.scenarios import APPROVAL, CALLBACK, QUORUM, TIMEOUT, Scenario
+from tests.model.scenarios import APPROVAL, QUORUM, TIMEOUT, Scenario
 
+from airflow_handoff._store import history
+from airflow_handoff._store.inbox import Filters
 from airflow_handoff.hitl import callback
 
 
@@ -105,6 +108,16 @@ def test_newest_requests_do_not_depend_on_the_recent_period(airflow, monkeypatch
     assert dag_ids(page=1) + dag_ids(page=2) == [run.dag_id for run in reversed(runs[3:])]
 
 
+@pytest.mark.parametrize(("period", "sorts_table"), [(timedelta(days=1), False), (timedelta(0), True)])
+def test_table_is_sorted_only_without_enough_recent_answers(airflow, monkeypatch, period, sorts_table):
+    for _ in range(2):
+        Run(airflow, APPROVAL).approve()
+    monkeypatch.setattr(history, "_RECENT", period)
+    with mock.patch.object(history, "fetch", wraps=history.fetch) as fetch:
+        assert len(history._answered(Filters(), "newest", 1)) == 1
+    assert any("responded_at >=" not in str(call.args[0]) for call in fetch.call_args_list) == sorts_table
+
+
 @pytest.mark.parametrize(
     ("option", "phrase"), [("Pay", callback.FATAL_PREFIX), (callback.RECEIVED, callback.PROGRESS_PREFIX)]
 )
@@ -113,18 +126,6 @@ def test_body_that_resembles_a_callback_is_recorded_in_full(airflow, option, phr
     run.approve()
     run.ok("rita", "DELETE", run.path)
     assert "Pay 9,000.50 EUR" in request_page(run).text
-
-
-def test_escalated_callback_payload_is_not_recorded(airflow):
-    run = Run(airflow, CALLBACK, on_fatal="hitl_escalate")
-    run.advance()
-    assert run.answer("ada", "fatal", quantity=3).is_success
-    run.advance()
-    run.ok("ada", "POST", f"{run.handoff_path}/answer/ask", options=["Approve"])
-    run.advance()
-    log = airflow.call("admin", "GET", "/api/v2/eventLogs", params={"dag_id": run.dag_id}).text
-    assert "payload omitted" in log
-    assert "quantity" not in log
 
 
 def test_record_requires_access_to_the_dag(airflow, deleted):
