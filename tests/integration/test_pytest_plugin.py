@@ -1,0 +1,27 @@
+"""The pytest plugin is loaded in every environment that has Handoff, whatever its pytest version."""
+
+from __future__ import annotations
+
+import pytest
+from scripts import environment
+
+
+@pytest.mark.slow
+def test_plugin_does_not_break_unrelated_tests_under_pytest_6(tmp_path, monkeypatch):
+    """Handoff requires pytest 8 only for tests that use its fixtures."""
+    (tmp_path / "test_unrelated.py").write_text("def test_sum():\n    assert 1 + 1 == 2\n")
+    monkeypatch.setenv("PYTHONPATH", str(environment.ROOT / "provider"))
+    result = environment.ask_uv(
+        *(
+            "tool",
+            "run",
+            "--from",
+            "pytest==6.2.5",
+            "pytest",
+            "-p",
+            "airflow_handoff.testing.plugin",
+            tmp_path,
+        )
+    )
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert "1 passed" in result.stdout
