@@ -8,20 +8,10 @@ from scripts import environment
 
 @pytest.mark.slow
 def test_plugin_does_not_break_unrelated_tests_under_pytest_6(tmp_path, monkeypatch):
-    """Handoff requires pytest 8 only for tests that use its fixtures."""
+    """pytest 6 lacks APIs such as ``StashKey``, so the plugin must load without them."""
     (tmp_path / "test_unrelated.py").write_text("def test_sum():\n    assert 1 + 1 == 2\n")
     monkeypatch.setenv("PYTHONPATH", str(environment.ROOT / "provider"))
-    result = environment.ask_uv(
-        *(
-            "tool",
-            "run",
-            "--from",
-            "pytest==6.2.5",
-            "pytest",
-            "-p",
-            "airflow_handoff.testing.plugin",
-            tmp_path,
-        )
-    )
+    old_pytest = ("tool", "run", "pytest@6.2.5")
+    result = environment.ask_uv(*old_pytest, "-p", "airflow_handoff.testing.plugin", tmp_path)
     assert result.returncode == 0, result.stdout + result.stderr
     assert "1 passed" in result.stdout
