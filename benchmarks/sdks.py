@@ -8,7 +8,8 @@ best``.
 Rust and Go also read and write an XCom of 100,000 rows. The peer is a minimal client in the same process that
 uses rmp-serde or vmihailenco/msgpack and its own socket. These figures are CPU time.
 
-Finally, the conformance test suite is timed with the Rust target.
+Finally, the conformance test suite is timed with the Rust target. The results are saved in
+``results/sdks.json``, unless ``--runs`` or ``--rounds`` is below its default.
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ import msgpack
 
 ROOT = Path(__file__).resolve().parents[1]
 HERE = ROOT / "benchmarks" / "sdks"
+RESULT = ROOT / "benchmarks" / "results" / "sdks.json"
 RUST = ROOT / "sdks" / "rust"
 SDK = ROOT / "sdks" / "python" / "src"
 
@@ -308,8 +310,11 @@ def main() -> int:
         "python_alone_round_trips_to_bare >= 0.5": judged["python_alone_round_trips_to_bare"] >= 0.5,
         "conformance_seconds <= 60": suite <= 60,
     }
+    report = json.dumps({**result, "kept": kept}, indent=2)
+    if options.runs >= parser.get_default("runs") and options.rounds >= parser.get_default("rounds"):
+        RESULT.write_text(report + "\n")
     if options.json:
-        print(json.dumps({**result, "kept": kept}, indent=2))
+        print(report)
     else:
         for name, figure in result.items():
             print(f"{name}: {figure}")
