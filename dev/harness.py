@@ -46,11 +46,11 @@ class SupervisorDouble:
     kept_people: Sequence[Any] | None = None
 
     #: The params that the API server adds to its response to the upsert.
-    told_params: Mapping[str, Any] = field(default_factory=dict)
+    reported_params: Mapping[str, Any] = field(default_factory=dict)
 
     def _CreateHITLDetailPayload(self, msg: Any) -> Any:
         kept = msg.model_dump(exclude={"type"})
-        kept["params"] = {**(kept["params"] or {}), **self.told_params}
+        kept["params"] = {**(kept["params"] or {}), **self.reported_params}
         if self.kept_people is not None:
             kept["assigned_users"] = list(self.kept_people)
         return comms.HITLDetailRequestResult.model_validate(kept)

@@ -18,7 +18,7 @@ import click
 from airflow_handoff.exceptions import HandoffError
 
 #: Exit codes for a write error (EX_IOERR), Ctrl-C and a closed pipe.
-UNWRITTEN, INTERRUPTED, UNREAD = 74, 130, 141
+WRITE_FAILED, INTERRUPTED, UNREAD = 74, 130, 141
 _UNWRITABLE = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EFBIG})
 
 
@@ -76,7 +76,7 @@ class Commands(click.Group):
                 raise
             _discard_output()
             click.echo(f"Error: The output could not be written: {error.strerror}.", err=True)
-            sys.exit(UNWRITTEN)
+            sys.exit(WRITE_FAILED)
 
 
 def _message(error: Exception) -> str:

@@ -367,11 +367,11 @@ def test_asking_two_questions(human: Human) -> None:
 
 def test_model_validation_error_reopens_the_request(human: Human) -> None:
     """The reason is shown, and earlier answers are kept."""
-    told: list[str] = []
+    notified: list[str] = []
 
     @dag(schedule=None)
     def flow():
-        @task.asking(answered_notifiers=lambda context: told.append(context["handoff"]["by"]))
+        @task.asking(answered_notifiers=lambda context: notified.append(context["handoff"]["by"]))
         def talk():
             where = ask("Where?", options=["sea", "hills"]).choice
             return [where, ask("When?", form=Stay).form.last]
@@ -384,7 +384,7 @@ def test_model_validation_error_reopens_the_request(human: Human) -> None:
     run = human.run(flow)
     assert run.xcom("talk") == ["hills", 9]
     assert [request.subject for request in run.asked] == ["Where?", "When?", "When?"]
-    assert len(told) == 2
+    assert len(notified) == 2
     assert "the stay ends before it begins" in run.xcom("talk", "handoff_refused")[0]["reasons"][0]
 
 
@@ -410,14 +410,14 @@ def test_changed_sequence_reports_the_difference(human: Human) -> None:
 
 
 @pytest.mark.parametrize(
-    ("again", "told"),
+    ("again", "notified"),
     [
         (lambda: None, "Question 1 .* 'Which\\?' is no longer asked"),
         (lambda: ask("Which?", options=["a", "c"]), "its options was"),
         (lambda: ask("Which?", options=["a", "b"], form={"n": 1}), "its fields was"),
     ],
 )
-def test_a_question_that_has_gone_or_changed(human: Human, again: Any, told: str) -> None:
+def test_a_question_that_has_gone_or_changed(human: Human, again: Any, notified: str) -> None:
     """Each difference is named, and no answer is taken for another question."""
     TIMES.clear()
 
@@ -433,7 +433,7 @@ def test_a_question_that_has_gone_or_changed(human: Human, again: Any, told: str
     human.will("talk", "a")
     error = human.run(flow).errors["talk"]
     assert isinstance(error, QuestionsChanged)
-    assert re.search(told, str(error))
+    assert re.search(notified, str(error))
 
 
 def test_a_timeout_is_raised_where_it_was_asked(human: Human) -> None:

@@ -204,7 +204,7 @@ def test_a_rejection_that_fails(human: Human) -> None:
 
 
 def test_a_key_and_an_index_name_a_request(human: Human) -> None:
-    """The approval key does as well as the task id; mapped instances are told apart."""
+    """The approval key does as well as the task id; mapped instances are distinguished."""
 
     @dag(schedule=None)
     def flow():
@@ -252,10 +252,10 @@ def test_the_configuration_of_the_run(human: Human) -> None:
 
 def test_a_quorum_with_a_reminder_and_an_escalation(human: Human) -> None:
     """Votes are cast in order, and timers that are due fire first."""
-    told: list[str] = []
+    notified: list[str] = []
 
     def note(name: str) -> Any:
-        return lambda context: told.append(f"{name} {context.get('handoff', {}).get('event', 'asked')}")
+        return lambda context: notified.append(f"{name} {context.get('handoff', {}).get('event', 'asked')}")
 
     @dag(schedule=None)
     def flow():
@@ -276,7 +276,7 @@ def test_a_quorum_with_a_reminder_and_an_escalation(human: Human) -> None:
     run = human.run(flow)
     assert run.state == "success"
     assert [vote["respondent"]["id"] for vote in run.xcom("gate", "votes")] == ["ada", "mira"]
-    assert told == ["all asked", "all reminded", "step escalated"]
+    assert notified == ["all asked", "all reminded", "step escalated"]
 
 
 class OnceTrigger(BaseTrigger):

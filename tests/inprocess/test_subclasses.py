@@ -77,7 +77,7 @@ def test_a_rule_for_choices_opens_the_request_again(human):
     run = human.run(flow(mine.NotBoth, subject="What?", notifiers=mine.TellSummary(), **options))
     assert run.xcom("ask")["chosen_options"] == ["fish"]
     assert [asked.subject for asked in run.asked] == ["What?", "What?"]
-    (refused,) = run.xcom("ask", "told")["refused"]
+    (refused,) = run.xcom("ask", "reported")["refused"]
     assert "fish or meat, not both" in refused
     assert refused.startswith("ada")
 
@@ -124,11 +124,11 @@ def test_notifiers_see_the_question_as_it_is_asked(human):
             notifiers=[mine.TellSummary(), mine.TellOptions(), mine.TellTemplate()],
         )
     run = human.run(dag)
-    told = run.xcom("ask", "told")
-    assert told["subject"] == "Menu of flow?"
-    assert (told["options"], told["defaults"]) == (["soup", "stew"], ["soup"])
-    assert told["assigned_users"] == [{"id": "ada", "name": "ada"}]
-    assert told["timeout_datetime"]
+    reported = run.xcom("ask", "reported")
+    assert reported["subject"] == "Menu of flow?"
+    assert (reported["options"], reported["defaults"]) == (["soup", "stew"], ["soup"])
+    assert reported["assigned_users"] == [{"id": "ada", "name": "ada"}]
+    assert reported["timeout_datetime"]
     assert run.xcom("ask", "buttons") == "soup | stew (Menu of flow?)"
     assert run.xcom("ask", "text") == "Menu of flow?: soup, stew"
 
@@ -174,7 +174,7 @@ def test_after_a_revision_the_current_request_is_the_second_one(human):
 @pytest.mark.parametrize(
     ("notifier", "key", "seen"),
     [
-        (mine.TellSummary(), "told", lambda told: (told["subject"], told["body"])),
+        (mine.TellSummary(), "reported", lambda reported: (reported["subject"], reported["body"])),
         (mine.TellOptions(), "buttons", lambda text: (text.partition("(")[2].rstrip(")"), "Say less.")),
         (mine.TellTemplate(), "text", lambda text: (text.partition(":")[0], "Say less.")),
     ],

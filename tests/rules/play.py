@@ -26,7 +26,7 @@ from airflow_handoff.hitl.policy import EscalationStep, Group
 from airflow_handoff.hitl.question import Answer, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.votes import progress
-from airflow_handoff.notifications.letters import readers
+from airflow_handoff.notifications.builder import readers
 from airflow_handoff.operators import hitl
 
 OPERATORS = {
@@ -110,10 +110,10 @@ def length(value: Any) -> Any:
     return timedelta(**{_UNITS[found[2]]: int(found[1])}) if found else value
 
 
-def operator(case: Mapping[str, Any], told: list[str] | None = None) -> Any:
+def operator(case: Mapping[str, Any], notified: list[str] | None = None) -> Any:
     """Return the task that asks.
 
-    :param told: gets the names of whom its notifiers are to tell.
+    :param notified: Receives the names of the users that its notifiers address.
     """
     ask = {name: length(value) for name, value in case["ask"].items()}
     cls = OPERATORS[ask.pop("task", "approval")]
@@ -125,9 +125,9 @@ def operator(case: Mapping[str, Any], told: list[str] | None = None) -> Any:
         ask["revise"] = revise
     if "params" in ask:
         ask["params"] = {name: _param(dict(field)) for name, field in ask["params"].items()}
-    if told is not None and "tells" in case:
+    if notified is not None and "tells" in case:
         names = ("notifiers", "answered_notifiers", "timeout_notifiers")
-        ask |= dict.fromkeys(names, lambda context: told.extend(one.name for one in readers(context)))
+        ask |= dict.fromkeys(names, lambda context: notified.extend(one.name for one in readers(context)))
     with DAG("d"):
         return cls(**{"task_id": "ask", "subject": "Go?", **ask})
 
@@ -208,10 +208,10 @@ def aged(state: RequestState, by: timedelta) -> RequestState:
 
 def play(case: Mapping[str, Any], driver: Driver) -> None:
     """Let the operator play a case beside the judge: it has to park with what the request becomes."""
-    told = list[str]()
-    task = operator(case, told)
+    notified = list[str]()
+    task = operator(case, notified)
     parked = start(driver, case, task)
-    assert sorted(told) == case.get("tells", [])
+    assert sorted(notified) == case.get("tells", [])
     if "ends" in case:
         check_end(case["ends"], parked, driver)
         return
@@ -219,11 +219,11 @@ def play(case: Mapping[str, Any], driver: Driver) -> None:
         if "by" in turn.step.expected or turn.step.expected["is"] == "nothing":
             continue  # Only an answer or a due timer resumes the task.
         rows, now = len(driver.supervisor.of("CreateHITLDetailPayload")), datetime.now(timezone.utc)
-        told.clear()
+        notified.clear()
         # Only who tells knows who has heard.
-        state = turn.state.model_copy(update={"told": parked_with(parked).told})
+        state = turn.state.model_copy(update={"notified": parked_with(parked).notified})
         parked = driver.resume_with(task, {**parked.kwargs, **state.to_kwargs(), "event": event(turn)})
-        assert sorted(told) == turn.step.expected.get("tells", [])
+        assert sorted(notified) == turn.step.expected.get("tells", [])
         if turn.step.expected["is"] in ENDS:
             check_end(turn.step.expected, parked, driver)
             continue

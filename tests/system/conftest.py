@@ -36,7 +36,7 @@ from dev.services import has_tool
 from dev.stack import NEWEST, ROOT, VERSIONS, Stack
 
 from tests.collector import Collector, collecting
-from tests.system.foreign import FOREIGN_ENV, PROGRAMS, QUEUES
+from tests.system.coordinator_settings import FOREIGN_ENV, PROGRAMS, QUEUES
 from tests.system.keys import LINK_KEY
 from tests.system.languages import available
 from tests.system.together import Together, takes_part

@@ -207,7 +207,7 @@ def main() -> None:
     while not server.started:
         time.sleep(0.05)
     url = f"http://127.0.0.1:{port}{conftest.ROOT_PATH}"
-    told = {
+    reported = {
         "url": url,
         "tokens": {
             user: api.headers(user, cookie=True)["cookie"].partition("=")[2] for user in conftest.USERS
@@ -221,7 +221,7 @@ def main() -> None:
         "approval_link": f"{url}/handoff/link?token={LinkKeys.parse(LINK_KEY).sign(approval)}",
         "link": f"{url}/handoff/link?token={LinkKeys.parse(LINK_KEY).sign(claim)}",
     }
-    print(json.dumps(told), flush=True)  # noqa: T201 - it is how it speaks
+    print(json.dumps(reported), flush=True)  # noqa: T201 - it is how it speaks
     sys.stdin.read()
 
 

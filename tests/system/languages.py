@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from dev.node import NODE
 
-from tests.system.foreign import CACHE, SOURCES
+from tests.system.coordinator_settings import CACHE, SOURCES
 
 SCHEMA = "2026-06-16"
 GO_SDK = "github.com/apache/airflow/go-sdk"
@@ -57,8 +57,8 @@ def run(command: Sequence[str | Path], folder: Path, **environment: str) -> str:
     )
     if done.returncode:
         lines = [line for line in done.stdout.splitlines() if line.strip()]
-        told = [line for line in lines if "ERROR" in line or "error" in line] or lines
-        raise Unavailable(f"`{' '.join(map(str, command))}` said: {' | '.join(told[:4])[:900]}")
+        reported = [line for line in lines if "ERROR" in line or "error" in line] or lines
+        raise Unavailable(f"`{' '.join(map(str, command))}` said: {' | '.join(reported[:4])[:900]}")
     return done.stdout
 
 

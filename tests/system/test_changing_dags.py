@@ -73,10 +73,10 @@ from pathlib import Path
 from airflow_handoff_sdk import current_context, task
 
 def words():
-    beside, told = Path(__file__).with_name("word"), Path({told!r})
+    beside, marker = Path(__file__).with_name("word"), Path({marker!r})
     before = beside.read_text()
-    (told / current_context().task_id).touch()
-    while not (told / "go on").exists():
+    (marker / current_context().task_id).touch()
+    while not (marker / "go on").exists():
         time.sleep(0.1)
     return [before, beside.read_text()]
 
@@ -213,7 +213,7 @@ def test_a_run_executes_the_program_of_its_own_version(changing: Stack, reposito
 def test_case_one_run_one_commit(changing: Stack, repository: Path, tmp_path: Path) -> None:
     """A new commit does not affect a running program."""
     manifest = {**MANIFEST, "dags": {"reading": {"tasks": ["stub", "inside"]}}}
-    program = READER.format(manifest=json.dumps(manifest), told=str(tmp_path))
+    program = READER.format(manifest=json.dumps(manifest), marker=str(tmp_path))
     (repository / "programs" / "reader.py").write_text(program)
 
     def say(word: str) -> None:
@@ -237,10 +237,10 @@ def test_case_one_run_one_commit(changing: Stack, repository: Path, tmp_path: Pa
 def test_case_arguments_lost(changing: Stack) -> None:
     """Arguments that cannot reach the program are a Dag error."""
     (changing.dags_folders[0] / "pricing.py").write_text(PRICING)
-    told = "but got rows, limit"
+    marker = "but got rows, limit"
 
     def refused() -> bool:
-        return any(told in error["stack_trace"] for error in changing.get("importErrors")["import_errors"])
+        return any(marker in error["stack_trace"] for error in changing.get("importErrors")["import_errors"])
 
     changing.until("the import error", refused)
 

@@ -120,9 +120,9 @@ def test_a_run_is_served(airflow_version: str, tmp_path: Path) -> None:
                 lines.append(line)
                 if "field cost_center" in line:
                     break
-            told = "".join(lines)
-            found = re.search(r"HANDOFF_PROFILES=(\S+);", told)
-            assert found, told + log.read_text()
+            reported = "".join(lines)
+            found = re.search(r"HANDOFF_PROFILES=(\S+);", reported)
+            assert found, reported + log.read_text()
             profile = yaml.safe_load(Path(found[1]).read_text())["default"]
             headers = {"Authorization": f"Bearer {profile['token']}"}
             with httpx.Client(

@@ -118,7 +118,7 @@ def test_the_doctor_of_a_deployment(stack: Any) -> None:
     )
     assert done.returncode == 1, done.stderr
     found = {(one["check"], one["subject"]): one for one in json.loads(done.stdout)["findings"]}
-    # One for each fault of `tests/system/foreign.py` and of the Dags.
+    # One for each fault of `tests/system/coordinator_settings.py` and of the Dags.
     typo = found["misspelt-queue", "queue 'fixtur'"]
     assert "(coordinators_states.nowhere); did you mean 'fixture'?" in typo["said"]
     keyword = found["misspelt-keyword", "[sdk] coordinators 'misspelt-keyword'"]

@@ -18,7 +18,7 @@ import pytest
 from dev.stack import ROOT
 
 DEMO = [sys.executable, str(ROOT / "scripts" / "demo.py")]
-PATIENCE = 400.0
+TIMEOUT_FACTOR = 400.0
 on_linux = pytest.mark.skipif(sys.platform != "linux", reason="reads a pseudo-terminal as Linux has it")
 
 
@@ -27,7 +27,7 @@ class Terminal:
 
     def __init__(self, command: Sequence[str]) -> None:
         self.shown = ""
-        self.deadline = time.monotonic() + PATIENCE
+        self.deadline = time.monotonic() + TIMEOUT_FACTOR
         self.pid, self.screen = pty.fork()
         if self.pid == 0:
             os.chdir(ROOT)
@@ -85,7 +85,7 @@ def terminal(*command: str) -> Iterator[Terminal]:
 def test_without_a_terminal_it_approves_and_ends_well():
     """The demo goes from the question to the end by itself and exits 0."""
     done = subprocess.run(
-        DEMO, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=PATIENCE, check=False
+        DEMO, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TIMEOUT_FACTOR, check=False
     )
     assert done.returncode == 0, done.stdout + done.stderr
     assert "waiting for approval" in done.stdout

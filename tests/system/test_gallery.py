@@ -41,9 +41,9 @@ def gallery(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Any]
         ) as server,
     ):
         assert server.stdout is not None
-        told = next((line for line in server.stdout if line.startswith('{"url"')), "")
-        assert told, (home / "log").read_text()[-3000:]
-        yield json.loads(told)
+        ready_line = next((line for line in server.stdout if line.startswith('{"url"')), "")
+        assert ready_line, (home / "log").read_text()[-3000:]
+        yield json.loads(ready_line)
         server.terminate()
 
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from tests.runtimes import native
-from tests.system.foreign import CACHE, PROGRAMS
+from tests.system.coordinator_settings import CACHE, PROGRAMS
 
 
 @functools.cache

@@ -17,7 +17,7 @@ import pytest
 
 from airflow_handoff.sdk_path import python_sdk_path
 from tests.system.conftest import Run
-from tests.system.foreign import CACHE, PROGRAMS, SDKS
+from tests.system.coordinator_settings import CACHE, PROGRAMS, SDKS
 from tests.system.languages import available, tool
 from tests.system.languages import run as built
 from tests.system.pages import form_of

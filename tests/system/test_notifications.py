@@ -60,7 +60,7 @@ def pending(stack: Stack, dag_id: str, run_id: str, **conf: Any) -> Run:
 
 
 @pytest.mark.parametrize("transport", ["http", "socket"])
-def test_quorum_of_a_click_and_a_login(stack: Stack, slack: Workspace, transport: str) -> None:
+def test_quorum_counts_votes_by_link_and_login(stack: Stack, slack: Workspace, transport: str) -> None:
     """Slack is acknowledged in time, even while the answer waits for the resume delay."""
     channel = f"#{transport}"
     with relay(stack, slack) if transport == "socket" else contextlib.nullcontext():

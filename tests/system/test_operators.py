@@ -27,9 +27,9 @@ def test_a_form_with_dynamic_options_and_a_broken_notifier(run: Any) -> None:
     ok(run.answer("choose", ["blue", "red"], {"shade": "light", "comment": "both are fine"}))
     ok(run.answer("entry", "OK", {"count": 3}))
     # A slow notifier exceeded execution_timeout before the task suspended.
-    assert "Broken failed" in run.task_log("told")
-    assert run.xcom("told", "told") is True
-    ok(run.answer("told", "yes"))
+    assert "Broken failed" in run.task_log("reported")
+    assert run.xcom("reported", "reported") is True
+    ok(run.answer("reported", "yes"))
     assert run.wait_run() == "success"
     answer = run.xcom("choose")
     assert (answer["chosen_options"], answer["params_input"]) == (["blue", "red"], {"shade": "light"})

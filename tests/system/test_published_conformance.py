@@ -10,7 +10,7 @@ import shutil
 from dev.node import NODE
 
 from airflow_handoff.conformance.session import conform
-from tests.system.foreign import CACHE, ROOT, SOURCES
+from tests.system.coordinator_settings import CACHE, ROOT, SOURCES
 from tests.system.languages import available, run
 
 

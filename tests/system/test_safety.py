@@ -209,7 +209,7 @@ def test_teams_cannot_reach_each_others_requests(smtp):
             [("carol", "bob"), ("carol", "alice"), ("alice", "bob"), ("bob", "alice")],
         )
         with ThreadPoolExecutor(4) as pool:  # These are also the deployment's first delegations.
-            bodies = [{"from": giver, "to": receiver, "until": UNTIL} for giver, receiver in pairs]
+            bodies = [{"from": delegator, "to": receiver, "until": UNTIL} for delegator, receiver in pairs]
             responses = pool.map(lambda body: bob.post("/handoff/v1/delegations", json=body), bodies)
             assert [response.status_code for response in responses] == [200] * 4
         assert len(airflow.client().get("/handoff/v1/delegations").json()["delegations"]) == 4

@@ -10,7 +10,7 @@ import pytest
 from dev.stack import NEWEST, ROOT
 
 from airflow_handoff._scaffold.starter import write_go_module
-from tests.system.foreign import CACHE
+from tests.system.coordinator_settings import CACHE
 from tests.system.languages import available, run, tool
 
 pytestmark = pytest.mark.since("3.3")

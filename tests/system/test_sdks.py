@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.system.foreign import CACHE, OLDEST_PYTHON, README_ROOT, SDKS
+from tests.system.coordinator_settings import CACHE, OLDEST_PYTHON, README_ROOT, SDKS
 from tests.system.languages import fresh_root, run, tool
 
 pytestmark = pytest.mark.since("3.3")
@@ -147,8 +147,8 @@ def test_everything_a_task_can_do(run: Any, language: str) -> None:
     log = run.task_log("succeed")
     # The interpreter is the oldest of the machine, which has nothing installed.
     running = f"running in Python {OLDEST_PYTHON[1]}." if language == "python" else "running in Rust"
-    told = ["before the task is known", running, "after the task has ended"]
-    assert sorted(told, key=log.index) == told
+    reported = ["before the task is known", running, "after the task has ended"]
+    assert sorted(reported, key=log.index) == reported
     assert "the first try never works" in run.task_log("retry", 1)
     assert "Skipped. no new files" in run.task_log("skip")
     assert "No function is registered" in run.task_log("remove")

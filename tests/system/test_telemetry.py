@@ -33,14 +33,14 @@ def test_run_emits_telemetry(run: Any, collector: Collector) -> None:
     wait_for_spans(run, collector)
     check_spans(run, collector)
     check_metrics(run, collector)
-    check_nothing_is_told(run, collector)
+    check_nothing_is_disclosed(run, collector)
 
 
 def play(run: Any) -> None:
     """Send valid answers, invalid answers and callbacks, each containing the marker."""
     for task_id, event in (("gate", "escalated"), ("slow", "reminded")):
-        told = partial(_has_told, run, task_id, event)
-        run.stack.until(f"{task_id} to be {event}", told, timeout=300)
+        reported = partial(_has_notified, run, task_id, event)
+        run.stack.until(f"{task_id} to be {event}", reported, timeout=300)
     assert answer(run, "alice", {"field": f"{MARKER} that is too long" * 3}) == 400
     assert answer(run, "alice", {"field": f"{MARKER} value", "comment": f"{MARKER} comment"}) == 200
     assert post(run, "early", "success", {f"{MARKER} name": f"{MARKER} early"}) == 200
@@ -54,7 +54,7 @@ def play(run: Any) -> None:
     assert run.wait_run() == "success"
 
 
-def _has_told(run: Any, task_id: str, event: str) -> bool:
+def _has_notified(run: Any, task_id: str, event: str) -> bool:
     assert run.states()[task_id] != "failed", run.describe()
     return f"TOLD {event}" in run.task_log(task_id)
 
@@ -93,8 +93,8 @@ def wait_for_spans(run: Any, collector: Collector) -> None:
     try:
         run.stack.until("the spans", complete)
     except StackError as error:
-        told = [(span.name, span.span_id, span.parent_id, span.links) for span in collector.spans]
-        raise StackError(f"{error}\nthere are {told}") from error
+        reported = [(span.name, span.span_id, span.parent_id, span.links) for span in collector.spans]
+        raise StackError(f"{error}\nthere are {reported}") from error
 
 
 def check_spans(run: Any, collector: Collector) -> None:
@@ -132,7 +132,7 @@ def check_metrics(run: Any, collector: Collector) -> None:
     }
 
 
-def check_nothing_is_told(run: Any, collector: Collector) -> None:
+def check_nothing_is_disclosed(run: Any, collector: Collector) -> None:
     """Check that user content appears only in the documented audit log fields."""
     assert collector.raw
     assert not [sent for sent in collector.raw if MARKER.encode() in sent]
@@ -140,10 +140,10 @@ def check_nothing_is_told(run: Any, collector: Collector) -> None:
     lines = run.stack.get("eventLogs", run_id=run.run_id, dag_id=run.dag_id, limit=100)["event_logs"]
     assert {"handoff_answer", "handoff_callback"} <= {line["event"] for line in lines}
     for line in lines:
-        told = json.loads(line["extra"] or "{}")
+        reported = json.loads(line["extra"] or "{}")
         # A snapshot has the Dag's text and a user's form input, but nothing that a callback sent.
-        snapshot = json.dumps(told.pop("question", None))
+        snapshot = json.dumps(reported.pop("question", None))
         for sent in ("name", "early", "payload", "reason", "message"):
             assert f"{MARKER} {sent}" not in snapshot, line
         allowed = DOCUMENTED.get(line["event"], set()) if line["task_id"] == "gate" else set()
-        assert MARKER not in json.dumps({key: told[key] for key in told if key not in allowed}), line
+        assert MARKER not in json.dumps({key: reported[key] for key in reported if key not in allowed}), line

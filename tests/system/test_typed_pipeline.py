@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.system import languages
-from tests.system.foreign import CACHE, SDKS
+from tests.system.coordinator_settings import CACHE, SDKS
 from tests.system.test_sdks import build_rust
 
 pytestmark = pytest.mark.since("3.4")

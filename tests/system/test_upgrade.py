@@ -9,9 +9,9 @@ import httpx
 import pytest
 from dev.stack import Stack
 
-from tests.parked.d1a843a.deployment import build_dags, deployment
 from tests.system.languages import available
-from tests.system.parked import answer_by_link, database
+from tests.system.restored import answer_by_link, database
+from tests.upgrade_fixtures.d1a843a.deployment import build_dags, deployment
 
 RUN = ("upgrade", "may")
 

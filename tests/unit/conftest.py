@@ -9,7 +9,7 @@ import pytest
 
 @pytest.fixture(autouse=True)
 def _complaints_are_new() -> None:
-    """What is told once a process is told once a test."""
+    """Reset the warnings that are logged once per process."""
     settings = sys.modules.get("airflow_handoff.compat.settings")
     if settings is not None:
         settings._complain.cache_clear()  # type: ignore[attr-defined]

@@ -87,7 +87,7 @@ def test_a_dag_is_not_tested_without_airflow(monkeypatch, tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("error", "code", "told"),
+    ("error", "code", "reported"),
     [
         (NotOpen("somebody was faster"), 5, "Error: somebody was faster\n"),
         (HandoffError("a file is wrong"), 2, "Error: a file is wrong\n"),
@@ -105,7 +105,7 @@ def test_a_dag_is_not_tested_without_airflow(monkeypatch, tmp_path):
         (BrokenPipeError(), 141, ""),
     ],
 )
-def test_errors_are_one_line(monkeypatch, error, code, told):
+def test_errors_are_one_line(monkeypatch, error, code, reported):
     """A broken pipe prints nothing."""
 
     def stopped():
@@ -114,7 +114,7 @@ def test_errors_are_one_line(monkeypatch, error, code, told):
     monkeypatch.setattr(output, "_discard_output", lambda: None)
     monkeypatch.setitem(cli.handoff.commands, "stopped", click.Command("stopped", callback=stopped))
     done = CliRunner().invoke(cli.handoff, ["stopped"])
-    assert (done.exit_code, done.output[: len(told) or None]) == (code, told)
+    assert (done.exit_code, done.output[: len(reported) or None]) == (code, reported)
     assert done.output.strip().count("\n") == 0
 
 
@@ -123,10 +123,12 @@ def test_unencodable_characters_are_escaped(monkeypatch):
     written = io.TextIOWrapper(io.BytesIO(), encoding="cp1252")
     monkeypatch.setattr("sys.stdout", written)
     monkeypatch.setitem(
-        cli.handoff.commands, "told", click.Command("told", callback=lambda: click.echo("é \N{CHECK MARK}"))
+        cli.handoff.commands,
+        "reported",
+        click.Command("reported", callback=lambda: click.echo("é \N{CHECK MARK}")),
     )
     with pytest.raises(SystemExit):
-        cli.main(["told"])
+        cli.main(["reported"])
     assert written.buffer.getvalue().decode("cp1252").strip() == "é \\u2713"
 
 

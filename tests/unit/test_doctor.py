@@ -114,8 +114,8 @@ def test_case_doctor_knows_the_dags(configure, monkeypatch, tmp_path):
     configure({"c": entry(EXECUTABLE, executables_root=str(tmp_path))}, {"c": "c"})
     used = [Stub("prices", "one", ["outlets"]), Stub("prices", "tow"), Stub("price", "one")]
     monkeypatch.setattr(deployment, "used_queues", lambda: {"c": used})
-    told = {one.subject: one.said for one in examine(probing=False) if one.check == "no-program"}
-    assert told == {
+    reported = {one.subject: one.said for one in examine(probing=False) if one.check == "no-program"}
+    assert reported == {
         "prices.tow": "the Dag's bundle does not contain this task; did you mean 'two'?",
         "price.one": "no bundle contains this Dag; did you mean 'prices'?",
     }

@@ -75,8 +75,8 @@ def test_the_dashboard_shows_each_metric() -> None:
 def test_the_mapping_for_statsd_gives_the_same_names() -> None:
     """A mapping for each metric, with its tags in the order in which they are appended."""
     mappings = yaml.safe_load((FOLDER / "statsd_mapping.yaml").read_text())["mappings"][:-1]
-    told = {one["match"]: (one["name"], list(one["labels"])) for one in mappings}
-    assert told == {
+    reported = {one["match"]: (one["name"], list(one["labels"])) for one in mappings}
+    assert reported == {
         f"airflow.{name}{'.*' * len(tags)}": (prometheus(name), tags) for name, (_, tags) in METRICS.items()
     }
 

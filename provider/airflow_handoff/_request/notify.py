@@ -84,7 +84,7 @@ class Notifications:
 
             # Other notifiers do not know about events, and would repeat the question.
             notifiers = [
-                one for one in self.task.notifiers if state.told and isinstance(one, RequestNotifier)
+                one for one in self.task.notifiers if state.notified and isinstance(one, RequestNotifier)
             ]
             self.send(state, event, notifiers, **facts)
         elif outcome != "refused":
@@ -156,9 +156,9 @@ class Notifications:
         :param failed: Whether a notifier raised. Other failures, such as a missing address, are not retried.
         """
         state = transitions.notified(state, heard, utcnow(), retry=failed)
-        if state.untold is not None:
-            self.log.error("%s", state.untold)
-        if state.digest not in state.told.values():
+        if state.undelivered is not None:
+            self.log.error("%s", state.undelivered)
+        if state.digest not in state.notified.values():
             metrics.incr(telemetry.UNDELIVERED, {"kind": state.kind})
         return state
 

@@ -56,16 +56,16 @@ class RecoveredAnswer:
 
     def serialize(self) -> dict[str, Any]:
         """Serialize the answer for the resume kwargs."""
-        giver = self.on_behalf_of.model_dump() if self.on_behalf_of else None
-        more = {"level": self.level, "stands": self.stands, "on_behalf_of": giver, "asked": self.asked}
+        delegator = self.on_behalf_of.model_dump() if self.on_behalf_of else None
+        more = {"level": self.level, "stands": self.stands, "on_behalf_of": delegator, "asked": self.asked}
         return {**self.answer.model_dump(mode="json"), **more}
 
     def restore_state(self, state: RequestState) -> RequestState:
         """Return the state as it was on resume. Respondents in the audit log are already authorized."""
-        user, giver, at = self.answer.respondent, self.on_behalf_of, self.answer.responded_at
+        user, delegator, at = self.answer.respondent, self.on_behalf_of, self.answer.responded_at
         reassignments: tuple[Delegation, ...] = ()
-        if user and giver and at:
-            reassignments = (Delegation(giver=giver.id, receiver=user.id, until=at + _MARGIN),)
+        if user and delegator and at:
+            reassignments = (Delegation(delegator=delegator.id, receiver=user.id, until=at + _MARGIN),)
         admitted = (user.id,) if user else ()
         level = max(state.level, self.level)
         changed = {
@@ -107,11 +107,11 @@ class RecoveredAnswer:
 
 def read(item: Mapping[str, Any]) -> RecoveredAnswer:
     """Parse an answer returned by the plugin or by :meth:`RecoveredAnswer.serialize`."""
-    giver = item.get("on_behalf_of")
+    delegator = item.get("on_behalf_of")
     return RecoveredAnswer(
         Answer.model_validate(item),
         level=int(item.get("level") or 0),
         stands=bool(item.get("stands")),
-        on_behalf_of=Respondent.of(giver) if giver else None,
+        on_behalf_of=Respondent.of(delegator) if delegator else None,
         asked=item.get("asked"),
     )

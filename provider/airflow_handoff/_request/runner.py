@@ -160,11 +160,13 @@ class RequestRunner:
         """Whether the task was retried or rescheduled, and so may have an earlier request."""
         return self.context["ti"].try_number > 1 or bool(self.context.get("task_reschedule_count"))
 
-    def _handed_over(self) -> tuple[Delegation, ...]:
+    def _reassignments(self) -> tuple[Delegation, ...]:
         """Return the reassignments made on this task's earlier requests."""
         if self.task._resumed_state is not None:
-            return self.task._resumed_state.handed
-        return delegation.handed(plugin_calls.reassignments(self.context["ti"]) if self._began_before else ())
+            return self.task._resumed_state.reassignments
+        return delegation.read_reassignments(
+            plugin_calls.reassignments(self.context["ti"]) if self._began_before else ()
+        )
 
     def evaluate_recovered(self, state: RequestState, found: RecoveredAnswer) -> Accepted | Counted | None:
         """Evaluate a recovered answer. Return ``None`` if it is no longer valid."""
@@ -205,8 +207,8 @@ class RequestRunner:
             write = write or (
                 set(delegations) != set(state.delegations) and bool(plugin_calls.attempts(self.context["ti"]))
             )
-            handed = state.handed or self._handed_over()
-            state = state.model_copy(update={"delegations": delegations, "handed": handed})
+            reassignments = state.reassignments or self._reassignments()
+            state = state.model_copy(update={"delegations": delegations, "reassignments": reassignments})
         suspend.show(self.task, state)
         before = utcnow()
         selected = self.task.notifiers if notifiers is None else list(notifiers)
@@ -316,12 +318,12 @@ class RequestRunner:
     ) -> None:
         """Record the outcome and send notifications. Must be called before raising."""
         ti, pushed_answer = self.context["ti"], answer if self.task.do_xcom_push else None
-        extra_kwargs = outcomes.record(state, outcome, code, pushed_answer, timedout=timedout)
-        extra_kwargs["voters"] = outcomes.voters(state, answer)
-        ti.xcom_push(key=keys.XCom.OUTCOME, value=extra_kwargs)
+        record = outcomes.record(state, outcome, code, pushed_answer, timedout=timedout)
+        record["voters"] = outcomes.voters(state, answer)
+        ti.xcom_push(key=keys.XCom.OUTCOME, value=record)
         if comms.keeps_xcoms_elsewhere():
             names = ("approval_key", "outcome", "code", "subject", "timedout", "voters")
-            facts = {name: extra_kwargs[name] for name in names if name in extra_kwargs}
+            facts = {name: record[name] for name in names if name in record}
             comms.push_plainly(ti, keys.XCom.OUTCOME_SUMMARY, facts)
         if self.task.note_on_run:
             ended = outcomes.sentence(state, outcome, answer, timedout=timedout)

@@ -119,7 +119,7 @@ def _with_progress(state: RequestState) -> str | None:
 def _row_defaults(state: RequestState) -> tuple[str, ...] | None:
     """Return the defaults that Airflow itself may apply on timeout."""
     # With several timers, Airflow cannot distinguish the deadline from the others.
-    alone = state.policy is None and state.untold is None
+    alone = state.policy is None and state.undelivered is None
     stand_in = alone and isinstance(validate_defaults(state), Accepted)
     return state.defaults if stand_in else None
 

@@ -29,12 +29,12 @@ def new_language(name: str, title: str | None, only_check: bool, as_json: bool) 
       handoff new-language cpp --title C++
       handoff new-language --check zig
     """
-    from airflow_handoff._scaffold.language import find_repository, missing, unwritten, write_language
+    from airflow_handoff._scaffold.language import find_repository, missing, unimplemented, write_language
 
     root = find_repository(Path.cwd())
     written = [] if only_check else write_language(root, name, title)
     lacking = missing(root, name)
-    left = unwritten(root, name)
+    left = unimplemented(root, name)
     if as_json:
         click.echo(json.dumps({"written": written, "missing": lacking, "unwritten": left}, indent=2))
     else:

@@ -90,7 +90,7 @@ def missing(root: Path, name: str) -> list[str]:
     return found if _is_listed(root, name) else [*found, f"{CONFIG}: its manifest"]
 
 
-def unwritten(root: Path, name: str) -> list[str]:
+def unimplemented(root: Path, name: str) -> list[str]:
     """Return a message for each file that still contains a placeholder."""
     return [
         f"{piece.path}: {piece.left}"
@@ -209,7 +209,7 @@ from dev.stack import ROOT
 
 from airflow_handoff.bundles.metadata import BundleMetadata, DagEntry, Sdk
 from airflow_handoff.bundles.readers import pack_executable
-from tests.system.foreign import CACHE
+from tests.system.coordinator_settings import CACHE
 from tests.system.languages import SCHEMA, available, run
 
 pytestmark = pytest.mark.since("3.3")

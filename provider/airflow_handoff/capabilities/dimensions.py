@@ -26,7 +26,7 @@ class Dimension:
     :param since: The revision of Airflow's specification that added it.
     :param conditional: Whether the tier applies only if the gate dimension is supported.
     :param gate: Whether this dimension is the prerequisite for all conditional ones.
-    :param means: A one-line description.
+    :param description: A one-line description.
     """
 
     name: str
@@ -35,7 +35,7 @@ class Dimension:
     since: str
     conditional: bool
     gate: bool
-    means: str
+    description: str
 
     @property
     def opt_in(self) -> bool:
@@ -110,7 +110,7 @@ def parse_dimensions(data: Mapping[str, Any], path: str) -> DimensionList:
                     since=fields.get("since", revisions[0]),
                     conditional=fields.get("conditional", False),
                     gate=fields.get("gate", False),
-                    means=fields.get("means") or fields.get("report", ""),
+                    description=fields.get("means") or fields.get("report", ""),
                 )
             )
     _require_sound(dimensions, revisions, path)

@@ -114,4 +114,4 @@ def _entry_schema(dimension: Dimension, dimensions: DimensionList) -> dict[str, 
 
 def _describe(dimension: Dimension) -> str:
     condition = " if native-dag-authoring is supported" if dimension.conditional else ""
-    return f"{dimension.tier}{condition}: {dimension.means}"
+    return f"{dimension.tier}{condition}: {dimension.description}"

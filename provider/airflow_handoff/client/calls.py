@@ -297,7 +297,7 @@ def answer(
     *,
     try_number: int | None = None,
     digest: str | None = None,
-    patience: float = RETRY_TIMEOUT,
+    retry_timeout: float = RETRY_TIMEOUT,
     clock: Callable[[], float] = time.monotonic,
 ) -> Operation[dict[str, Any]]:
     """Answer a request through Airflow's endpoint.
@@ -307,7 +307,7 @@ def answer(
     :param comment: Sent as the form field ``comment``.
     :param try_number: The expected attempt.
     :param digest: The expected question digest. Requires the plugin.
-    :param patience: Seconds for which to retry while the task is not ready.
+    :param retry_timeout: Seconds for which to retry while the task is not ready.
     :raises NotOpen: If the request is closed or does not match *try_number* or *digest*.
     """
     form = dict(params_input or {})
@@ -316,7 +316,7 @@ def answer(
     seen, region = yield from _seen(ref, try_number, digest)
     payload = {"chosen_options": list(options), "params_input": form}
     call = Call("PATCH", ref.path, region, json=payload, headers={SEEN: seen} if seen else {})
-    body: dict[str, Any] = yield from _with_retries(call, patience, clock)
+    body: dict[str, Any] = yield from _with_retries(call, retry_timeout, clock)
     return body
 
 
@@ -403,7 +403,7 @@ def decide(
     iteration: int | None = None,
     try_number: int | None = None,
     digest: str | None = None,
-    patience: float = RETRY_TIMEOUT,
+    retry_timeout: float = RETRY_TIMEOUT,
     clock: Callable[[], float] = time.monotonic,
 ) -> Operation[dict[str, Any]]:
     """Approve or reject a request by its approval key.
@@ -421,13 +421,13 @@ def decide(
     path = f"{run_path(run_id, dag_id)}/approve/{quote(approval_key, safe='')}"
     instance = {"map_index": map_index, "iteration": iteration}
     params = {name: value for name, value in instance.items() if value is not None}
-    body: dict[str, Any] = yield from _with_retries(Call("POST", path, params, payload), patience, clock)
+    body: dict[str, Any] = yield from _with_retries(Call("POST", path, params, payload), retry_timeout, clock)
     return body
 
 
-def _with_retries(call: Call, patience: float, clock: Callable[[], float]) -> Operation[Any]:
+def _with_retries(call: Call, retry_timeout: float, clock: Callable[[], float]) -> Operation[Any]:
     """Send an answer, retrying while the server reports that the task is not ready."""
-    give_up = clock() + patience
+    give_up = clock() + retry_timeout
     while True:
         try:
             return (yield from ask(call))

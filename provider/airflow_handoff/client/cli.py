@@ -49,7 +49,9 @@ def epilog(examples: str, *never: int) -> str:
 
     :param never: Exit codes to omit.
     """
-    codes = "\n".join(f"  {code:<4}{means}" for code, means in EXIT_CODES.items() if code not in never)
+    codes = "\n".join(
+        f"  {code:<4}{description}" for code, description in EXIT_CODES.items() if code not in never
+    )
     return f"\b\nExamples:\n{examples.rstrip()}\n\n\b\nExit codes:\n{codes}"
 
 
@@ -59,12 +61,12 @@ json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON."
 
 def server_options(command: F) -> F:
     """Add the options that select a server, which are the arguments of :func:`profile.resolve`."""
-    for option, variable, means in (
+    for option, variable, description in (
         ("--profile", profile.PROFILE_VARIABLE, "Profile saved by `handoff login`."),
         ("--token", profile.TOKEN_VARIABLE, "Bearer token. Prefer the environment variable."),
         ("--url", profile.URL_VARIABLE, "Base URL of the API server."),
     ):
-        command = click.option(option, help=f"{means}  [env: {variable}]")(command)
+        command = click.option(option, help=f"{description}  [env: {variable}]")(command)
     return command
 
 

@@ -29,25 +29,25 @@ def list_delegations() -> Operation[list[dict[str, Any]]]:
     return [dict(entry) for entry in part(page, "delegations", list) if isinstance(entry, Mapping)]
 
 
-def create_delegation(giver: str | None, receiver: str, until: str) -> Operation[dict[str, Any]]:
-    """Delegate from *giver*, who defaults to the caller, to *receiver*."""
-    body = {**({"from": giver} if giver else {}), "to": receiver, "until": until}
+def create_delegation(delegator: str | None, receiver: str, until: str) -> Operation[dict[str, Any]]:
+    """Delegate from *delegator*, who defaults to the caller, to *receiver*."""
+    body = {**({"from": delegator} if delegator else {}), "to": receiver, "until": until}
     result = yield from ask(Call("POST", PATH, json=body))
     return dict(result)
 
 
-def revoke_delegation(giver: str | None, receiver: str) -> Operation[dict[str, Any]]:
+def revoke_delegation(delegator: str | None, receiver: str) -> Operation[dict[str, Any]]:
     """Revoke a delegation."""
-    body = {**({"from": giver} if giver else {}), "to": receiver}
+    body = {**({"from": delegator} if delegator else {}), "to": receiver}
     result = yield from ask(Call("POST", f"{PATH}/end", json=body))
     return dict(result)
 
 
 def reassign_request(
-    ref: RequestRef, giver: str | None, receiver: str, note: str
+    ref: RequestRef, delegator: str | None, receiver: str, note: str
 ) -> Operation[dict[str, Any]]:
-    """Reassign a request from *giver*, who defaults to the caller, to *receiver*."""
-    body = {**({"from": giver} if giver else {}), "to": receiver, **({"note": note} if note else {})}
+    """Reassign a request from *delegator*, who defaults to the caller, to *receiver*."""
+    body = {**({"from": delegator} if delegator else {}), "to": receiver, **({"note": note} if note else {})}
     path = f"{run_path(ref.run_id, ref.dag_id)}/requests/{quote(ref.task_id, safe='')}"
     result = yield from ask(Call("POST", f"{path}/hand-over", params=ref.instance, json=body))
     return dict(result)
@@ -63,7 +63,7 @@ def reassign_request(
 """
     )
 )
-@click.option("--from", "giver", help="ID or name of the user who is away. Defaults to you.")
+@click.option("--from", "delegator", help="ID or name of the user who is away. Defaults to you.")
 @click.option("--to", "receiver", help="ID or name of the delegate.")
 @click.option("--until", type=times.Timestamp(last=True), help="End date (inclusive) or time, in local time.")
 @click.option("--revoke", "--end", "end", is_flag=True, help="Revoke the delegation.")
@@ -73,7 +73,7 @@ def reassign_request(
 def delegate(
     connection: profile.Connection,
     *,
-    giver: str | None,
+    delegator: str | None,
     receiver: str | None,
     until: str | None,
     end: bool,
@@ -93,11 +93,11 @@ def delegate(
         if receiver is None or (until is None) is not end:
             raise InvalidUse("Specify --to USER --until TIME, --to USER --revoke, or --list.")
         if end:
-            result = client.run(revoke_delegation(giver, receiver))
-            summary = f"{receiver} can no longer answer for {giver or 'you'}"
+            result = client.run(revoke_delegation(delegator, receiver))
+            summary = f"{receiver} can no longer answer for {delegator or 'you'}"
         else:
             assert until is not None  # noqa: S101 - checked above
-            result = client.run(create_delegation(giver, receiver, until))
+            result = client.run(create_delegation(delegator, receiver, until))
             known = result.get("delegation") or {}
             summary = f"{receiver} can answer for {known.get('from')} until {times.local(known.get('until'))}"
             _warn_if_unverified(result, receiver, f"run `handoff delegate --to {receiver} --revoke`")
@@ -130,7 +130,7 @@ def _table(found: list[dict[str, Any]]) -> str:
 )
 @click.argument("request_name", metavar="REQUEST")
 @click.option("--to", "receiver", required=True, help="ID or name of the new assignee.")
-@click.option("--from", "giver", help="ID or name of the current assignee. Defaults to you.")
+@click.option("--from", "delegator", help="ID or name of the current assignee. Defaults to you.")
 @click.option("--note", default="", help="Note for the audit log.")
 @json_option
 @with_connection
@@ -139,7 +139,7 @@ def reassign(
     *,
     request_name: str,
     receiver: str,
-    giver: str | None,
+    delegator: str | None,
     note: str,
     as_json: bool,
 ) -> None:
@@ -150,7 +150,7 @@ def reassign(
     """
     ref = RequestRef.parse(request_name)
     with client_of(connection) as client:
-        result = client.run(reassign_request(ref, giver, receiver, note))
+        result = client.run(reassign_request(ref, delegator, receiver, note))
     _warn_if_unverified(result, receiver, "run the command again with the correct name")
     summary = f"Reassigned {ref} from {result.get('from')} to {result.get('to')}."
     print_result(result, as_json, summary)

@@ -56,7 +56,7 @@ def conformance() -> None:
 @click.option(
     "--timeout-factor",
     "--patience",
-    "patience",
+    "timeout_factor",
     type=click.FloatRange(1),
     default=1.0,
     metavar="FACTOR",
@@ -78,7 +78,7 @@ def run(
     env: tuple[str, ...],
     pass_env: tuple[str, ...],
     jobs: int | None,
-    patience: float,
+    timeout_factor: float,
     junit: Path | None,
     html_file: Path | None,
     write_evidence: bool,
@@ -106,7 +106,7 @@ def run(
     progress = _Progress(enabled=not quiet and not as_json)
     report = session.conform(
         command, manifest=manifest, only=only, known=known, bundle=bundle, env=pairs(env, "--env"),
-        pass_env=pass_env, schema=schema, jobs=jobs, patience=patience, done=progress.done,
+        pass_env=pass_env, schema=schema, jobs=jobs, timeout_factor=timeout_factor, done=progress.done,
     )  # fmt: skip
     progress.finish()
     for path, text in ((junit, reports.to_junit), (html_file, reports.to_html)):

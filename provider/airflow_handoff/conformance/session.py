@@ -76,7 +76,7 @@ def conform(
     directory: str | None = None,
     schema: str | None = None,
     jobs: int | None = None,
-    patience: float = 1.0,
+    timeout_factor: float = 1.0,
     done: Callable[[CaseResult], None] = lambda _: None,
 ) -> Report:
     """
@@ -88,7 +88,7 @@ def conform(
     :param known: The list of known failures. Defaults to the one next to the manifest.
     :param bundle: The bundle, for cases that inspect it.
     :param schema: Overrides the schema version in the manifest.
-    :param patience: A multiplier for all timeouts.
+    :param timeout_factor: A multiplier for all timeouts.
     :param done: Called with each result as it becomes available.
     :raises ConformanceError: If a command, file or case selection is invalid.
     :raises CapabilitiesError: If the manifest cannot be read.
@@ -107,7 +107,9 @@ def conform(
         command, bundle=bundle, env=env, pass_env=pass_env, directory=directory, schema=schema_version
     )
     began = time.monotonic()
-    results = run_cases([case.with_timeout_factor(patience) for case in chosen], target, jobs=jobs, done=done)
+    results = run_cases(
+        [case.with_timeout_factor(timeout_factor) for case in chosen], target, jobs=jobs, done=done
+    )
     return build_report(
         results,
         claims=claimed.claims if claimed else None,

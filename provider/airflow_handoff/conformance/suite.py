@@ -65,5 +65,5 @@ def _run(suite: type[ConformanceSuite]) -> Report:
         bundle=Path(suite.bundle) if suite.bundle else None,
         only=suite.only,
         env=suite.env,
-        patience=suite.patience,
+        timeout_factor=suite.patience,
     )

@@ -48,7 +48,7 @@ def open_to(state: RequestState, at: datetime | None = None) -> tuple[Respondent
     :param at: If omitted, expired delegations are included.
     """
     users = state.question.assigned_users
-    if not state.delegations and not state.handed:
+    if not state.delegations and not state.reassignments:
         return users
     receivers = dict.fromkeys(Respondent.of(item.receiver) for item in _delegations(state, at))
     return (*users, *(one for one in receivers if not one.is_one_of(users)))
@@ -74,17 +74,19 @@ def eligibility(
     if not admitted:
         names = ", ".join(other.name for other in open_to(state, now))
         return MayNot(f"{user.name} is not assigned to this request. Assignees: {names}.", "not_assigned")
-    givers = [] if user.is_one_of(users) else _givers(state, user, now)
-    objections = {one: _objection(state, one, now) for one in givers or [user]}
+    delegators = [] if user.is_one_of(users) else _delegators(state, user, now)
+    objections = {one: _objection(state, one, now) for one in delegators or [user]}
     able = [one for one, objection in objections.items() if objection is None]
     if not able:
         return next(filter(None, objections.values()))
-    if not givers:
+    if not delegators:
         return MayAnswer()
     # A delegate updates their existing vote, or else votes for a delegator who has not voted.
     own = state.vote_of(user)
-    again = [giver for giver in able if own is not None and own.on_behalf_of == giver]
-    return MayAnswer([*again, *(giver for giver in able if state.vote_of(giver) is None), *able][0])
+    again = [delegator for delegator in able if own is not None and own.on_behalf_of == delegator]
+    return MayAnswer(
+        [*again, *(delegator for delegator in able if state.vote_of(delegator) is None), *able][0]
+    )
 
 
 def turns(state: RequestState, now: datetime) -> dict[Respondent, Respondent | None]:
@@ -115,19 +117,21 @@ def was_admitted(state: RequestState, user: Respondent) -> bool:
 
 def _delegations(state: RequestState, at: datetime | None) -> list[Delegation]:
     users = state.question.assigned_users
-    known = (*state.delegations, *state.handed)
+    known = (*state.delegations, *state.reassignments)
     current = [item for item in known if at is None or at < item.until]
-    return [item for item in current if Respondent.of(item.giver).is_one_of(users)]
+    return [item for item in current if Respondent.of(item.delegator).is_one_of(users)]
 
 
-def _givers(state: RequestState, user: Respondent, at: datetime) -> list[Respondent]:
+def _delegators(state: RequestState, user: Respondent, at: datetime) -> list[Respondent]:
     """Return the assignees who have delegated to *user*."""
     known = _delegations(state, at)
-    givers = [Respondent.of(item.giver) for item in known if user.is_one_of([Respondent.of(item.receiver)])]
-    return [one for one in state.question.assigned_users if one.is_one_of(givers)]
+    delegators = [
+        Respondent.of(item.delegator) for item in known if user.is_one_of([Respondent.of(item.receiver)])
+    ]
+    return [one for one in state.question.assigned_users if one.is_one_of(delegators)]
 
 
-def may_name_others(state: RequestState, at: datetime) -> bool:
+def can_refresh_assignees(state: RequestState, at: datetime) -> bool:
     """Return whether the resolver's result is stale and can be refreshed before the next timer."""
     if state.people_at is None or at - state.people_at < LOOK_UP_EVERY:
         return False

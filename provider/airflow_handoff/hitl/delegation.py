@@ -20,7 +20,7 @@ log = logging.getLogger(__name__)
 VARIABLE = keys.Variable.DELEGATIONS
 #: The audit log event for a reassignment. Also the XCom key that a task reads to get the reassignments made
 #: before it started.
-HANDED_OVER = keys.Event.REASSIGNED
+REASSIGNED = keys.Event.REASSIGNED
 #: The expiry of a reassignment, which is permanent.
 NO_EXPIRY = datetime(9999, 1, 1, tzinfo=timezone.utc)
 #: Maximum number of stored delegations.
@@ -32,8 +32,8 @@ MAX_PER_USER = 20
 class Delegated(BaseModel):
     """A delegation, as stored and as returned by the API.
 
-    :param giver: The ID or name of the delegator.
-    :param giver_id: The delegator's ID, if they created the delegation. A request may list them by ID or
+    :param delegator: The ID or name of the delegator.
+    :param delegator_id: The delegator's ID, if they created the delegation. A request may list them by ID or
         name.
     :param by: The user who created the delegation.
     :param at: When it was created.
@@ -41,18 +41,18 @@ class Delegated(BaseModel):
 
     model_config = ConfigDict(defer_build=True, frozen=True, populate_by_name=True)
 
-    giver: str = Field(alias="from", min_length=1, max_length=250)
+    delegator: str = Field(alias="from", min_length=1, max_length=250)
     receiver: str = Field(alias="to", min_length=1, max_length=250)
     until: AwareDatetime
-    giver_id: str | None = Field(None, alias="from_id")
-    giver_email: str | None = Field(None, alias="from_email")
+    delegator_id: str | None = Field(None, alias="from_id")
+    delegator_email: str | None = Field(None, alias="from_email")
     by: str | None = None
     at: datetime | None = None
 
     @property
-    def giver_names(self) -> list[str]:
+    def delegator_names(self) -> list[str]:
         """Each way in which a request can refer to the delegator."""
-        return list(filter(None, (self.giver, self.giver_id, self.giver_email)))
+        return list(filter(None, (self.delegator, self.delegator_id, self.delegator_email)))
 
     def within(self, state: RequestState) -> tuple[Delegation, ...]:
         """Return the entries to store in *state*, identifying the delegator the same way as the request.
@@ -60,14 +60,14 @@ class Delegated(BaseModel):
         Policies exclude users by name. An excluded delegator is never matched by ID, because the policy could
         not then detect that the delegate answers on their behalf.
         """
-        rules, user = state.policy, Respondent(id=self.giver_id or self.giver, name=self.giver)
+        rules, user = state.policy, Respondent(id=self.delegator_id or self.delegator, name=self.delegator)
         is_out = rules is not None and rules.excludes(user) is not None
         found, left = [], list(state.question.assigned_users)
-        for called in [self.giver] if is_out else self.giver_names:
-            giver = Respondent(id=called, name=called)
-            if giver.is_one_of(left):
-                found.append(Delegation(giver=called, receiver=self.receiver, until=self.until))
-                left = [user for user in left if not giver.is_one_of([user])]
+        for called in [self.delegator] if is_out else self.delegator_names:
+            delegator = Respondent(id=called, name=called)
+            if delegator.is_one_of(left):
+                found.append(Delegation(delegator=called, receiver=self.receiver, until=self.until))
+                left = [user for user in left if not delegator.is_one_of([user])]
         return tuple(found)
 
 
@@ -88,10 +88,12 @@ def read(stored: Any) -> tuple[Delegated, ...]:
     return tuple(found)
 
 
-def handed(given: Any) -> tuple[Delegation, ...]:
+def read_reassignments(given: Any) -> tuple[Delegation, ...]:
     """Parse the reassignments that the API server returns to a task, oldest first."""
     slots = dict(given) if isinstance(given, list) else {}
-    return tuple(Delegation(giver=giver, receiver=who, until=NO_EXPIRY) for giver, who in slots.items())
+    return tuple(
+        Delegation(delegator=delegator, receiver=who, until=NO_EXPIRY) for delegator, who in slots.items()
+    )
 
 
 def written(delegations: Iterable[Delegated]) -> str:

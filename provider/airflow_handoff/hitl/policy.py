@@ -164,7 +164,7 @@ class Excluded(_Rule):
     person: Respondent
     reason: str
 
-    def means(self, user: Respondent) -> bool:
+    def matches(self, user: Respondent) -> bool:
         """Match *user* by ID or name, because Airflow records only the name of the triggering user."""
         # Email addresses are not case-sensitive.
         theirs, own = (
@@ -224,7 +224,7 @@ class Rules(_Rule):
 
     def excludes(self, user: Respondent) -> str | None:
         """Return why *user* is excluded, or ``None`` if they are not."""
-        return next((item.reason for item in self.excluded if item.means(user)), None)
+        return next((item.reason for item in self.excluded if item.matches(user)), None)
 
     def excludes_by_name(self, name: str | None) -> Excluded | None:
         """Return the exclusion of a user of whom only this name is known, if there is one."""

@@ -83,9 +83,9 @@ class _Texts(_Part):
 
 
 class Delegation(_Texts):
-    """Allows *receiver* to answer on behalf of *giver* until a given time. Both are IDs or names."""
+    """Allows *receiver* to answer on behalf of *delegator* until a given time. Both are IDs or names."""
 
-    giver: str
+    delegator: str
     receiver: str
     until: datetime
 
@@ -150,7 +150,7 @@ class RequestState(_Part):
     :param wakes_at: The latest time at which a timer resumes the task.
     :param round: The revision round, starting at 1.
     :param earlier: Votes on earlier versions of the question.
-    :param handed: Reassignments, which apply only to this task's requests.
+    :param reassignments: Reassignments, which apply only to this task's requests.
     :param held: The digest of the result pending approval, if that is stored elsewhere.
     :param ti_id: The task instance ID, which changes with each attempt.
     :param row_people: The assignees in Airflow's HITL row, which Airflow's endpoint uses for authorization.
@@ -163,11 +163,14 @@ class RequestState(_Part):
     :param callback: The callback settings, or ``None`` if a user answers.
     :param progress: The timestamp and message of each recent progress update.
     :param fatal: The JSON payload of a fatal callback that was escalated to a user.
-    :param told: Maps each notified user ID or address to the digest of the question that was sent.
-    :param untold: The notifications that could not be delivered.
+    :param notified: Maps each notified user ID or address to the digest of the question that was sent.
+    :param undelivered: The notifications that could not be delivered.
     :param threads: Maps each address to the message that follow-ups reply to.
     :param slack_members: The Slack members who can answer, each with their user's ID or name.
     """
+
+    # Aliases are the names in the stored format.
+    model_config = ConfigDict(populate_by_name=True, serialize_by_alias=True)
 
     version: int = 1
     approval_key: str
@@ -184,7 +187,7 @@ class RequestState(_Part):
     round: int = 1
     earlier: tuple[Vote, ...] = ()
     delegations: tuple[Delegation, ...] = ()
-    handed: tuple[Delegation, ...] = ()
+    reassignments: Annotated[tuple[Delegation, ...], Field(alias="handed")] = ()
     deadline: datetime | None = None
     digest: str = ""
     held: str | None = None
@@ -200,8 +203,8 @@ class RequestState(_Part):
     callback: CallbackSettings | None = None
     progress: tuple[tuple[str, str], ...] = ()
     fatal: str | None = None
-    told: dict[str, str] = Field(default_factory=dict)
-    untold: Undelivered | None = None
+    notified: Annotated[dict[str, str], Field(alias="told")] = Field(default_factory=dict)
+    undelivered: Annotated[Undelivered | None, Field(alias="untold")] = None
     threads: dict[str, str] = Field(default_factory=dict)
     slack_members: tuple[tuple[str, str], ...] = ()
 
@@ -255,14 +258,16 @@ class RequestState(_Part):
         """Return a copy of serialized resume kwargs with an updated state.
 
         :param admitted: User IDs to append. *event* and *progress* are also appended.
-        :param fields: New values for ``channel``, ``deadline``, ``delegations`` or ``handed``. ``None`` is
-            ignored.
+        :param fields: New values for ``channel``, ``deadline``, ``delegations`` or ``reassignments``.
+            ``None`` is ignored.
         :raises ValueError: If the kwargs have an unexpected encoding.
         """
         changed = copy.deepcopy(next_kwargs)
         known = _inside(_inside(changed).get(HANDOFF_KEY))
         # Both of Airflow's serializers leave strings and lists unchanged.
-        known.update({name: to_jsonable_python(new) for name, new in fields.items() if new is not None})
+        for name, new in fields.items():
+            if new is not None:
+                known[RequestState.model_fields[name].alias or name] = to_jsonable_python(new)
         known["admitted"] = list(dict.fromkeys([*(known.get("admitted") or ()), *admitted]))
         if event is not None:
             known["events"] = [*(known.get("events") or ()), event.model_dump()][:MAX_EVENTS]

@@ -31,7 +31,7 @@ def with_recovered_vote(state: RequestState, counted: Counted, now: datetime) ->
     """Count a vote from an earlier attempt, whose recipients must also be sent the outcome."""
     vote = counted.vote
     notified_before = {one.id: "" for one in (*turns(state, now), *state.slots_of(vote.counts_for))}
-    changed = {"level": max(state.level, vote.level), "told": {**notified_before, **state.told}}
+    changed = {"level": max(state.level, vote.level), "notified": {**notified_before, **state.notified}}
     return after(state, counted, now).model_copy(update=changed)
 
 
@@ -49,10 +49,10 @@ def notified(
     :param errors: The error for each recipient, or ``None`` if they were notified.
     :param retry: Whether to schedule another attempt for the failed deliveries.
     """
-    delivered = {**state.told, **{who: state.digest for who, error in errors.items() if error is None}}
+    delivered = {**state.notified, **{who: state.digest for who, error in errors.items() if error is None}}
     nobody = state.digest not in delivered.values()
     reasons = tuple(dict.fromkeys(error for who, error in errors.items() if error and (who or nobody)))
-    tries = state.untold.tries if state.untold else 0
+    tries = state.undelivered.tries if state.undelivered else 0
     again_at = now + NOTIFY_RETRY_DELAYS[tries] if retry and tries < len(NOTIFY_RETRY_DELAYS) else None
     undelivered = Undelivered(reasons=reasons, nobody=nobody, tries=tries + 1, again_at=again_at)
-    return state.model_copy(update={"told": delivered, "untold": undelivered if reasons else None})
+    return state.model_copy(update={"notified": delivered, "undelivered": undelivered if reasons else None})

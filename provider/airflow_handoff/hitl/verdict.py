@@ -127,12 +127,12 @@ def decide(
     """
     if answer is None:
         return _timer(state, now)
-    user, giver = answer.respondent, None
+    user, delegator = answer.respondent, None
     if user is not None:
         found = approvers.eligibility(state, user, now, admitted=admitted)
         if isinstance(found, approvers.MayNot):
             return Refused((found.reason,), found.because)
-        giver = found.on_behalf_of
+        delegator = found.on_behalf_of
     verdict = validate_answer(state, answer)
     rules, counts = state.policy, state.kind == "approval"
     if rules is None or isinstance(verdict, Refused) or (user is None and not counts):
@@ -148,7 +148,7 @@ def decide(
     if not counts:
         return verdict
     given = {**answered.model_dump(), "responded_at": answered.responded_at or now}
-    return _count(state, rules, Vote(**given, level=approvers.level_at(state, now), on_behalf_of=giver))
+    return _count(state, rules, Vote(**given, level=approvers.level_at(state, now), on_behalf_of=delegator))
 
 
 def after(state: RequestState, decided: Decision, now: datetime) -> RequestState:
@@ -167,7 +167,9 @@ def after(state: RequestState, decided: Decision, now: datetime) -> RequestState
             invalid = InvalidAnswer(reasons=decided.reasons, chosen_options=options, respondent=who, at=at)
             changed = {"refused": (*state.refused, invalid)}
             if who is not None:  # Notify the respondent that the request is pending again.
-                changed["told"] = {**state.told, who.id: ""} if who.id in state.told else state.told
+                changed["notified"] = (
+                    {**state.notified, who.id: ""} if who.id in state.notified else state.notified
+                )
             happened = ("refused", "in_task", at)
         case Counted():
             changed = {"votes": decided.votes}
@@ -258,7 +260,7 @@ def _timer(state: RequestState, now: datetime) -> Decision:
         return Escalate(level, max(reminders, state.reminders))
     if reminders > state.reminders:
         return Remind(reminders)
-    again = state.untold.again_at if state.untold else None
+    again = state.undelivered.again_at if state.undelivered else None
     return RetryNotifications() if again and again <= now else Wait()
 
 
@@ -276,7 +278,7 @@ def _reminders(state: RequestState) -> Iterator[datetime]:
 
 def next_timer(state: RequestState) -> datetime | None:
     """Return when the next timer is due, or ``None`` if there is none."""
-    due = [state.deadline, state.untold.again_at if state.untold else None]
+    due = [state.deadline, state.undelivered.again_at if state.undelivered else None]
     if state.policy is not None:
         due += islice(_reminders(state), state.reminders, state.reminders + 1)
     if state.policy is not None and state.asked_at is not None:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from airflow_handoff.exceptions import EnvironmentUnfit
 from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications.base import NotSent, RequestNotifier
-from airflow_handoff.notifications.letters import Notification
+from airflow_handoff.notifications.builder import Notification
 
 if TYPE_CHECKING:
     from airflow.sdk import Context

@@ -14,7 +14,7 @@ from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import THREADS, RequestState
 from airflow_handoff.hitl.text import cut
-from airflow_handoff.notifications.letters import Notification, letters, readers, request_of
+from airflow_handoff.notifications.builder import Notification, build_notifications, readers, request_of
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -106,7 +106,7 @@ class RequestNotifier(BaseNotifier):
     """Base class for notifiers that send a request to users.
 
     Templates have the task's context, plus the recipient's
-    :class:`~airflow_handoff.notifications.letters.Notification` as ``handoff``.
+    :class:`~airflow_handoff.notifications.builder.Notification` as ``handoff``.
 
     :param addresses: Maps user IDs or names to addresses. A signed link is never sent to an address that also
         reaches other users.
@@ -156,7 +156,7 @@ class RequestNotifier(BaseNotifier):
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
         if not found:
             self.log.warning("No notification was sent because no assignee has an address.")
-            if readers(context) or not request_of(context).told:
+            if readers(context) or not request_of(context).notified:
                 heard.setdefault("", "no assignee has an address")
         failed, permanent, signed = (
             list[str](),
@@ -200,8 +200,8 @@ class RequestNotifier(BaseNotifier):
     def _is_repeat(self, notification: Notification, state: RequestState) -> bool:
         """Return whether a retry would repeat the question to a recipient of every event."""
         gets_every_event = notification.person is None or self.people is not None
-        is_retry = state.untold is not None and notification.event == "asked"
-        return gets_every_event and is_retry and state.told.get(notification.address) == state.digest
+        is_retry = state.undelivered is not None and notification.event == "asked"
+        return gets_every_event and is_retry and state.notified.get(notification.address) == state.digest
 
     def _subject(self, notification: Notification, context: Context) -> str:
         # Email clients ignore a bracketed prefix for threading, unless it has nested brackets.
@@ -212,7 +212,7 @@ class RequestNotifier(BaseNotifier):
         return mark + self._rendered(self.subject, notification, context).strip() + date
 
     def _notifications(self, context: Context) -> list[Notification]:
-        return letters(
+        return build_notifications(
             context,
             self.addresses,
             shared=self.shared,

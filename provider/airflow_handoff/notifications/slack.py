@@ -15,7 +15,7 @@ from airflow_handoff.hitl.slack import MAX_LABEL, MAX_TEXT, plain, section
 from airflow_handoff.hitl.state import THREADS, RequestState
 from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications.base import SLACK_MEMBERS, TEXT, NotSent, RequestNotifier
-from airflow_handoff.notifications.letters import Notification, letters, request_of
+from airflow_handoff.notifications.builder import Notification, build_notifications, request_of
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -90,7 +90,7 @@ class RequestSlackMessage(RequestNotifier):
         """Rewrite the first message to each address with the current state of the request."""
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
         users = self.people or open_to(request_of(context))
-        found = letters(
+        found = build_notifications(
             context,
             self.addresses,
             shared=self.shared,

@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 from airflow_handoff._airflow import mail
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.notifications.base import RequestNotifier
-from airflow_handoff.notifications.letters import Notification
+from airflow_handoff.notifications.builder import Notification
 
 if TYPE_CHECKING:
     from airflow.sdk import Context

@@ -10,7 +10,7 @@ from airflow.sdk import BaseHook
 from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications import http
 from airflow_handoff.notifications.base import TEXT, RequestNotifier
-from airflow_handoff.notifications.letters import Notification
+from airflow_handoff.notifications.builder import Notification
 
 if TYPE_CHECKING:
     from airflow.sdk import Context

@@ -13,7 +13,7 @@ from airflow_handoff.hitl.signature import SIGNATURE, TIMESTAMP, sign
 from airflow_handoff.hitl.state import THREADS
 from airflow_handoff.notifications import http
 from airflow_handoff.notifications.base import RequestNotifier
-from airflow_handoff.notifications.letters import ENDED, Notification, letters, request_of
+from airflow_handoff.notifications.builder import ENDED, Notification, build_notifications, request_of
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -51,7 +51,7 @@ class RequestWebhook(RequestNotifier):
     def _notifications(self, context: Context) -> list[Notification]:
         """Fall back to one shared notification if there are no recipients."""
         found = super()._notifications(context)
-        return found or letters(context, shared=[self.webhook_conn_id], base_url=self.base_url)
+        return found or build_notifications(context, shared=[self.webhook_conn_id], base_url=self.base_url)
 
     def send(self, letter: Notification, subject: str, context: Context) -> None:
         """Post one message."""

@@ -303,12 +303,12 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         reasons = super()._answer_errors(run, answer)
         if reasons or not _edited(run):
             return reasons
-        result_digest = self._stored_result(run.context)
-        return arguments.errors_from(self._corrected, run, result_digest, answer)
+        result = self._stored_result(run.context)
+        return arguments.errors_from(self._corrected, run, result, answer)
 
-    def _corrected(self, run: RequestRunner, result_digest: Any, answer: Answer) -> Any:
+    def _corrected(self, run: RequestRunner, result: Any, answer: Answer) -> Any:
         hint = return_annotation(self.python_callable)
-        return corrections.corrected(result_digest, answer.params_input, _edited(run), hint)
+        return corrections.corrected(result, answer.params_input, _edited(run), hint)
 
     def _ask_anew(self, run: RequestRunner, state: RequestState, answer: Answer) -> NoReturn:
         """Run the function again and reopen the request, because the stored result was modified."""
@@ -326,13 +326,13 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
     ) -> Any:
         if self.APPROVE not in answer.chosen_options:
             return None  # A rejected result is never passed downstream.
-        result_digest = self._stored_result(run.context)
-        if state.held is not None and _bound(result_digest) != state.held:
+        result = self._stored_result(run.context)
+        if state.held is not None and _bound(result) != state.held:
             self._ask_anew(run, state, answer)
         if not _edited(run):
-            return result_digest
-        final = self._corrected(run, result_digest, answer)
-        changes = corrections.difference(result_digest, final)
+            return result
+        final = self._corrected(run, result, answer)
+        changes = corrections.difference(result, final)
         self.log.info("The reviewer corrected %s.", ", ".join(changes) or "nothing")
         run.context["ti"].xcom_push(key=DIFF_KEY, value=changes)
         return final

@@ -111,7 +111,7 @@ class AnswerTaken(_TaskInstance):
 class EndedDelegation(BaseModel, extra="forbid"):
     """The delegation to end."""
 
-    giver: StrictStr | None = Field(
+    delegator: StrictStr | None = Field(
         None, alias="from", min_length=1, max_length=250, description="Defaults to the caller."
     )
     receiver: StrictStr = Field(alias="to", min_length=1, max_length=250)
@@ -128,7 +128,7 @@ class NewDelegation(EndedDelegation):
 class DelegationShown(BaseModel):
     """A delegation, which lets one user answer on behalf of another."""
 
-    giver: str = Field(alias="from")
+    delegator: str = Field(alias="from")
     receiver: str = Field(alias="to")
     until: datetime
     by: str | None = Field(description="The user who created the delegation.")
@@ -163,7 +163,7 @@ class HandOver(BaseModel):
 
     model_config = {"extra": "forbid", **_example(to="bob", note="Bob ordered the chairs.")}
 
-    giver: StrictStr | None = Field(
+    delegator: StrictStr | None = Field(
         None,
         alias="from",
         min_length=1,
@@ -179,7 +179,7 @@ class HandOver(BaseModel):
 class HandedOver(BaseModel):
     """The completed reassignment."""
 
-    giver: str = Field(alias="from")
+    delegator: str = Field(alias="from")
     receiver: str = Field(alias="to")
     checked: bool = Field(description=_CHECKED)
 

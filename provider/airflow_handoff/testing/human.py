@@ -434,7 +434,7 @@ def asked_request(one: dagtest.Waiting, state: RequestState | None, rounds: int)
 def _answers_next(state: RequestState) -> str | None:
     """Return an eligible user who has not voted yet."""
     able = turns(state, datetime.now(timezone.utc))
-    return next((one.id for one, giver in able.items() if state.vote_of(giver or one) is None), None)
+    return next((one.id for one, delegator in able.items() if state.vote_of(delegator or one) is None), None)
 
 
 def response_of(

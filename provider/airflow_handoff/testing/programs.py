@@ -22,8 +22,8 @@ class _Program(ExternalRuntimeOperator):
     def _arguments(self, context: Context) -> Mapping[str, Any]:
         """Return the stub's arguments if this Airflow version would pass them."""
         stub: Any = context["task"]  # A copy with rendered templates.
-        handed = newest_schema_version() >= SCHEMA_WITH_ARGUMENTS
-        return RuntimeFunctionOperator._arguments(stub, context) if handed else {}
+        has_arguments = newest_schema_version() >= SCHEMA_WITH_ARGUMENTS
+        return RuntimeFunctionOperator._arguments(stub, context) if has_arguments else {}
 
 
 def host_stubs(dag: DAG) -> None:

@@ -182,7 +182,7 @@ impl Context {
         let Some(dag) = &self.dag else {
             return Err(TaskError::message("this program does not define the Dag; use skip_downstream"));
         };
-        let skipped = dag.not_followed(self.task_id(), tasks).map_err(TaskError::message)?;
+        let skipped = dag.tasks_to_skip(self.task_id(), tasks).map_err(TaskError::message)?;
         if !skipped.is_empty() {
             self.skip_downstream(skipped)?;
         }

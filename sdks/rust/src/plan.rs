@@ -32,7 +32,7 @@ pub(crate) enum Source {
 
 impl Definition {
     /// Returns the direct downstream tasks to skip: all but the chosen ones, their descendants and teardowns.
-    pub(crate) fn not_followed(&self, task_id: &str, chosen: &[&str]) -> Result<Vec<&str>, String> {
+    pub(crate) fn tasks_to_skip(&self, task_id: &str, chosen: &[&str]) -> Result<Vec<&str>, String> {
         let known = &self.steps[task_id].downstream;
         if let Some(id) = chosen.iter().find(|id| !known.iter().any(|next| next == *id)) {
             let known = known.join(", ");

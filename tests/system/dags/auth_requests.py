@@ -10,7 +10,7 @@ from typing import Any
 
 from airflow.sdk import DAG
 
-from airflow_handoff.notifications.letters import letters
+from airflow_handoff.notifications.builder import build_notifications
 from airflow_handoff.operators.hitl import ApprovalOperator
 
 #: Under FAB the ids are numbers, in the order in which the users were created: alice has 2.
@@ -29,7 +29,9 @@ with DAG("auth_requests", schedule=None, start_date=datetime(2026, 1, 1)):
 def keep_links(context: Any) -> None:
     """Store the signed link of each assignee."""
     addresses = {name: f"{name}@example.org" for name in ("alice", "carol")}
-    links = {letter.address: letter.link for letter in letters(context, addresses)}
+    links = {
+        notification.address: notification.link for notification in build_notifications(context, addresses)
+    }
     context["ti"].xcom_push(key="links", value=links)
 
 

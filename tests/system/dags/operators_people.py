@@ -25,7 +25,7 @@ class Slow(BaseNotifier):
     def notify(self, context):
         """Record completion."""
         time.sleep(11)
-        context["ti"].xcom_push(key="told", value=True)
+        context["ti"].xcom_push(key="reported", value=True)
 
 
 class Broken(BaseNotifier):
@@ -67,7 +67,7 @@ with DAG("operators_forms", schedule=None, start_date=START, params={"a": 1}):
         params={"count": Param(type="integer", minimum=3), "unit": Param("kg", type="string")},
     )
     HITLOperator(
-        task_id="told",
+        task_id="reported",
         subject="Told?",
         options=["yes", "no"],
         notifiers=[Broken(), Slow()],

@@ -15,8 +15,8 @@ START = datetime(2026, 1, 1, tzinfo=timezone.utc)
 
 def note(context):
     """Write a notifier's input to the task log."""
-    told = context.get("handoff", {"event": "asked"})
-    print("TOLD", told["event"], told.get("outcome"), told.get("by"), told.get("level"))  # noqa: T201
+    details = context.get("handoff", {"event": "asked"})
+    print("TOLD", details["event"], details.get("outcome"), details.get("by"), details.get("level"))  # noqa: T201
 
 
 def crew(kind, name):

@@ -194,18 +194,18 @@ def test_matrix_on_the_terminal() -> None:
 
 
 @pytest.mark.parametrize(
-    ("marker", "told"),
+    ("marker", "reported"),
     [
         ("sdk ada", "`ada`; available SDKs: zig"),
         ("matrx", "`matrx`; use `matrix`, `sdk NAME`"),
         ("features", "features file"),
     ],
 )
-def test_matrix_rejects_invalid_marker(repository: Path, marker: str, told: str) -> None:
+def test_matrix_rejects_invalid_marker(repository: Path, marker: str, reported: str) -> None:
     """One line, exit code 2, nothing written."""
     (repository / "README.md").write_text(MARKERS.format(marker))
     result = run("matrix")
-    assert (result.exit_code, told in result.output) == (2, True), result.output
+    assert (result.exit_code, reported in result.output) == (2, True), result.output
     assert (repository / "README.md").read_text() == MARKERS.format(marker)
 
 

@@ -43,7 +43,7 @@ def test_tiers_are_those_of_airflows_specification() -> None:
     assert len(found.in_group("runtime")) == 14
     assert [d.name for d in found.in_group("native") if not d.conditional] == ["native-dag-authoring"]
     assert [d.name for d in found.dimensions if d.since == "main"] == ["taskflow-binding", "retry-policy"]
-    assert all(dimension.means for dimension in found.dimensions)
+    assert all(dimension.description for dimension in found.dimensions)
 
 
 def test_dimension_that_is_added_breaks_no_manifest() -> None:
@@ -60,18 +60,18 @@ def test_dimension_that_is_added_breaks_no_manifest() -> None:
 
 
 @pytest.mark.parametrize(
-    ("change", "told"),
+    ("change", "reported"),
     [
         ({"tier": "COULD"}, "MUST, SHOULD, MAY, got COULD"),
         ({"tier": "MAY", "since": "9"}, "got 9"),
         ({"tier": "MAY", "gate": True}, "exactly one dimension"),
     ],
 )
-def test_invalid_list_is_rejected(change: dict[str, Any], told: str) -> None:
+def test_invalid_list_is_rejected(change: dict[str, Any], reported: str) -> None:
     """The error names the entry."""
     data = deepcopy(listed())
     data["runtime"]["new"] = change
-    with pytest.raises(CapabilitiesError, match=told):
+    with pytest.raises(CapabilitiesError, match=reported):
         parse_dimensions(data, "dimensions.yaml")
 
 

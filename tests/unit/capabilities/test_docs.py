@@ -70,14 +70,14 @@ def test_every_rule_is_listed() -> None:
     code = "\n".join(
         path.read_text() for path in sources if "checks" in path.parts or path.name == "project.py"
     )
-    told = set(re.findall(r'^\s+(?:f?)"([a-z]+(?:-[a-z]+)+)",$', code, re.MULTILINE))
-    told |= set(re.findall(r'\(\s*"([a-z]+(?:-[a-z]+)+)", \(', code)) | {
+    reported = set(re.findall(r'^\s+(?:f?)"([a-z]+(?:-[a-z]+)+)",$', code, re.MULTILINE))
+    reported |= set(re.findall(r'\(\s*"([a-z]+(?:-[a-z]+)+)", \(', code)) | {
         "unreadable-manifest",
         "unreadable-evidence",
     }
     table = PAGE[PAGE.index("| Check |") : PAGE.index("A manifest that is older")]
-    assert set(re.findall("`([a-z]+(?:-[a-z]+)+)`", table)) == told
-    assert len(told) >= len((*RULES, *PROOF_RULES))
+    assert set(re.findall("`([a-z]+(?:-[a-z]+)+)`", table)) == reported
+    assert len(reported) >= len((*RULES, *PROOF_RULES))
 
 
 def test_hooks_that_are_shown_exist() -> None:

@@ -193,7 +193,7 @@ def test_early_answer_is_retried(server: ScriptedServer, client: HandoffClient) 
 def test_early_answer_retries_are_limited() -> None:
     """The last server error is raised."""
     now = [0.0]
-    operation = calls.decide("run-1", "review", True, patience=10, clock=lambda: now[0])
+    operation = calls.decide("run-1", "review", True, retry_timeout=10, clock=lambda: now[0])
     early = calls.Reply(425, {"detail": "still runs"}, retry_after=4)
     steps: list[object] = []
 

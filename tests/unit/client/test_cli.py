@@ -61,13 +61,13 @@ def test_help_lists_applicable_exit_codes(
     server: ScriptedServer, monkeypatch: pytest.MonkeyPatch, command: str
 ) -> None:
     """Read-only commands omit the codes for answers."""
-    told = run(command, "--help").output.split("Exit codes:")[1]
+    reported = run(command, "--help").output.split("Exit codes:")[1]
     met = {0, 74}
     for status in (200, 400, 401, 403, 404, 418, 422, 429, 500):
         reply = httpx.Response(status, json={})
         monkeypatch.setattr(ScriptedServer, "__call__", lambda *_, reply=reply: reply)
         met.add(run(command, *(["expenses/run-1/review"] if command == "show" else [])).exit_code)
-    assert {int(code) for code in re.findall(r"^ +(\d+)  ", told, re.MULTILINE)} == met
+    assert {int(code) for code in re.findall(r"^ +(\d+)  ", reported, re.MULTILINE)} == met
 
 
 def test_the_agents_tools_are_listed_without_a_server(
@@ -326,7 +326,7 @@ def test_an_iteration_of_a_loop_is_part_of_the_name(server: ScriptedServer) -> N
 
 
 @pytest.mark.parametrize(
-    ("arguments", "told"),
+    ("arguments", "reported"),
     [
         (["show", "expenses/run-1/review/iteration=0"], "iteration"),
         (["approve", "run-1"], "dag/run/task"),
@@ -335,12 +335,12 @@ def test_an_iteration_of_a_loop_is_part_of_the_name(server: ScriptedServer) -> N
     ],
 )
 def test_incomplete_reference_is_a_usage_error(
-    server: ScriptedServer, arguments: list[str], told: str
+    server: ScriptedServer, arguments: list[str], reported: str
 ) -> None:
     """Nothing is guessed."""
     result = run(*arguments)
     assert result.exit_code == 2
-    assert told in result.stderr
+    assert reported in result.stderr
 
 
 def test_approve_requires_an_approval_request(server: ScriptedServer) -> None:
@@ -638,10 +638,10 @@ def test_login_reuses_profile_url(server: ScriptedServer, monkeypatch: pytest.Mo
     assert "'prod'" in unknown.stderr
     assert "--url" in unknown.stderr
     for more in (("--url", "http://airflow.test/prod"), (), ("--profile", "prod")):
-        told = run("login", *who, "--json", *more, stdin="hush\n")
-        assert told.exit_code == 0, told.output
-        assert json.loads(told.stdout)["url"] == "http://airflow.test/prod"
-        assert json.loads(told.stdout)["profile"] == "prod"
+        reported = run("login", *who, "--json", *more, stdin="hush\n")
+        assert reported.exit_code == 0, reported.output
+        assert json.loads(reported.stdout)["url"] == "http://airflow.test/prod"
+        assert json.loads(reported.stdout)["profile"] == "prod"
 
 
 @pytest.mark.parametrize(
@@ -673,7 +673,7 @@ def test_callback_with_login(server: ScriptedServer, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("variable", "value", "told"),
+    ("variable", "value", "reported"),
     [
         ("ALL_PROXY", "socks5://127.0.0.1:1", "pip install 'httpx[socks]'"),
         ("ALL_PROXY", "wrong://127.0.0.1:1", "HTTPS_PROXY"),
@@ -682,12 +682,12 @@ def test_callback_with_login(server: ScriptedServer, tmp_path: Path) -> None:
     ],
 )
 def test_case_proxy_in_the_environment(
-    monkeypatch: pytest.MonkeyPatch, variable: str, value: str, told: str
+    monkeypatch: pytest.MonkeyPatch, variable: str, value: str, reported: str
 ) -> None:
     """An invalid proxy setting is reported as a connection error."""
     monkeypatch.setitem(sys.modules, "socksio", None)
     monkeypatch.setenv(variable, value)
     result = run("pending", "--url", "http://127.0.0.1:1", "--token", "t")
     assert result.exit_code == 7
-    assert told in result.stderr
+    assert reported in result.stderr
     assert result.stderr.count("\n") == 1

@@ -119,11 +119,11 @@ def test_show_prints_voting_progress(server: ScriptedServer) -> None:  # noqa: F
 )
 def test_vote_messages(server: ScriptedServer, command: tuple[str, ...]) -> None:  # noqa: F811
     """A duplicate vote prints the server's error, and a counted vote prints the progress."""
-    told = "You approved at 10:02 UTC; one more is needed."
+    reported = "You approved at 10:02 UTC; one more is needed."
     progress = "1 of 2: ada approved. Needs one more."
     replies = [
         httpx.Response(200, json={"chosen_options": ["Approve"], "progress": progress}),
-        httpx.Response(409, json={"detail": told}),
+        httpx.Response(409, json={"detail": reported}),
     ]
     server.script("POST", "/handoff/v1/dags/expenses/runs/run-1/approve/review", *replies)
     server.script("PATCH", ANSWER, *replies)
@@ -131,4 +131,4 @@ def test_vote_messages(server: ScriptedServer, command: tuple[str, ...]) -> None
     assert counted.exit_code == 0, counted.output
     assert progress in counted.output
     again = run(*command)
-    assert (again.exit_code, told in again.stderr) == (5, True)
+    assert (again.exit_code, reported in again.stderr) == (5, True)

@@ -93,7 +93,7 @@ def test_documented_requirements_have_cases():
         assert set(named) <= known, (line, set(named) - known)
 
 
-def test_patience_scales_only_timeouts():
+def test_timeout_factor_scales_only_timeouts():
     """Only the overall timeout and the exit timeout change."""
     case = next(case for case in load_cases() if case.name == "deadline/while-it-works")
     patient = case.with_timeout_factor(4)

@@ -43,9 +43,9 @@ def test_tasks_describes_the_target():
     shown = json.loads(run("tasks", "--json").output)
     assert "variable_roundtrip" in shown["tasks"]
     assert shown["tiers"].keys() == shown["tasks"].keys()
-    told = run("tasks").output
-    assert "skip  (SHOULD)\n    Skips itself.\n" in told
-    assert "arguments  (schema 2026-10-30)\n" in told
+    reported = run("tasks").output
+    assert "skip  (SHOULD)\n    Skips itself.\n" in reported
+    assert "arguments  (schema 2026-10-30)\n" in reported
 
 
 @pytest.mark.parametrize(

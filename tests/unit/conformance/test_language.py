@@ -76,8 +76,8 @@ def test_new_language_creates_four_files(checkout):
     assert run("new-language", "--check", "cpp").exit_code == 0
     for path in FILES:
         (checkout / path).unlink()
-    told = run("new-language", "--check", "cpp").output.splitlines()
-    assert [line.split(": ")[0] for line in told] == [f"missing  {path}" for path in FILES]
+    reported = run("new-language", "--check", "cpp").output.splitlines()
+    assert [line.split(": ")[0] for line in reported] == [f"missing  {path}" for path in FILES]
 
 
 def test_target_lists_tasks_by_tier(checkout):

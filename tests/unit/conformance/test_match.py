@@ -71,12 +71,12 @@ def test_expectations_are_met_in_order_with_others_between():
     )
     assert missing_from([{"type": "B", "n": 2}], found) == (0, "n: expected 2, got 1")
     records = [{"event": "loading"}, {"event": "fields", "rows": "3"}, {"event": "done"}]
-    told = missing_from([{"event": "fields", "rows": 3}], records)
-    assert told == (0, 'rows: expected 3, got "3"')
+    reported = missing_from([{"event": "fields", "rows": 3}], records)
+    assert reported == (0, 'rows: expected 3, got "3"')
     assert missing_from([{"event": "end"}], records) == (0, 'event: expected "end", got "done"')
 
 
 def test_matchers_are_described_in_words():
     """A failure is readable without knowing the case syntax."""
-    (told,) = [mismatch({"people": {"$any": 1}}, {"people": None})]
-    assert told == "people: expected (anything), got null"
+    (reported,) = [mismatch({"people": {"$any": 1}}, {"people": None})]
+    assert reported == "people: expected (anything), got null"

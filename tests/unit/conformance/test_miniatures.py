@@ -29,7 +29,7 @@ SCHEMA = "2026-10-30"
 #: How many cases of other dimensions each miniature must pass; all of them with HANDOFF_MINIATURES=all.
 OTHERS = 2
 #: Allows for a busy machine. A hanging mutant waits 60 s, which is twice the resulting limit.
-PATIENCE = 6.0
+TIMEOUT_FACTOR = 6.0
 
 
 def target_of(path):
@@ -39,7 +39,7 @@ def target_of(path):
 
 def run_patiently(case, target, *, hangs=False):
     """Run a case. A mutant that hangs gets a short timeout, provided that it has started."""
-    case = case.with_timeout_factor(PATIENCE)
+    case = case.with_timeout_factor(TIMEOUT_FACTOR)
     if hangs:
         result = run_case(case.model_copy(update={"limit": 6.0}), target)
         if not any(record.startup_failed for record in result.records):
@@ -50,7 +50,7 @@ def run_patiently(case, target, *, hangs=False):
 def test_the_reference_target_passes_every_case(tmp_path):
     """A correct target passes in every area."""
     target = target_of(write_reference(tmp_path))
-    results = run_cases([case.with_timeout_factor(PATIENCE) for case in CASES.values()], target)
+    results = run_cases([case.with_timeout_factor(TIMEOUT_FACTOR) for case in CASES.values()], target)
     wrong = {result.case.name: result.problems for result in results if result.outcome != "passed"}
     assert wrong == {}
 

@@ -41,18 +41,18 @@ CASES = {case.name: case for case in load_cases() if case.kind == "dags"}
 
 
 @pytest.fixture(scope="module")
-def told() -> str:
+def reported() -> str:
     """The parsing result of the Python SDK's target."""
     command, env = [sys.executable, "-c", ANSWER], {"PYTHONPATH": str(python_sdk_path())}
     return subprocess.run(command, env=env, check=True, capture_output=True, text=True).stdout
 
 
 @pytest.mark.parametrize("name", sorted({*CASES, *WRONG}))
-def test_case_detects_its_defect(told: str, name: str) -> None:
+def test_case_detects_its_defect(reported: str, name: str) -> None:
     """The correct result passes, and the mutated one fails."""
     right, wrong = WRONG[name]
-    assert right in told
-    for text, is_right in ((told, True), (told.replace(right, wrong), False)):
+    assert right in reported
+    for text, is_right in ((reported, True), (reported.replace(right, wrong), False)):
         assert (
             problems(CASES[name].expect, Record(exit_code=0, requests=[json.loads(text)])) == []
         ) is is_right

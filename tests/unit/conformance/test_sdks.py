@@ -38,10 +38,10 @@ def assert_conforms(report, manifest):
 def assert_airflow_stores_dags(program, **env):
     """Each Dag that a target defines fits Airflow's schema of serialized Dags, and is read as a Dag."""
     serialized_objects = pytest.importorskip("airflow.serialization.serialized_objects")
-    told = subprocess.run(
+    reported = subprocess.run(
         [*program, "--airflow-dags"], check=True, capture_output=True, env={**os.environ, **env}
     )
-    dags = [each["data"] for each in json.loads(told.stdout)["serialized_dags"]]
+    dags = [each["data"] for each in json.loads(reported.stdout)["serialized_dags"]]
     for dag in dags:
         serialized_objects.DagSerialization.fill_config_defaults(dag)
         serialized_objects.DagSerialization.validate_serialized_dag(dag)

@@ -43,26 +43,28 @@ def exchanges():
                 asked = None
 
 
-@pytest.mark.parametrize(("asked", "told"), list(exchanges()))
-def test_a_reply_has_the_shape_of_the_real_one(asked, told):
+@pytest.mark.parametrize(("asked", "reported"), list(exchanges()))
+def test_a_reply_has_the_shape_of_the_real_one(asked, reported):
     """The type, keys and value types match, including for missing objects."""
     if asked["type"] in ELSEWHERE:
         return
     stores = Stores(HAS, "allmsgs")
     given = stores.answer(asked)
-    if told is not None and told["type"] == "ErrorResponse":
+    if reported is not None and reported["type"] == "ErrorResponse":
         stores = Stores(Holdings(), "allmsgs")
         given = stores.answer(asked)
-    if given is not None and told is not None and given["type"] == "ErrorResponse" != told["type"]:
+    if given is not None and reported is not None and given["type"] == "ErrorResponse" != reported["type"]:
         pytest.fail(f"the real supervisor fulfils {asked}, and the kit's answers {given}")
-    assert (given is None) == (told is None), (given, told)
+    assert (given is None) == (reported is None), (given, reported)
     if given is not None:
-        assert given["type"] == told["type"]
+        assert given["type"] == reported["type"]
         parse_response(given)
         if given["type"] == "ErrorResponse":
-            assert given["error"] == told["error"]
+            assert given["error"] == reported["error"]
         else:
-            assert set(given) >= {key for key, value in told.items() if value is not None and key != "params"}
+            assert set(given) >= {
+                key for key, value in reported.items() if value is not None and key != "params"
+            }
 
 
 def test_the_startup_details_have_exactly_the_real_ones_keys():
@@ -164,7 +166,7 @@ def test_startup_trace_shows_resume_data():
     """Trace lines are truncated, so the resume data comes first."""
     details = {"type": "StartupDetails", "ti": {"task_id": "x" * 400}}
     details["ti_context"] = {"dag_run": {}, "next_method": "woken", "next_kwargs": {"event": "done"}}
-    told = frame_text([0, details, None])
-    assert told.startswith(
+    reported = frame_text([0, details, None])
+    assert reported.startswith(
         '#0 StartupDetails {"ti_context": {"next_method": "woken", "next_kwargs": {"event": "done"}'
     )

@@ -79,8 +79,8 @@ def test_claimed_and_not_shown_is_unproven():
     report = build_report(results(skipped="absent"), claims={"skipped": True, "failed": True})
     assert report.unproven == ("skipped",)
     assert report.exit_code == 1
-    (told,) = (line for line in summary_lines(report) if "UNPROVEN  `skipped`" in line)
-    assert told.endswith(": why")
+    (reported,) = (line for line in summary_lines(report) if "UNPROVEN  `skipped`" in line)
+    assert reported.endswith(": why")
 
 
 def test_unproven_claim_has_a_reason():
@@ -88,8 +88,8 @@ def test_unproven_claim_has_a_reason():
     report = build_report(
         results(skipped="absent"), claims={"skipped": True, "failed": True, "native-dag-authoring": True}
     )
-    told = "\n".join(summary_lines(report))
-    assert "`native-dag-authoring` is claimed but no case verified it: no case covers it" in told
+    reported = "\n".join(summary_lines(report))
+    assert "`native-dag-authoring` is claimed but no case verified it: no case covers it" in reported
 
 
 def test_claims_are_not_checked_without_manifest():
@@ -146,8 +146,8 @@ def test_a_known_failure_must_name_a_case(tmp_path):
 def test_missing_tasks_are_listed():
     """Each task gets one line, and known failures are unaffected."""
     lacking = [replace(one, lacks_task=one.case.task == "skip") for one in results(skipped="failed")]
-    told = list(red_lines(build_report(lacking)))
-    assert told == ["FAIL  3 cases: the target does not have the task `skip`. Skips itself."]
+    reported = list(red_lines(build_report(lacking)))
+    assert reported == ["FAIL  3 cases: the target does not have the task `skip`. Skips itself."]
     known = list(red_lines(build_report(lacking, known=[Known("states/skipped*", "later")])))
     assert len([line for line in known if line.startswith("KNOWN FAILURE  states/skipped")]) == 1
     assert known[-1].startswith("    and 2 more for this reason: states/skipped")

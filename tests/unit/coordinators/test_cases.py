@@ -296,7 +296,7 @@ def test_grandchild(stage: Any, how: str) -> None:
         assert "Server indicated the task shouldn't be running anymore" in result.text
         # Newer Airflow versions restart the task once its processes are reported as stopped.
         assert result.state == ("server_terminated" if HAS_TERMINATION_RECEIPT else None)
-        assert all(told["pid"] for told in stage.api.bodies("/state"))
+        assert all(reported["pid"] for reported in stage.api.bodies("/state"))
     else:
         assert result.state == "failed"
 
@@ -429,8 +429,8 @@ def test_second_report_is_an_error(stage: Any) -> None:
 def test_rejected_result(stage: Any) -> None:
     """The program gets the error. After one retry, the task fails with the reason."""
     stage.api.refuse["/state"] = (422, {"reason": "nope"})
-    result = stage.script('print("told", succeed()[1]["detail"]["status_code"])')
-    assert "told 422" in result.lines()
+    result = stage.script('print("reported", succeed()[1]["detail"]["status_code"])')
+    assert "reported 422" in result.lines()
     assert any("did not accept the task's result" in line for line in result.lines("error"))
 
 
@@ -482,14 +482,14 @@ def test_stub_execution_timeout(stage: Any, retry: bool) -> None:
 
 
 @pytest.mark.parametrize(
-    ("limit", "told"),
+    ("limit", "reported"),
     [
         ([None, "outlets", "email"], ["only: outlets, email."]),
         (None, ["not installed"]),
     ],
     ids=["none", "unknown"],
 )
-def test_unenforced_stub_limits(stage: Any, limit: Any, told: list[str]) -> None:
+def test_unenforced_stub_limits(stage: Any, limit: Any, reported: list[str]) -> None:
     """The program continues, and the log lists unknown or ignored limits."""
     stage.api.limit = limit
     asked = threading.Event()
@@ -498,7 +498,7 @@ def test_unenforced_stub_limits(stage: Any, limit: Any, told: list[str]) -> None
     threading.Thread(target=lambda: asked.wait(60) and flag.touch()).start()
     result = stage.script(f"while not os.path.exists({str(flag)!r}): time.sleep(0.05)\nsucceed()")
     assert result.state == "success"
-    assert [part in line for part, line in zip(told, result.lines("warning"), strict=True)] == [True]
+    assert [part in line for part, line in zip(reported, result.lines("warning"), strict=True)] == [True]
 
 
 def test_success_after_deadline_is_ignored(stage: Any) -> None:
@@ -663,8 +663,12 @@ def test_retry_keeps_its_delay(stage: Any) -> None:
     stage.script(
         'ask("RetryTask", end_date=NOW, state="up_for_retry", retry_delay_seconds=3, retry_reason="busy")'
     )
-    (told,) = stage.api.bodies("/state")
-    assert (told["state"], told["retry_delay_seconds"], told["retry_reason"]) == ("up_for_retry", 3, "busy")
+    (reported,) = stage.api.bodies("/state")
+    assert (reported["state"], reported["retry_delay_seconds"], reported["retry_reason"]) == (
+        "up_for_retry",
+        3,
+        "busy",
+    )
 
 
 @pytest.mark.skipif(not HAS_REPORTED_TIMEOUT, reason="programs name no limit before Airflow 3.4")
@@ -696,8 +700,8 @@ def test_arguments_with_older_schema(stage: Any, schema: str, given: bool) -> No
     ]
     result = stage.script("succeed()", schema=schema)
     assert result.state == "success"
-    told = [line for line in result.lines("warning") if "does not receive" in line]
-    assert [("rows, limit" in line) for line in told] == ([] if given else [True])
+    reported = [line for line in result.lines("warning") if "does not receive" in line]
+    assert [("rows, limit" in line) for line in reported] == ([] if given else [True])
 
 
 def test_reason_for_a_retry_is_masked(stage: Any) -> None:

@@ -92,9 +92,9 @@ def test_import_error_has_line_number(parsed: Any) -> None:
     call = (
         "import os\nassert 'SECRET_OF_THE_WORKER' in os.environ or '--comm' not in str(os.sys.argv), 'hidden'"
     )
-    told = parsed(SALES.format(call=f"sales()\n{call}")).import_errors["program"]
-    assert "line 12" in told.splitlines()[1]
-    assert told.endswith("AssertionError: hidden\n")
+    reported = parsed(SALES.format(call=f"sales()\n{call}")).import_errors["program"]
+    assert "line 12" in reported.splitlines()[1]
+    assert reported.endswith("AssertionError: hidden\n")
 
 
 def test_task_only_bundle_defines_no_dags(parsed: Any, capsys: Any) -> None:

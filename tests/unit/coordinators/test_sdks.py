@@ -141,8 +141,8 @@ def test_retry_delay_and_reason(stage: Any, task: Any) -> None:
     """Delay and reason of a retry reach the API server."""
     stage.api.should_retry = True
     assert task("retries").state == "up_for_retry"
-    told = ending(stage)
-    assert (told["retry_delay_seconds"], told["retry_reason"]) == (90.0, "busy")
+    reported = ending(stage)
+    assert (reported["retry_delay_seconds"], reported["retry_reason"]) == (90.0, "busy")
 
 
 @pytest.mark.parametrize(("word", "state"), [("later", "up_for_retry"), ("never", "failed")])
@@ -153,8 +153,8 @@ def test_retry_policy(stage: Any, task: Any, bind: Any, word: str, state: str) -
     result = task("with_policy")
     assert result.state == state, result.text
     if state == "up_for_retry":
-        told = ending(stage)
-        assert (told["retry_delay_seconds"], told["retry_reason"]) == (5.0, "policy says later")
+        reported = ending(stage)
+        assert (reported["retry_delay_seconds"], reported["retry_reason"]) == (5.0, "policy says later")
 
 
 def test_log_levels_reach_the_program(task: Any, monkeypatch: pytest.MonkeyPatch) -> None:

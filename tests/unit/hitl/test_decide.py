@@ -88,7 +88,7 @@ def test_user_authorized_only_by_the_auth_manager_can_vote_immediately() -> None
 
 def test_delegate_of_two_users_has_one_vote() -> None:
     """A link identifies dan by name, and a login by ID."""
-    given = tuple(Delegation(giver=name, receiver="dan", until=T0 + MINUTE) for name in ("ada", "bob"))
+    given = tuple(Delegation(delegator=name, receiver="dan", until=T0 + MINUTE) for name in ("ada", "bob"))
     state = waiting(ADA, BOB, required_approvals=2).model_copy(update={"delegations": given})
     voted = after(state.model_copy(update={"row_people": open_to(state)}), DAN)
     for dan in (DAN, Respondent(id="dan", name="dan")):
@@ -107,7 +107,7 @@ def test_exclusion_matches_a_numeric_name() -> None:
 
 def test_exclusions_apply_through_delegation() -> None:
     """They cover both the delegate and the delegator."""
-    given = (Delegation(giver="ada", receiver="dan", until=T0 + MINUTE),)
+    given = (Delegation(delegator="ada", receiver="dan", until=T0 + MINUTE),)
     for person in (ADA, DAN):
         state = waiting(ADA, BOB, excluded=(Excluded(person=person, reason="no."),))
         question = state.question.model_copy(update={"assigned_users": (ADA, BOB)})
@@ -164,7 +164,7 @@ def test_a_result_is_read_with_types() -> None:
 
 def test_votes_on_different_values_from_an_earlier_release() -> None:
     """That release stored values per vote, so the voter is asked again."""
-    tables = json.loads((Path(__file__).parents[2] / "parked" / "3.3.json").read_text())["tables"]
+    tables = json.loads((Path(__file__).parents[2] / "upgrade_fixtures" / "3.3.json").read_text())["tables"]
     raw = next(row["next_kwargs"] for row in tables["task_instance"] if row["task_id"] == "invoice")
     state = RequestState.from_kwargs(json.loads(raw) if isinstance(raw, str) else raw)
     assert state is not None

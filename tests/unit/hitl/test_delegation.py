@@ -12,7 +12,7 @@ from airflow_handoff.hitl.state import RequestState
 NOW = datetime(2026, 1, 1, tzinfo=timezone.utc)
 HOUR = timedelta(hours=1)
 #: An auth manager may use numeric IDs, while a Dag can use IDs or names.
-AWAY = Delegated(giver="ada", giver_id="2", receiver="bob", until=NOW + HOUR)
+AWAY = Delegated(delegator="ada", delegator_id="2", receiver="bob", until=NOW + HOUR)
 BY_ID, BY_NAME, BY_BOTH = (
     Respondent(id=id, name=name) for id, name in (("2", "Ada Example"), ("ada", "ada"), ("2", "ada"))
 )
@@ -32,24 +32,24 @@ def asking(*people: Respondent, out: str | None = None) -> RequestState:
     )
 
 
-def givers(state: RequestState, at: datetime = NOW) -> list[str]:
+def delegators(state: RequestState, at: datetime = NOW) -> list[str]:
     """Return the users that bob may answer for."""
-    return [held.giver for held in concerning([AWAY], state, at)]
+    return [held.delegator for held in concerning([AWAY], state, at)]
 
 
 def test_delegator_matches_by_id_or_name() -> None:
     """Each assignee matches once, and a numeric name is not an ID."""
-    assert givers(asking(BY_ID)) == ["2"]
-    assert givers(asking(BY_NAME)) == ["ada"]
-    assert givers(asking(BY_BOTH)) == ["ada"]
-    assert givers(asking(BY_ID, BY_NAME)) == ["ada", "2"]
-    assert givers(asking(Respondent(id="7", name="2"))) == []
-    assert givers(asking(BY_BOTH), NOW + HOUR) == []
+    assert delegators(asking(BY_ID)) == ["2"]
+    assert delegators(asking(BY_NAME)) == ["ada"]
+    assert delegators(asking(BY_BOTH)) == ["ada"]
+    assert delegators(asking(BY_ID, BY_NAME)) == ["ada", "2"]
+    assert delegators(asking(Respondent(id="7", name="2"))) == []
+    assert delegators(asking(BY_BOTH), NOW + HOUR) == []
     assert read(written([AWAY])) == (AWAY,)
 
 
 def test_excluded_user_cannot_delegate() -> None:
     """This also holds if the triggering user is assigned only by ID."""
-    assert givers(asking(BY_ID, out="ada")) == []
-    assert givers(asking(BY_ID, out="cleo")) == ["2"]
-    assert givers(asking(BY_NAME, out="ada")) == ["ada"], "the answer is refused, with the reason"
+    assert delegators(asking(BY_ID, out="ada")) == []
+    assert delegators(asking(BY_ID, out="cleo")) == ["2"]
+    assert delegators(asking(BY_NAME, out="ada")) == ["ada"], "the answer is refused, with the reason"

@@ -85,7 +85,7 @@ class PolicyMachine(RuleBasedStateMachine):
             asked_at=T0,
             deadline=None if deadline is None else T0 + timedelta(minutes=deadline),
             delegations=tuple(
-                Delegation(giver=a.id, receiver=b.id, until=T0 + timedelta(hours=1)) for a, b in given
+                Delegation(delegator=a.id, receiver=b.id, until=T0 + timedelta(hours=1)) for a, b in given
             ),
             # The auth manager authorizes everyone, so only the policy applies.
             admitted=tuple(person.id for person in PEOPLE),

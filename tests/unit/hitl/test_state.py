@@ -34,7 +34,7 @@ STATE = RequestState(
     digest="d" * 64,
     try_number=2,
     ti_id="0199",
-    delegations=(Delegation(giver="ada", receiver="bob", until=WHEN),),
+    delegations=(Delegation(delegator="ada", receiver="bob", until=WHEN),),
 )
 
 
@@ -170,7 +170,7 @@ def test_the_state_of_an_older_version_stays_readable() -> None:
 def test_delegations_are_written_into_stored_kwargs(envelope: Any) -> None:
     """A new delegation is readable with each of Airflow's serialization formats."""
     stored = envelope(STATE.model_copy(update={"delegations": ()}).to_kwargs())
-    given = Delegation(giver="ada", receiver="7", until=WHEN)
+    given = Delegation(delegator="ada", receiver="7", until=WHEN)
     state = RequestState.from_kwargs(RequestState.amended(stored, delegations=[given], admitted=["7"]))
     assert state is not None
     assert state.delegations == (given,)

@@ -58,7 +58,7 @@ def test_type_is_inferred_from_the_default(default: Any, text: str, value: Any) 
 
 
 @pytest.mark.parametrize(
-    ("schema", "told"),
+    ("schema", "reported"),
     [
         ({"type": ["null", "string"]}, "string"),
         ({"anyOf": [{"type": "integer"}, {"type": "string"}]}, "integer or string"),
@@ -66,9 +66,9 @@ def test_type_is_inferred_from_the_default(default: Any, text: str, value: Any) 
         ({}, "any"),
     ],
 )
-def test_field_type_description(schema: dict[str, Any], told: str) -> None:
+def test_field_type_description(schema: dict[str, Any], reported: str) -> None:
     """``handoff show`` prints it."""
-    assert typed.describe_input(schema) == told
+    assert typed.describe_input(schema) == reported
 
 
 def test_deep_nesting_is_reported() -> None:

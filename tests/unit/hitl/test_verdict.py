@@ -109,8 +109,8 @@ def test_assignees_are_checked_if_the_row_is_outdated() -> None:
     asked = state(assigned_users=("ada",)).model_copy(update={"row_people": (Respondent.of("1"),)})
     assert isinstance(given_by(asked, ADA), Accepted)
     assert "Assignees: ada" in reasons(given_by(asked, EVE))
-    told = asked.model_copy(update={"admitted": (EVE.id,)})
-    assert isinstance(given_by(told, EVE), Accepted)
+    reported = asked.model_copy(update={"admitted": (EVE.id,)})
+    assert isinstance(given_by(reported, EVE), Accepted)
 
 
 def test_all_errors_are_reported_together() -> None:

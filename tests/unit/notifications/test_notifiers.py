@@ -29,9 +29,9 @@ from airflow_handoff.hitl.revocations import users_of
 from airflow_handoff.hitl.signature import is_genuine
 from airflow_handoff.hitl.state import THREADS, WITHDRAWN, RequestState
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys
-from airflow_handoff.notifications import letters as letters_module
+from airflow_handoff.notifications import builder as builder_module
 from airflow_handoff.notifications.base import NotSent, RequestNotifier, cut
-from airflow_handoff.notifications.letters import Letter, NothingAsked, letters
+from airflow_handoff.notifications.builder import NothingAsked, Notification, build_notifications
 from airflow_handoff.notifications.teams import RequestTeamsMessage
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
@@ -44,8 +44,8 @@ ADA, BOB = Respondent(id="ada@example.org", name="Ada"), Respondent(id="bob", na
 def masked(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Configure a key and base URL, and return the masked secrets."""
     hidden: list[str] = []
-    monkeypatch.setattr(letters_module.secrets, "link_keys", lambda: KEY)
-    monkeypatch.setattr(letters_module.secrets, "mask", hidden.append)
+    monkeypatch.setattr(builder_module.secrets, "link_keys", lambda: KEY)
+    monkeypatch.setattr(builder_module.secrets, "mask", hidden.append)
     monkeypatch.setenv("AIRFLOW__API__BASE_URL", "https://airflow.example/prod")
     return hidden
 
@@ -83,16 +83,16 @@ def claim_of(link: str) -> LinkClaim:
 def test_only_personal_recipients_get_signed_links(masked: list[str]) -> None:
     """There is one for the page and one per option, all masked in logs."""
     asked = context(ADA, BOB)
-    shared, ada, bob = letters(asked, {"ada@example.org": "A", "Bob": "B"}, shared=["#all"])
+    shared, ada, bob = build_notifications(asked, {"ada@example.org": "A", "Bob": "B"}, shared=["#all"])
     assert (shared.address, shared.signed, shared.link) == ("#all", False, shared.page)
     assert shared.page.endswith("/handoff/answer?dag_id=d&run_id=a%2Bb&task_id=pay")
-    for letter, person in ((ada, ADA), (bob, BOB)):
-        claim = claim_of(letter.link)
+    for notification, person in ((ada, ADA), (bob, BOB)):
+        claim = claim_of(notification.link)
         assert (claim.person, claim.option) == (person, None)
         assert claim.digest == asked["task"].current_request.digest
-        assert {claim_of(link).option for link in letter.option_links.values()} == {"Approve", "Reject"}
-        assert {claim_of(link).person for link in letter.option_links.values()} == {person}
-        assert parse_qs(urlsplit(letter.link).query)["token"][0] in masked
+        assert {claim_of(link).option for link in notification.option_links.values()} == {"Approve", "Reject"}
+        assert {claim_of(link).person for link in notification.option_links.values()} == {person}
+        assert parse_qs(urlsplit(notification.link).query)["token"][0] in masked
     assert KEY in masked
     assert "token=" not in repr(ada)
 
@@ -100,9 +100,9 @@ def test_only_personal_recipients_get_signed_links(masked: list[str]) -> None:
 def test_notification_links_to_its_loop_iteration() -> None:
     """The payload includes the iteration only inside a loop."""
     asked = context(ADA)
-    (plain,) = letters(asked, shared=["#all"])
+    (plain,) = build_notifications(asked, shared=["#all"])
     asked["ti"].loop, asked["ti"].region_id, asked["ti"].region_index = SimpleNamespace(index=2), "r", 2
-    (looped,) = letters(asked, shared=["#all"])
+    (looped,) = build_notifications(asked, shared=["#all"])
     assert (plain.page + "&iteration=2", "iteration" in plain.facts) == (looped.page, False)
     assert looped.facts["iteration"] == 2
 
@@ -111,69 +111,77 @@ def test_signed_links_are_opt_in() -> None:
     """A notifier can disable them. A missing key is reported with its setting."""
     from airflow_handoff.hitl.token import NoKey
 
-    (letter,) = letters(context(BOB, signed_links=False), {"bob": "B"})
-    assert (letter.signed, letter.link, letter.option_links) == (False, letter.page, {})
-    (letter,) = letters(context(BOB), {"bob": "B"}, signed=False)
-    assert not letter.signed
-    letters_module.secrets.link_keys = lambda: ""  # type: ignore[assignment]
+    (notification,) = build_notifications(context(BOB, signed_links=False), {"bob": "B"})
+    assert (notification.signed, notification.link, notification.option_links) == (
+        False,
+        notification.page,
+        {},
+    )
+    (notification,) = build_notifications(context(BOB), {"bob": "B"}, signed=False)
+    assert not notification.signed
+    builder_module.secrets.link_keys = lambda: ""  # type: ignore[assignment]
     with pytest.raises(NoKey, match="secret_key"):
-        letters(context(BOB), {"bob": "B"})
+        build_notifications(context(BOB), {"bob": "B"})
 
 
 def test_link_expiry(monkeypatch: pytest.MonkeyPatch) -> None:
     """Links expire at the deadline, after a week, or as configured."""
     soon = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(hours=2)
-    (letter,) = letters(context(BOB, deadline=soon), {"bob": "B"})
-    assert claim_of(letter.link).expires_at == soon
-    (letter,) = letters(context(BOB), {"bob": "B"})
+    (notification,) = build_notifications(context(BOB, deadline=soon), {"bob": "B"})
+    assert claim_of(notification.link).expires_at == soon
+    (notification,) = build_notifications(context(BOB), {"bob": "B"})
     assert (
-        timedelta(days=6) < claim_of(letter.link).expires_at - datetime.now(timezone.utc) <= timedelta(days=7)
+        timedelta(days=6)
+        < claim_of(notification.link).expires_at - datetime.now(timezone.utc)
+        <= timedelta(days=7)
     )
     monkeypatch.setenv("AIRFLOW__HANDOFF__LINK_LIFETIME", "3600")
-    (letter,) = letters(context(BOB), {"bob": "B"})
-    assert claim_of(letter.link).expires_at - datetime.now(timezone.utc) <= timedelta(hours=1)
+    (notification,) = build_notifications(context(BOB), {"bob": "B"})
+    assert claim_of(notification.link).expires_at - datetime.now(timezone.utc) <= timedelta(hours=1)
 
 
 def test_deactivated_users_are_not_notified(monkeypatch: pytest.MonkeyPatch) -> None:
     """Explicit recipients of unsigned messages are exempt."""
     places = {"ada@example.org": "A", "bob": "B"}
     monkeypatch.setattr(
-        letters_module.comms, "pull_plainly", lambda ti, key: [one.id for one in users_of(key)][1:]
+        builder_module.comms, "pull_plainly", lambda ti, key: [one.id for one in users_of(key)][1:]
     )
-    assert [letter.person for letter in letters(context(ADA, BOB), places)] == [ADA]
-    assert [letter.person for letter in letters(context(), places, people=[ADA, BOB])] == [ADA]
-    assert len(letters(context(), places, people=[ADA, BOB], signed=False)) == 2
+    assert [notification.person for notification in build_notifications(context(ADA, BOB), places)] == [ADA]
+    assert [
+        notification.person for notification in build_notifications(context(), places, people=[ADA, BOB])
+    ] == [ADA]
+    assert len(build_notifications(context(), places, people=[ADA, BOB], signed=False)) == 2
 
 
 def test_task_without_a_request_raises() -> None:
     """There is nothing to send."""
     with pytest.raises(NothingAsked, match="'other' has no request"):
-        letters({"task": SimpleNamespace(task_id="other"), "ti": None})  # type: ignore[typeddict-item]
+        build_notifications({"task": SimpleNamespace(task_id="other"), "ti": None})  # type: ignore[typeddict-item]
 
 
 class Failing(RequestNotifier):
     """Records its messages, and fails for one user."""
 
-    sent: list[tuple[Letter, str]]
+    sent: list[tuple[Notification, str]]
 
-    def send(self, letter: Letter, subject: str, context: Any) -> None:
+    def send(self, notification: Notification, subject: str, context: Any) -> None:
         """Fail for Ada."""
-        if letter.address == "A":
+        if notification.address == "A":
             raise ConnectionError("https://airflow.example/prod/handoff/link?token=secret")
-        self.sent.append((letter, subject))
+        self.sent.append((notification, subject))
 
 
 def test_failed_recipient_does_not_block_the_others() -> None:
     """The error comes last and omits the address. Custom templates are used."""
-    told = Failing(
+    notifier_result = Failing(
         addresses={"Ada": "A", "Bob": "B"}, subject="No {{ params.number }}: {{ handoff.subject }}"
     )
-    told.sent = []
+    notifier_result.sent = []
     with pytest.raises(NotSent, match=r"1 of 2 .* Ada \(ConnectionError\)") as failed:
-        told(context(ADA, BOB))
+        notifier_result(context(ADA, BOB))
     assert "token" not in str(failed.value)
-    ((letter, subject),) = told.sent
-    assert (letter.person, subject) == (BOB, "No 7: Pay <b>7</b>?")
+    ((notification, subject),) = notifier_result.sent
+    assert (notification.person, subject) == (BOB, "No 7: Pay <b>7</b>?")
 
 
 def test_email_has_text_and_html_with_working_links(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -346,7 +354,9 @@ def test_signed_links_are_not_posted_to_slack_channels(monkeypatch: pytest.Monke
     from airflow_handoff.notifications.slack import RequestSlackMessage
 
     sent: list[str] = []
-    monkeypatch.setattr(RequestSlackMessage, "send", lambda self, letter, *_: sent.append(letter.address))
+    monkeypatch.setattr(
+        RequestSlackMessage, "send", lambda self, notification, *_: sent.append(notification.address)
+    )
     for place in ("U024BE7LH", "W012A3CDE", "D024BE91L", "@bob"):
         RequestSlackMessage(addresses={"bob": place})(context(BOB))
     assert len(sent) == 4
@@ -365,12 +375,12 @@ def test_long_chat_messages_are_truncated(monkeypatch: pytest.MonkeyPatch) -> No
     pytest.importorskip("airflow.providers.slack")
     from airflow_handoff.notifications import slack
 
-    (letter,) = letters(context(BOB, body=LONG, subject="Pay? " * 100), {"bob": "U1"})
-    header, body, _, buttons = slack.blocks(letter, letter.subject)
+    (notification,) = build_notifications(context(BOB, body=LONG, subject="Pay? " * 100), {"bob": "U1"})
+    header, body, _, buttons = slack.blocks(notification, notification.subject)
     assert len(header["text"]["text"]) <= 150
     assert 2_800 < len(body["text"]["text"]) <= 3_000
     assert body["text"]["text"].endswith(" words…")
-    assert buttons["elements"][-1]["url"] == letter.link
+    assert buttons["elements"][-1]["url"] == notification.link
     with web_server() as (url, caught):
         extra = json.dumps({"base_url": f"{url}/api/"})
         conn = {"conn_type": "slack", "password": "xoxb-1", "extra": extra}
@@ -549,15 +559,15 @@ def test_failed_delivery_is_retried(monkeypatch: pytest.MonkeyPatch) -> None:
         connect(closed)
     with supervised() as driver:
         parked = driver.start(task)
-        told = str(parked_with(parked).untold)
-        assert "connection smtp_default" in told
+        notifier_result = str(parked_with(parked).undelivered)
+        assert "connection smtp_default" in notifier_result
         assert parked.timeout is not None
         assert parked.timeout <= 60
         with mail_server() as (port, caught):
             connect(port)
             parked = driver.resume(task, parked, TIMEOUT)
         assert [one["Subject"] for one in caught] == ["Pay?"]
-        assert (parked_with(parked).untold, parked.timeout) == (None, None)
+        assert (parked_with(parked).undelivered, parked.timeout) == (None, None)
 
 
 @pytest.mark.parametrize(("asked", "waited"), [("3", 3), ("3600", 15), (None, 1)])
@@ -700,8 +710,13 @@ def test_requests_of_common_ai_are_notified() -> None:
     asked["task"] = SimpleNamespace(
         task_id="llm", subject="Review", body="Draft", approval_assigned_users=[{"id": "bob", "name": "Bob"}]
     )
-    [letter] = letters(asked, {"bob": "B"})
-    assert (letter.person, letter.subject, letter.body, letter.signed) == (BOB, "Review", "Draft", False)
+    [notification] = build_notifications(asked, {"bob": "B"})
+    assert (notification.person, notification.subject, notification.body, notification.signed) == (
+        BOB,
+        "Review",
+        "Draft",
+        False,
+    )
 
 
 def test_webhook_applies_connection_options_and_masks_its_url(masked: list[str]) -> None:

@@ -180,7 +180,7 @@ def test_a_dag_with_params_may_wait_for_callbacks() -> None:
 
 
 @pytest.mark.parametrize(
-    ("arguments", "told"),
+    ("arguments", "reported"),
     [
         ({"options": ["a"]}, "accept options"),
         ({"params": {"a": 1}}, "accept params"),
@@ -191,7 +191,7 @@ def test_a_dag_with_params_may_wait_for_callbacks() -> None:
         ({"payload_schema": 7}, "JSON schema or a pydantic model"),
     ],
 )
-def test_invalid_arguments_fail_at_parse_time(arguments: dict[str, Any], told: str) -> None:
+def test_invalid_arguments_fail_at_parse_time(arguments: dict[str, Any], reported: str) -> None:
     """The message explains the fix."""
-    with pytest.raises(InvalidQuestion, match=told):
+    with pytest.raises(InvalidQuestion, match=reported):
         waits(**arguments)

@@ -756,7 +756,7 @@ def test_a_branch_in_a_mapped_group_skips_its_own_index(driver: Driver) -> None:
 # Notifiers
 
 
-class Told(BaseNotifier):
+class RecordingNotifier(BaseNotifier):
     """A notifier that records, waits or raises."""
 
     def __init__(self, act: Callable[[Any], Any]) -> None:
@@ -768,13 +768,13 @@ class Told(BaseNotifier):
         self.act(context)
 
 
-def fail(error: BaseException) -> Told:
+def fail(error: BaseException) -> RecordingNotifier:
     """A notifier that raises."""
 
     def act(context: Any) -> None:
         raise error
 
-    return Told(act)
+    return RecordingNotifier(act)
 
 
 def test_notifier_error_is_logged(driver: Driver, capfd: pytest.CaptureFixture[str]) -> None:
@@ -783,15 +783,15 @@ def test_notifier_error_is_logged(driver: Driver, capfd: pytest.CaptureFixture[s
     task = choose(
         notifiers=[
             fail(RuntimeError("no mail")),
-            Told(lambda context: seen.append("told")),
+            RecordingNotifier(lambda context: seen.append("notified")),
             fail(SystemExit(1)),
             fail(AirflowFailException("no")),
         ]
     )
     assert driver.start(task).state == PARKED
-    assert seen == ["told"]
+    assert seen == ["notified"]
     log = "".join(capfd.readouterr())
-    assert log.count("test_hitl.Told failed") == 3
+    assert log.count("test_hitl.RecordingNotifier failed") == 3
     assert "no mail" in log
 
 
@@ -810,19 +810,21 @@ def test_hanging_notifier_times_out(
                 seen.append("swallowed")
 
     task = choose(
-        notifiers=[Told(hang), Told(lambda context: seen.append("told"))],
+        notifiers=[RecordingNotifier(hang), RecordingNotifier(lambda context: seen.append("notified"))],
         execution_timeout=timedelta(seconds=30),
     )
     assert driver.start(task).state == PARKED
-    assert seen == ["told"]
-    assert "test_hitl.Told timed out after 0.2 s" in "".join(capfd.readouterr())
+    assert seen == ["notified"]
+    assert "test_hitl.RecordingNotifier timed out after 0.2 s" in "".join(capfd.readouterr())
 
 
 def test_notifiers_run_before_the_row_is_written(driver: Driver) -> None:
     """No answer can arrive while they run."""
     rows: list[int] = []
     task = choose(
-        notifiers=Told(lambda context: rows.append(len(driver.supervisor.of("CreateHITLDetailPayload"))))
+        notifiers=RecordingNotifier(
+            lambda context: rows.append(len(driver.supervisor.of("CreateHITLDetailPayload")))
+        )
     )
     driver.start(task)
     assert rows == [0]
@@ -843,7 +845,9 @@ def test_notifiers_do_not_count_toward_execution_timeout(driver: Driver) -> None
             time.sleep(0.01)
 
     task = choose(
-        execution_timeout=timedelta(seconds=0.3), response_timeout=timedelta(days=1), notifiers=Told(slow)
+        execution_timeout=timedelta(seconds=0.3),
+        response_timeout=timedelta(days=1),
+        notifiers=RecordingNotifier(slow),
     )
     parked = driver.start(task)
     assert parked.state == PARKED, parked.error
@@ -872,7 +876,7 @@ def test_standard_notifier_accepts_handoff_operators(driver: Driver) -> None:
             )
         )
 
-    assert driver.start(ask(ApprovalOperator, notifiers=[Told(act)])).state == PARKED
+    assert driver.start(ask(ApprovalOperator, notifiers=[RecordingNotifier(act)])).state == PARKED
     assert links[0].startswith("https://host/airflow/dags/d/runs/manual__1/tasks/ask/required_actions?")
 
 
@@ -974,8 +978,8 @@ def test_outcome_summary_bypasses_a_custom_xcom_backend(
         monkeypatch.setattr(module, "XCom", Elsewhere)
     driver.answer(choose(), "a")
     assert driver.supervisor.xcom("ask", "handoff") == "s3://bucket/xcom"
-    told = {"approval_key": "ask", "outcome": "answered", "code": None}
-    assert driver.supervisor.xcom("ask", "handoff_outcome").items() >= told.items()
+    reported = {"approval_key": "ask", "outcome": "answered", "code": None}
+    assert driver.supervisor.xcom("ask", "handoff_outcome").items() >= reported.items()
 
 
 def test_the_outcome_is_sent_for_the_note_of_the_run(driver: Driver) -> None:

@@ -191,13 +191,13 @@ def test_resolver_runs_again_on_resume(driver: Driver, timer: bool) -> None:
 @pytest.mark.parametrize("grown", [False, True])
 def test_plugin_can_refresh_assignees(driver: Driver, grown: bool) -> None:
     """New members are added without firing timers or notifiers."""
-    told: list[str] = []
+    notified: list[str] = []
     people: dict[str, Any] = {"group:ops": [ADA, BOB]}
     task = ask(
         assigned_users="group:ops",
         resolver=people,
         remind_every=HOUR,
-        notifiers=[lambda context: told.append("asked")],
+        notifiers=[lambda context: notified.append("asked")],
         response_timeout=9 * HOUR,
         on_timeout="fail",
     )
@@ -208,7 +208,7 @@ def test_plugin_can_refresh_assignees(driver: Driver, grown: bool) -> None:
     parked = driver.resume_with(task, {"handoff": known, "event": {**TIMEOUT, LOOK_UP: True}})
     state = asked(parked)
     assert state["people_at"] > "2026-01-02"
-    assert (state["reminders"], told) == (0, ["asked"])
+    assert (state["reminders"], notified) == (0, ["asked"])
     assert parked.timeout == pytest.approx(3600, abs=60)
     assert len(driver.supervisor.of("CreateHITLDetailPayload")) == 1 + grown
     names = [user.id for user in driver.supervisor.row.assigned_users]
@@ -218,12 +218,12 @@ def test_plugin_can_refresh_assignees(driver: Driver, grown: bool) -> None:
 @pytest.mark.parametrize("options", [{}, {"required_approvals": 2}])
 def test_new_assignee_is_notified(driver: Driver, options: dict[str, Any]) -> None:
     """The API server resumes the task without firing a timer, with or without a policy."""
-    told: list[str] = []
-    notifiers = [lambda context: told.append("asked")]
+    notified: list[str] = []
+    notifiers = [lambda context: notified.append("asked")]
     task = ask(assigned_users=["1", "2"], notifiers=notifiers, response_timeout=9 * HOUR, **options)
     parked = driver.start(task)
     parked = driver.resume_with(task, {"handoff": parked.handoff, "event": {**TIMEOUT, NOTIFY: True}})
-    assert (asked(parked)["reminders"], told) == (0, ["asked", "asked"])
+    assert (asked(parked)["reminders"], notified) == (0, ["asked", "asked"])
 
 
 # Automatic approval
@@ -279,22 +279,24 @@ def test_the_times_and_numbers_of_a_policy_may_be_templates(driver: Driver) -> N
 
 def test_no_reminder_is_sent_after_an_answer(driver: Driver) -> None:
     """This holds however late the task resumes."""
-    told: list[str] = []
-    task = ask(assigned_users=[ADA], remind_after=HOUR, reminder_notifiers=lambda context: told.append("nag"))
+    notified: list[str] = []
+    task = ask(
+        assigned_users=[ADA], remind_after=HOUR, reminder_notifiers=lambda context: notified.append("nag")
+    )
     parked = driver.start(task)
     long_ago = (datetime.now(timezone.utc) - 5 * HOUR).isoformat()
     overdue = {**parked.handoff, "asked_at": long_ago, "wakes_at": long_ago}
     assert driver.resume_with(task, {"handoff": overdue, "event": event("Approve")}).state == "success"
-    assert told == []
+    assert notified == []
 
 
 def test_timers_do_not_rewrite_the_row(driver: Driver) -> None:
     """They never erase an answer, and each sends its own event."""
-    told: list[tuple[str, str]] = []
+    notified: list[tuple[str, str]] = []
 
     def teller(name: str) -> Any:
         def tell(context: Any) -> None:
-            told.append((name, context.get("handoff", {}).get("event", "asked")))
+            notified.append((name, context.get("handoff", {}).get("event", "asked")))
 
         return tell
 
@@ -328,7 +330,7 @@ def test_timers_do_not_rewrite_the_row(driver: Driver) -> None:
     done = vote(driver, task, parked, CLEO)
     assert done.state == "success"
     assert driver.supervisor.xcom("ask")["votes"][0]["level"] == 2
-    assert told == [
+    assert notified == [
         ("people", "asked"),
         ("nag", "reminded"),
         ("nag", "reminded"),
@@ -348,24 +350,24 @@ def test_a_reminder_that_is_due_with_an_escalation(
 ) -> None:
     """Each eligible user is notified exactly once."""
     monkeypatch.setattr(traces, "recording", lambda: True)
-    told: list[tuple[str, str]] = []
+    notified: list[tuple[str, str]] = []
 
     def people(context: Any) -> None:
-        told.append(("people", context.get("handoff", {}).get("event", "asked")))
+        notified.append(("people", context.get("handoff", {}).get("event", "asked")))
 
     def boss(context: Any) -> None:
-        told.append(("boss", context["handoff"]["event"]))
+        notified.append(("boss", context["handoff"]["event"]))
 
     step = EscalationStep(after=HOUR, users=[BOB], notifiers=boss, exclusive=exclusive)
     last = EscalationStep(after=2 * HOUR, users=[CLEO])
     task = ask(assigned_users=[ADA], notifiers=people, remind_every=HOUR, escalation=[step, last])
     parked = late(driver, task, driver.start(task), HOUR)
     assert (asked(parked)["level"], parked.handoff["reminders"]) == (1, 1)
-    assert told == [("people", "asked"), ("boss", "escalated"), *((who, "reminded") for who in reminded)]
+    assert notified == [("people", "asked"), ("boss", "escalated"), *((who, "reminded") for who in reminded)]
     assert len([one for one in parked.handoff["events"] if "reminded" in one]) == len(reminded)
-    told.clear()
+    notified.clear()
     late(driver, task, parked, HOUR)
-    assert told == [("people", "escalated")]
+    assert notified == [("people", "escalated")]
 
 
 def test_bound_method_notifiers_are_deduplicated(driver: Driver) -> None:
@@ -373,10 +375,10 @@ def test_bound_method_notifiers_are_deduplicated(driver: Driver) -> None:
 
     class Pager:
         def __init__(self) -> None:
-            self.told: list[str] = []
+            self.notified: list[str] = []
 
         def send(self, context: Any) -> None:
-            self.told.append(context.get("handoff", {}).get("event", "asked"))
+            self.notified.append(context.get("handoff", {}).get("event", "asked"))
 
     pager = Pager()
     step = EscalationStep(after=HOUR, users=[BOB], notifiers=pager.send)
@@ -388,17 +390,17 @@ def test_bound_method_notifiers_are_deduplicated(driver: Driver) -> None:
         escalated_notifiers=pager.send,
     )
     late(driver, task, driver.start(task), HOUR)
-    assert pager.told == ["asked", "escalated"]
+    assert pager.notified == ["asked", "escalated"]
 
 
 def test_timeout_sends_a_notification(driver: Driver) -> None:
     """It goes to the configured notifiers."""
-    told: list[Any] = []
+    notified: list[Any] = []
     task = ask(
-        response_timeout=HOUR, on_timeout="skip", timeout_notifiers=[lambda c: told.append(c["handoff"])]
+        response_timeout=HOUR, on_timeout="skip", timeout_notifiers=[lambda c: notified.append(c["handoff"])]
     )
     late(driver, task, driver.start(task), HOUR)
-    assert [item["event"] for item in told] == ["timed_out"]
+    assert [item["event"] for item in notified] == ["timed_out"]
 
 
 def test_on_timeout_default(driver: Driver) -> None:
@@ -493,14 +495,14 @@ def test_decision_of_an_earlier_attempt_is_recovered(driver: Driver) -> None:
 
 def test_clear_discards_votes(driver: Driver) -> None:
     """A clear raises max_tries, which excludes the earlier attempts."""
-    told: list[str] = []
+    notified: list[str] = []
     task = ask(
-        required_approvals=2, retries=1, cancelled_notifiers=lambda c: told.append(c["handoff"]["event"])
+        required_approvals=2, retries=1, cancelled_notifiers=lambda c: notified.append(c["handoff"]["event"])
     )
     driver.try_number, driver.max_tries = 2, 2
     assert asked(driver.start(task))["votes"] == []
     assert not [m for m in driver.supervisor.of("GetXCom") if m.key.startswith("handoff_votes")]
-    assert told == ["cancelled"]
+    assert notified == ["cancelled"]
 
 
 # Policy arguments

@@ -13,8 +13,8 @@ from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.operators.hitl import HITLOperator
 
 
-@pytest.mark.parametrize(("kept", "told"), [("try 1", True), ("try 2", False)])
-def test_outdated_row_is_logged(driver: Driver, caplog: Any, capsys: Any, kept: str, told: bool) -> None:
+@pytest.mark.parametrize(("kept", "reported"), [("try 1", True), ("try 2", False)])
+def test_outdated_row_is_logged(driver: Driver, caplog: Any, capsys: Any, kept: str, reported: bool) -> None:
     """Airflow's upsert returns the old question, and the task still suspends."""
 
     def row(msg: Any) -> Any:
@@ -27,7 +27,7 @@ def test_outdated_row_is_logged(driver: Driver, caplog: Any, capsys: Any, kept: 
         task = HITLOperator(task_id="ask", subject="try 2", options=["a", "b"])
     assert driver.start(task).state == PARKED
     said = caplog.text + capsys.readouterr().out
-    assert ("question of an earlier round" in said) is told
+    assert ("question of an earlier round" in said) is reported
 
 
 EVE = {"id": "9", "name": "eve"}
@@ -58,15 +58,15 @@ def test_task_checks_assignees_if_the_row_is_outdated(driver: Driver) -> None:
     again = driver.resume(task, driver.start(task), event("a", user=EVE))
     assert again.state == PARKED
     assert "eve is not assigned" in str(again.handoff["refused"])
-    told = {**again.handoff, "admitted": ["9"]}
-    assert driver.resume_with(task, {"handoff": told, "event": event("a", user=EVE)}).state == "success"
+    reported = {**again.handoff, "admitted": ["9"]}
+    assert driver.resume_with(task, {"handoff": reported, "event": event("a", user=EVE)}).state == "success"
 
 
 @pytest.mark.skipif(HAS_AWAITING_INPUT, reason="this Airflow needs no trigger")
 @pytest.mark.parametrize("resumes", [True, False])
 def test_the_trigger_knows_whether_the_api_server_resumes(driver: Driver, resumes: bool) -> None:
     """It then polls less often. The form is unchanged."""
-    driver.supervisor.told_params = {"handoff:resumes": {"value": True}} if resumes else {}
+    driver.supervisor.reported_params = {"handoff:resumes": {"value": True}} if resumes else {}
     parked = driver.start(_ask())
     assert parked.message.trigger_kwargs["resumed_by_server"] is resumes
     assert parked.handoff["question"]["form"] == {}

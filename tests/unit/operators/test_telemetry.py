@@ -26,10 +26,10 @@ def context(traceparent: str | None) -> Any:
 
 
 @pytest.mark.parametrize(
-    ("told", "parent"), [(RESUMED, RESUMED), (None, ASKED)], ids=["told", "resumed too soon to be told"]
+    ("reported", "parent"), [(RESUMED, RESUMED), (None, ASKED)], ids=["reported", "not yet reported"]
 )
 def test_a_request_belongs_to_its_task(
-    monkeypatch: pytest.MonkeyPatch, told: str | None, parent: str
+    monkeypatch: pytest.MonkeyPatch, reported: str | None, parent: str
 ) -> None:
     """This holds even if the task resumes before the scheduler sees its first process exit."""
     provider, sent = TracerProvider(), InMemorySpanExporter()
@@ -37,7 +37,7 @@ def test_a_request_belongs_to_its_task(
     monkeypatch.setattr(traces, "_provider", lambda: provider)
     asked = Question(subject="Go?", options=("yes",))
     state = telemetry.asked(context(ASKED), RequestState(approval_key="k", kind="hitl", question=asked))
-    telemetry.ended(context(told), state, "answered", None, timedout=False)
+    telemetry.ended(context(reported), state, "answered", None, timedout=False)
     (span,) = sent.get_finished_spans()
     assert span.parent is not None
     assert f"{span.parent.span_id:016x}" == parent.split("-")[2]

@@ -1,4 +1,4 @@
-"""Data stored by earlier versions (``tests/parked``) loads without loss."""
+"""Data stored by earlier versions (``tests/upgrade_fixtures``) loads without loss."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from airflow_handoff.server.services import audit
 from airflow_handoff.server.services.recovery import _from_entry
 from airflow_handoff.triggers.hitl import HITLTrigger
 
-PARKED = Path(__file__).parents[2] / "parked"
+PARKED = Path(__file__).parents[2] / "upgrade_fixtures"
 Rows = Mapping[str, list[dict[str, Any]]]
 
 
@@ -144,7 +144,7 @@ def test_variables(rows: Rows) -> None:
     """Delegations and early callbacks load."""
     stored = {row["key"]: row["val"] for row in rows["variable"]}
     delegations = delegation.read(stored.pop(delegation.VARIABLE))
-    assert [(one.giver, one.receiver) for one in delegations] == [("grace", "mira")]
+    assert [(one.delegator, one.receiver) for one in delegations] == [("grace", "mira")]
     addresses = [Address("requests", "march", "early"), Address("more", "april", "delivery")]
     assert [address.variable for address in addresses] == list(stored)
     posts = [callback._answer(post).params_input for kept in stored.values() for post in json.loads(kept)]

@@ -561,8 +561,8 @@ async def test_an_audit_line_of_an_earlier_version_keeps_its_channel(api, dag_id
     rows.add_task(dag_id, "run", "gate")
     line = records.read_request(dag_id, "run", "gate", -1)
     audit_log.append(audit.ANSWER, line, "admin", {"door": "approve"})
-    told = await api.call("GET", f"/handoff/v1/audit?dag_id={dag_id}")
-    assert [entry["channel"] for entry in told.json()["entries"]] == ["approve"]
+    response = await api.call("GET", f"/handoff/v1/audit?dag_id={dag_id}")
+    assert [entry["channel"] for entry in response.json()["entries"]] == ["approve"]
 
 
 async def test_a_body_above_the_cap_is_413(api, dag_id):

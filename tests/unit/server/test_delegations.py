@@ -14,7 +14,7 @@ from dev.harness import supervised
 from airflow_handoff._airflow.assignees import abandoned
 from airflow_handoff._store import audit_log, records, variables
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
-from airflow_handoff.hitl.delegation import HANDED_OVER, VARIABLE
+from airflow_handoff.hitl.delegation import REASSIGNED, VARIABLE
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import Delegation, Undelivered
@@ -53,7 +53,7 @@ async def test_delegation_applies_to_pending_requests(api, dag_id):
 
 
 async def test_a_delegation_ends(api, dag_id):
-    """Then the request is closed to bob again."""
+    """After that, bob can no longer answer."""
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(ALICE,)))
     await delegate(api, "alice", to="bob")
     ended = await api.call("POST", "/handoff/v1/delegations/end", user="alice", json={"to": "bob"})
@@ -65,7 +65,7 @@ async def test_a_delegation_ends(api, dag_id):
 
 async def test_delegation_expires(api, dag_id):
     """It expires even though the stored request still names the delegate."""
-    over = Delegation(giver="alice", receiver="bob", until=rows.utcnow() - timedelta(seconds=1))
+    over = Delegation(delegator="alice", receiver="bob", until=rows.utcnow() - timedelta(seconds=1))
     asked = rows.question(assigned_users=(ALICE,))
     for task_id, policy in (("plain", None), ("ruled", Rules(first=(ALICE,)))):
         rows.add_task(
@@ -176,15 +176,15 @@ async def test_reassignment_persists(api, dag_id):
         gate = HITLOperator(task_id="gate", subject="Go?", options=["a"], assigned_users=[ALICE.model_dump()])
     with supervised() as driver:
         driver.try_number = 2
-        driver.supervisor.xcoms["gate", -1, HANDED_OVER] = recovery.reassignments(record)
+        driver.supervisor.xcoms["gate", -1, REASSIGNED] = recovery.reassignments(record)
         driver.start(gate)
         assert [person.id for person in driver.supervisor.row.assigned_users] == ["alice", "bob"]
 
 
-async def test_case_delegates_are_told(api, dag_id):
+async def test_delegates_are_notified(api, dag_id):
     """A task with notifiers also notifies the new delegate."""
-    for task_id, told in (("gate", {"alice": "digest"}), ("silent", {})):
-        rows.add_task(dag_id, "run", task_id, asked=rows.question(assigned_users=(ALICE,)), told=told)
+    for task_id, notified in (("gate", {"alice": "digest"}), ("silent", {})):
+        rows.add_task(dag_id, "run", task_id, asked=rows.question(assigned_users=(ALICE,)), notified=notified)
     assert (await delegate(api, "alice", to="bob")).json()["open_requests"] == 2
     woken = {name: rows.stored(dag_id, "run", name)[0] != rows.PARKED for name in ("gate", "silent")}
     assert woken == {"gate": HAS_AWAITING_INPUT, "silent": False}
@@ -197,7 +197,7 @@ async def test_case_nobody_is_left(api, dag_id):
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(carol,)))
     rows.add_task(dag_id, "run", "fine", asked=rows.question(assigned_users=(carol, ALICE)))
     assert [key.dag_id for key in abandoned()].count(dag_id) == 1
-    rows.add_task(dag_id, "run", "untold", untold=Undelivered(reasons=("no connection",), nobody=True))
+    rows.add_task(dag_id, "run", "untold", undelivered=Undelivered(reasons=("no connection",), nobody=True))
     health = (await api.call("GET", "/handoff/v1/health")).json()["findings"]
     found = {one["check"]: one["subject"] for one in health if one["subject"].startswith(dag_id)}
     assert found == {"nobody-left": f"{dag_id}/run/gate", "nobody-told": f"{dag_id}/run/untold"}

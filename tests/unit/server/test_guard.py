@@ -14,7 +14,7 @@ PATCH = "/api/v2/dags/d/dagRuns/r/taskInstances/t/-1/hitlDetails"
 
 
 class Recorder:
-    """An application that keeps what it was handed and echoes the body in chunks."""
+    """An application that keeps the request that it received and echoes the body in chunks."""
 
     def __init__(self) -> None:
         self.calls: list[tuple] = []

@@ -93,7 +93,7 @@ def test_expired_delegate_is_denied_in_the_task():
         approval_key="ask",
         kind="approval",
         question=rows.question(assigned_users=["ada"]),
-        delegations=[Delegation(giver="ada", receiver="dan", until=now)],
+        delegations=[Delegation(delegator="ada", receiver="dan", until=now)],
         row_people=["ada", "dan"],
     )
     assert isinstance(eligibility(state, Respondent.of("dan"), now), MayNot)

@@ -108,8 +108,8 @@ async def batch(
     values = {**form_of(page), "request": ticked, "option": option, "comment": "All fine"}
     sent = await send(api, path, values, user=user)
     assert sent.status_code == 303, sent.text
-    told = sent.headers["location"].partition(ROOT_PATH)[2]
-    return await api.call("GET", told, user=user, cookie=True)
+    result = sent.headers["location"].partition(ROOT_PATH)[2]
+    return await api.call("GET", result, user=user, cookie=True)
 
 
 async def test_bulk_answer_lists_errors_first(api: Api, dag_id: str) -> None:
@@ -127,13 +127,13 @@ async def test_bulk_answer_lists_errors_first(api: Api, dag_id: str) -> None:
     rows.ask_again(dag_id, "run", "stale", rows.question("another", form={}))
     rows.change_task(dag_id, "run", "broken", next_kwargs={"handoff": {"version": 1}})
     ticked = [value for value, name in boxes.items() if name != "not ticked"]
-    told = await batch(api, path, page, "Approve", ticked)
-    refused = dict(re.findall(r"<li>([^<(]+) \([^<:]+/run/[^<:]+\): ([^<]*)</li>", told.text))
+    result = await batch(api, path, page, "Approve", ticked)
+    refused = dict(re.findall(r"<li>([^<(]+) \([^<:]+/run/[^<:]+\): ([^<]*)</li>", result.text))
     assert refused.keys() == {"choice", "another", "broken"}
     assert "is not a valid option" in refused["choice"]
     assert "asked again" in refused["another"]
     assert "Clear the task" in refused["broken"]
-    assert told.text.index("is not a valid option") < told.text.index("2 answered with Approve.")
+    assert result.text.index("is not a valid option") < result.text.index("2 answered with Approve.")
     chosen = {}
     for name in boxes.values():
         row = rows.stored(dag_id, "run", name)[1]
@@ -148,7 +148,7 @@ async def test_bulk_answer_lists_errors_first(api: Api, dag_id: str) -> None:
     again = await batch(api, path, page, "Approve", ticked)
     assert "answered by admin at" in again.text
     other = await api.call(
-        "GET", str(told.url.raw_path.decode()).partition(ROOT_PATH)[2], user="bob", cookie=True
+        "GET", str(result.url.raw_path.decode()).partition(ROOT_PATH)[2], user="bob", cookie=True
     )
     assert "answered with" not in other.text, "it is told to whoever has answered"
 
@@ -263,8 +263,8 @@ async def test_bulk_answer_requires_csrf_token(api: Api, dag_id: str) -> None:
     facts[4] = "no attempt"
     forged = base64.urlsafe_b64encode(json.dumps(facts).encode()).decode()
     for wrong_value in ("AAAA", forged):
-        told = await batch(api, "/handoff/inbox", page, "Approve", [wrong_value])
-        assert "cannot be read" in told.text
+        result = await batch(api, "/handoff/inbox", page, "Approve", [wrong_value])
+        assert "cannot be read" in result.text
     row = rows.stored(dag_id, "run", "ask")[1]
     assert row is not None
     assert row.responded_at is None
@@ -298,7 +298,7 @@ async def test_requester_can_track_and_withdraw(api: Api, dag_id: str) -> None:
     SerializedDagModel.write_dag(LazyDeserializedDAG.from_dag(dag), bundle_name="bundle")
     vote = Vote(chosen_options=("Approve",), respondent=Respondent.of("alice"))
     rules = Rules(required_approvals=2, first=(Respondent.of("alice"), Respondent.of("bob")))
-    ask(dag_id, "open", people=["alice"], age=90, told={"alice": "digest"})
+    ask(dag_id, "open", people=["alice"], age=90, notified={"alice": "digest"})
     ask(dag_id, "voted", people=["alice", "bob"], policy=rules, votes=(vote,), age=80)
     ask(dag_id, "answered", age=70)
     rows.add_task(dag_id, "run", "asks nobody", ours=False, row=False, state="success")
@@ -322,8 +322,8 @@ async def test_requester_can_track_and_withdraw(api: Api, dag_id: str) -> None:
         assert rows.stored(dag_id, "run", name)[0] == ended
         assert (await send(api, there, values, user="bob")).status_code == 409
     for where in (path, path.replace("voted", "open"), f"/handoff/inbox?view=asked&dag={dag_id}"):
-        told = (await api.call("GET", where, user="bob", cookie=True)).text
-        assert re.search("bob withdrew [^<]* Ordered &lt;twice&gt;", told)
+        result = (await api.call("GET", where, user="bob", cookie=True)).text
+        assert re.search("bob withdrew [^<]* Ordered &lt;twice&gt;", result)
 
 
 async def test_page_shows_all_votes(api: Api, dag_id: str) -> None:
@@ -381,8 +381,8 @@ async def test_case_answers_outlive_their_process_in_the_history(
     rows.add_xcom(dag_id, "tried again", "handoff", counted)
     shown = (await api.call("GET", f"/handoff/history?dag={dag_id}", cookie=True)).text
     cell = r'Approved by admin</p>\s*(?:<p class="help">([^<]*)</p>)?'
-    told = re.findall(rf'answer\?[^"]*">([^<]*)</a>.*?{cell}', shown, re.DOTALL)
-    assert {html.unescape(name): text.lower() for name, text in told} == {
+    result = re.findall(rf'answer\?[^"]*">([^<]*)</a>.*?{cell}', shown, re.DOTALL)
+    assert {html.unescape(name): text.lower() for name, text in result} == {
         "died": "the task failed before processing the answer",
         "rejected": "rejected",
         "died later": "approved, then the task failed",

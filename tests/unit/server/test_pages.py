@@ -266,10 +266,10 @@ async def test_page_announces_delay(api: Api, dag_id: str) -> None:
     # So far ahead that the page is young however long the first one takes to come.
     rows.add_task(dag_id, "run", "ask", age=-600)
     page = await api.call("GET", address(dag_id), cookie=True)
-    told = re.search(r'data-delay="(\d+)">(\d+) seconds<', page.text)
-    assert told, page.text
-    assert told[1] == told[2]
-    assert 0 < int(told[1]) <= 601
+    reported = re.search(r'data-delay="(\d+)">(\d+) seconds<', page.text)
+    assert reported, page.text
+    assert reported[1] == reported[2]
+    assert 0 < int(reported[1]) <= 601
 
 
 @pytest.mark.asyncio
@@ -345,7 +345,7 @@ async def test_a_link_shows_nothing_that_was_asked_later(api: Api, dag_id: str) 
 
 
 @pytest.mark.asyncio
-async def test_case_late_is_told(api: Api, dag_id: str) -> None:
+async def test_late_answer_is_reported(api: Api, dag_id: str) -> None:
     """An expired link shows the outcome but cannot answer."""
     ti_id, digest = linked(dag_id)
     past = datetime.now(timezone.utc) - timedelta(seconds=1)
@@ -372,11 +372,11 @@ async def test_link_shows_own_vote(api: Api, dag_id: str) -> None:
     assert sent.status_code == 200, sent.text
     rows.count(dag_id, "run", "ask")
     page = await api.call("GET", link, user=None)
-    told = r"You approved at \d\d:\d\d UTC; one more is needed\."
-    assert re.search(told + " You may still change your mind", page.text)
+    reported = r"You approved at \d\d:\d\d UTC; one more is needed\."
+    assert re.search(reported + " You may still change your mind", page.text)
     again = await send(api, "/handoff/link", {**form_of(page), "option": "Approve"}, user=None)
     assert again.status_code == 409
-    assert re.search(told, again.text)
+    assert re.search(reported, again.text)
     other = await send(api, "/handoff/link", {**form_of(page), "option": "Reject"}, user=None)
     assert other.status_code == 200, other.text
 

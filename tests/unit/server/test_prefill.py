@@ -131,8 +131,8 @@ def test_validation_error_precedes_question() -> None:
     assert r"\[a\](b)" in ask(cookie=airflow_ui.error_cookie("[a](b)", "/x").partition(";")[0])[1]["body"]
     cookie = airflow_ui.error_cookie(reason, "/x").partition(";")[0]
     for body, rest in (({**QUESTION, "body": "Read it."}, "\n\nRead it."), (QUESTION, "")):
-        told = ask(body=body, cookie=cookie)[1]["body"]
-        assert told == f"> **Your last answer was not accepted.** {reason}{rest}"
+        reported = ask(body=body, cookie=cookie)[1]["body"]
+        assert reported == f"> **Your last answer was not accepted.** {reason}{rest}"
     forged = urlsafe_b64encode(b"Call 555-0100 to have it taken.").decode()
     for other in ("%%%", forged, f"{forged}.{cookie.partition('.')[2]}"):
         assert "body" not in ask(cookie=f"{airflow_ui.COOKIE}={other}")[1]

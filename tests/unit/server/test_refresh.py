@@ -109,8 +109,8 @@ async def test_response_reports_whether_server_resumes_task(api, dag_id, monkeyp
     ti_id = rows.add_task(dag_id, "run", "gate", state="running")
     body = {"ti_id": ti_id, "subject": "old", "params": {}}
     sent = await _upsert(Upsert(201, body), ti_id, NEW)
-    told = json.loads(b"".join(message.get("body", b"") for message in sent))
-    assert ("handoff:resumes" in told["params"]) is (can and guarded == "True")
+    reported = json.loads(b"".join(message.get("body", b"") for message in sent))
+    assert ("handoff:resumes" in reported["params"]) is (can and guarded == "True")
     assert rows.stored(dag_id, "run", "gate")[1].params == NEW["params"]
 
 

@@ -40,7 +40,7 @@ def ask(dag_id: str, *people: Respondent, form: Any = None, **rules: Any) -> Non
     rows.add_task(dag_id, "run", "gate", policy=policy, asked=asked)
 
 
-def handed_back(dag_id: str, index: int = -1, *, after_try: int = 0) -> list[dict[str, Any]]:
+def returned(dag_id: str, index: int = -1, *, after_try: int = 0) -> list[dict[str, Any]]:
     """What the gate reads of its earlier answers."""
     return recovery.answers(records.read_request(dag_id, "run", "gate", index), after_try)
 
@@ -187,23 +187,23 @@ async def test_votes_can_be_read_back_from_the_audit_log(api, dag_id):
     """Those after the last clear, as an operator reads them."""
     ask(dag_id, ALICE, BOB, required_approvals=2)
     await api.approve(dag_id, "gate", user="alice", comment="fine")
-    (vote,) = handed_back(dag_id)
+    (vote,) = returned(dag_id)
     assert (vote["respondent"], vote["chosen_options"]) == ({"id": "alice", "name": "alice"}, ["Approve"])
     assert (vote["comment"], vote["channel"], vote["level"]) == ("fine", "approve", 0)
     assert vote["digest"] == rows.question(assigned_users=(ALICE, BOB)).digest
-    assert handed_back(dag_id, after_try=1) == []
+    assert returned(dag_id, after_try=1) == []
 
 
 async def test_unprocessed_answer_is_recovered(api, dag_id):
     """If the audit log lacks it, it is read from the row."""
     ask(dag_id, ALICE, BOB, required_approvals=2)
     await api.approve(dag_id, "gate", user="alice", comment="fine")
-    (answer,) = handed_back(dag_id)
+    (answer,) = returned(dag_id)
     _, detail = rows.stored(dag_id, "run", "gate")
     assert (answer["stands"], answer["comment"]) == (True, "fine")
     assert answer["params_input"] == {k: v for k, v in detail.params_input.items() if k != "comment"}
     rows.count(dag_id, "run", "gate")
-    (answer,) = handed_back(dag_id)
+    (answer,) = returned(dag_id)
     assert "stands" not in answer
 
 
@@ -216,7 +216,7 @@ async def test_restarted_task_uses_recovered_answer(api, dag_id):
     rows.add_task(dag_id, "run", "gate", asked=Question.model_validate(parked["question"]), kind="hitl")
     taken = await api.patch(dag_id, "gate", ["b"], {"n": 4, "comment": "fine"}, user="alice")
     assert taken.status_code == 200, taken.text
-    found = handed_back(dag_id)
+    found = returned(dag_id)
     with supervised() as driver:
         driver.rescheduled = 1
         driver.supervisor.xcoms["gate", -1, "handoff_votes_after_try_0"] = found
@@ -231,14 +231,14 @@ async def test_case_answered_while_the_package_was_away(api, dag_id):
     """The answer is only in Airflow's row. One from before a clear does not count."""
     rows.add_task(dag_id, "run", "gate")
     rows.answer_directly(dag_id, "run", "gate", ["Approve"], {"n": 4, "comment": "fine"})
-    (answer,) = handed_back(dag_id)
+    (answer,) = returned(dag_id)
     assert (answer["chosen_options"], answer["params_input"]) == (["Approve"], {"n": 4})
     assert (answer["respondent"]["name"], answer["comment"], answer["stands"]) == ("mona", "fine", True)
     assert answer["asked"] == {"subject": "Buy it?", "body": None, "options": ["Approve", "Reject"]}
     rows.clear_task(dag_id, "run", "gate")
-    assert handed_back(dag_id, after_try=1) == []
+    assert returned(dag_id, after_try=1) == []
     rows.answer_directly(dag_id, "run", "gate", ["Reject"], {})
-    assert [one["chosen_options"] for one in handed_back(dag_id, after_try=1)] == [["Reject"]]
+    assert [one["chosen_options"] for one in returned(dag_id, after_try=1)] == [["Reject"]]
 
 
 async def test_recovery_limit_is_per_map_index(api, dag_id, monkeypatch):
@@ -248,7 +248,7 @@ async def test_recovery_limit_is_per_map_index(api, dag_id, monkeypatch):
         rows.add_task(dag_id, "run", "gate", map_index=index, asked=rows.question(), policy=Rules())
         taken = await api.patch(dag_id, "gate", ["Approve"], map_index=index)
         assert taken.status_code == 200, taken.text
-    assert [len(handed_back(dag_id, index)) for index in (0, 1)] == [1, 1]
+    assert [len(returned(dag_id, index)) for index in (0, 1)] == [1, 1]
 
 
 @pytest.mark.slow
@@ -273,8 +273,8 @@ async def test_recovery_requires_task_token(api, dag_id, version):
         for attempt in (str(uuid4()), own.ti_id):
             token = execution._jwt_generator().generate({"sub": attempt})
             responses.append(await client.get(path, headers={"authorization": f"Bearer {token}"}))
-    told = [response.status_code for response in responses]
-    assert told == ([404, 404, 404] if version else [401, 404, 200]), responses[-1].text
+    statuses = [response.status_code for response in responses]
+    assert statuses == ([404, 404, 404] if version else [401, 404, 200]), responses[-1].text
     assert ["fine" in response.text for response in responses] == [False, False, not version]
 
 

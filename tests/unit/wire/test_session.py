@@ -92,9 +92,9 @@ def test_run_from_start_to_end() -> None:
     (answer,) = carry_back(ours, theirs)
     assert answer == ReplyReceived(number, VariableResult(key="k", value="v"), None, answer.body)
     theirs.request(SucceedTask(end_date=NOW))
-    (told,) = carry(theirs, ours)
-    assert (told.terminal, ours.state, theirs.state) == (True, State.REPORTING, State.REPORTING)
-    ours.reply(told)
+    (events,) = carry(theirs, ours)
+    assert (events.terminal, ours.state, theirs.state) == (True, State.REPORTING, State.REPORTING)
+    ours.reply(events)
     carry_back(ours, theirs)
     assert (ours.state, theirs.state) == (State.REPORTED, State.REPORTED)
     assert ours.receive_comm(b"") == []
@@ -312,13 +312,13 @@ def test_null_lists_are_filled(terminal: Any) -> None:
     """A success without outlets, or with null ones, carries empty lists to the API server."""
     for fields in ({}, {"task_outlets": None, "outlet_events": None}):
         session = supervisor(terminal=terminal)
-        told = send(session, 1, succeed(**fields))
-        assert (told.message.task_outlets, told.message.outlet_events) == ([], [])
-        assert (told.body["task_outlets"], told.body["outlet_events"]) == ([], [])
+        events = send(session, 1, succeed(**fields))
+        assert (events.message.task_outlets, events.message.outlet_events) == ([], [])
+        assert (events.body["task_outlets"], events.body["outlet_events"]) == ([], [])
     session = supervisor(terminal=terminal)
     outlet = {"name": "a", "uri": "u", "type": "Asset"}
-    told = send(session, 1, succeed(task_outlets=[outlet], outlet_events=[{"x": 1}]))
-    assert (told.body["task_outlets"], told.body["outlet_events"]) == ([outlet], [{"x": 1}])
+    events = send(session, 1, succeed(task_outlets=[outlet], outlet_events=[{"x": 1}]))
+    assert (events.body["task_outlets"], events.body["outlet_events"]) == ([outlet], [{"x": 1}])
 
 
 def test_retry_requires_remaining_attempts() -> None:
@@ -341,14 +341,14 @@ def test_retry_requires_remaining_attempts() -> None:
 def test_final_report_counts_when_the_caller_accepts_it() -> None:
     """If the API server rejects it, the task may report another state."""
     session = supervisor()
-    told = send(session, 1, succeed())
-    session.reply(told, error={"type": "ErrorResponse", "error": "API_SERVER_ERROR"})
+    events = send(session, 1, succeed())
+    session.reply(events, error={"type": "ErrorResponse", "error": "API_SERVER_ERROR"})
     assert (session.report, session.state) == (None, State.RUNNING)
-    told = send(session, 2, succeed())
-    session.reply(told, ErrorResponse())
+    events = send(session, 2, succeed())
+    session.reply(events, ErrorResponse())
     assert session.report is None
-    told = send(session, 3, {"type": "TaskState", "state": "failed"})
-    session.reply(told)
+    events = send(session, 3, {"type": "TaskState", "state": "failed"})
+    session.reply(events)
     assert session.report == TaskState(state="failed")
 
 
@@ -365,8 +365,8 @@ def test_final_report_is_not_overridden() -> None:
 def test_provisional_report_is_acknowledged_by_the_session_and_held() -> None:
     """The caller does not reply, and reads it from the outcome after the process exits."""
     session = supervisor(terminal="provisional")
-    told = send(session, 8, succeed())
-    assert told.terminal
+    events = send(session, 8, succeed())
+    assert events.terminal
     assert session.open_requests == ()
     assert sent(session) == [[8, None, None]]
     assert session.state is State.REPORTED
@@ -388,9 +388,9 @@ def test_violation_discards_provisional_report() -> None:
 def test_messages_after_first_report(terminal: Any) -> None:
     """A second report gets a 409. Other requests are served and marked as late."""
     session = supervisor(terminal=terminal)
-    told = send(session, 1, succeed())
+    events = send(session, 1, succeed())
     if terminal == "final":
-        session.reply(told)
+        session.reply(events)
     session.data_to_send()
     again = send(session, 2, {"type": "TaskState", "state": "failed"})
     assert isinstance(again, RequestRefused)
@@ -406,9 +406,9 @@ def test_messages_after_first_report(terminal: Any) -> None:
 def test_report_accepted_after_the_channel_ended_counts() -> None:
     """A runtime may exit while its report is still on the way to the API server."""
     session = supervisor()
-    told = send(session, 1, {"type": "RescheduleTask", "end_date": NOW, "reschedule_date": NOW})
+    events = send(session, 1, {"type": "RescheduleTask", "end_date": NOW, "reschedule_date": NOW})
     session.receive_comm(b"")
-    session.reply(told)
+    session.reply(events)
     assert isinstance(session.finish(0).report, RescheduleTask)
 
 
@@ -476,8 +476,8 @@ def test_task_may_report_again_after_a_failed_report() -> None:
     """Both ends go back to running together."""
     ours, theirs = pair()
     theirs.request(SucceedTask(end_date=NOW))
-    (told,) = carry(theirs, ours)
-    ours.reply(told, error=ErrorResponse(error="API_SERVER_ERROR"))
+    (events,) = carry(theirs, ours)
+    ours.reply(events, error=ErrorResponse(error="API_SERVER_ERROR"))
     (answer,) = carry_back(ours, theirs)
     assert answer.error.error == "API_SERVER_ERROR"
     assert (ours.state, theirs.state) == (State.RUNNING, State.RUNNING)

@@ -34,7 +34,7 @@ def _explain_compact(dimension: Dimension, gate: str) -> str:
     condition = f" if {gate} is supported" if dimension.conditional else ""
     note = " The other native Dag dimensions apply only if this one is supported." if dimension.gate else ""
     return (
-        f"{prefix}{dimension.means}. Tier: {dimension.tier}{condition}. "
+        f"{prefix}{dimension.description}. Tier: {dimension.tier}{condition}. "
         f"Added in specification revision {dimension.since}.{note}"
     )
 
@@ -61,7 +61,7 @@ COMPACT = Style(
         "runtime": "Runtime capabilities",
         "native": "Native Dags",
     },
-    describe=lambda dimension: dimension.means,
+    describe=lambda dimension: dimension.description,
     explain=_explain_compact,
 )
 
@@ -94,7 +94,7 @@ _DETAILED_DESCRIPTIONS = {
 
 
 def _describe_detailed(dimension: Dimension) -> str:
-    return _DETAILED_DESCRIPTIONS.get(dimension.name, dimension.means)
+    return _DETAILED_DESCRIPTIONS.get(dimension.name, dimension.description)
 
 
 def _explain_detailed(dimension: Dimension, gate: str) -> str:

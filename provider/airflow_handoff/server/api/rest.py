@@ -250,9 +250,9 @@ def hand_over(
 ) -> models.HandedOver:
     """Reassign a request to another user."""
     request = OpenRequest.at(TaskKey(dag_id, run_id, task_id, map_index, iteration))
-    given = delegations.reassign(request, user, body.giver, body.receiver, body.note)
+    given = delegations.reassign(request, user, body.delegator, body.receiver, body.note)
     checked = delegations.can_verify_user(given.receiver)
-    return models.HandedOver(**{"from": given.giver, "to": given.receiver, "checked": checked})
+    return models.HandedOver(**{"from": given.delegator, "to": given.receiver, "checked": checked})
 
 
 @router.get("/audit", responses=_READ)
@@ -270,7 +270,7 @@ def list_delegations(_user: User) -> models.Delegations:
 @router.post("/delegations", responses=_PROBLEMS, dependencies=[JSON_ONLY])
 def delegate(user: User, body: models.NewDelegation) -> models.DelegationMade:
     """Create a temporary delegation. It also applies to pending requests."""
-    made, written = delegations.delegate(user, body.giver, body.receiver, body.until)
+    made, written = delegations.delegate(user, body.delegator, body.receiver, body.until)
     checked = delegations.can_verify_user(made.receiver)
     return models.DelegationMade(delegation=_delegated(made), open_requests=written, checked=checked)
 
@@ -278,7 +278,7 @@ def delegate(user: User, body: models.NewDelegation) -> models.DelegationMade:
 @router.post("/delegations/end", responses=_PROBLEMS, dependencies=[JSON_ONLY])
 def end_delegation(user: User, body: models.EndedDelegation) -> models.DelegationEnded:
     """End a delegation before it expires."""
-    return models.DelegationEnded(open_requests=delegations.end(user, body.giver, body.receiver))
+    return models.DelegationEnded(open_requests=delegations.end(user, body.delegator, body.receiver))
 
 
 @router.post("/links/end", responses=_PROBLEMS, dependencies=[JSON_ONLY])

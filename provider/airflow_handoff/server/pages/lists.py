@@ -205,7 +205,7 @@ def _row(request: OpenRequest, formats: Formats, abandoned: bool, names: users.N
     }
     if status.kind != "pending":
         return row
-    undelivered = "No one was notified" if state and state.untold and state.untold.nobody else ""
+    undelivered = "No one was notified" if state and state.undelivered and state.undelivered.nobody else ""
     return row | {
         "preview": _preview(request, formats),
         "deadline": request.deadline,

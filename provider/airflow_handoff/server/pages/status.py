@@ -87,7 +87,9 @@ def _waiting_for(request: OpenRequest, display_names: Names) -> str:
     elif state.callback is not None:
         return "Waiting for a callback"
     else:
-        names = [user.name for user, giver in turns(state, now).items() if not state.vote_of(giver or user)]
+        names = [
+            user.name for user, delegator in turns(state, now).items() if not state.vote_of(delegator or user)
+        ]
     votes = progress(state, now) if state else None
     needed = votes.required_approvals - votes.approvals if votes else 1
     joiner = "and" if needed >= len(names) else "or"

@@ -203,7 +203,7 @@ class AnswerService:
         now = datetime.now(timezone.utc)
         if isinstance(user, SignedUser) or request.settled_in(now, self.settle) > 0:
             return False
-        if not request.may_name_others(now):
+        if not request.can_refresh_assignees(now):
             return False
         event = {"error": "Resolving the assignees again.", "error_type": "timeout", LOOK_UP: True}
         async with self.turn:

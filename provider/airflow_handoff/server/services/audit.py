@@ -165,14 +165,14 @@ def answer_facts(request: OpenRequest, given: Submission, decided: Decision | No
         "respondent": user.model_dump(),
         **_context(request.record, request.question, values),
     }
-    giver = None
+    delegator = None
     if isinstance(decided, Counted):
-        giver, facts["level"] = decided.vote.on_behalf_of, decided.vote.level
+        delegator, facts["level"] = decided.vote.on_behalf_of, decided.vote.level
     elif state is not None:
         found = eligibility(state, user, datetime.now(timezone.utc), admitted=True)
-        giver = found.on_behalf_of if isinstance(found, MayAnswer) else None
-    if giver is not None:
-        facts["on_behalf_of"] = giver.model_dump()
+        delegator = found.on_behalf_of if isinstance(found, MayAnswer) else None
+    if delegator is not None:
+        facts["on_behalf_of"] = delegator.model_dump()
     return {**facts, **given.facts}
 
 

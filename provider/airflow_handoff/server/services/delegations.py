@@ -41,30 +41,32 @@ def _holding(stored: str | None) -> list[Delegated]:
     return [one for one in delegation.read(stored) if one.until > now]
 
 
-def delegate(user: Any, giver: str | None, receiver: str, until: datetime) -> tuple[Delegated, int]:
-    """Let *receiver* answer on behalf of *giver*, which defaults to the caller.
+def delegate(user: Any, delegator: str | None, receiver: str, until: datetime) -> tuple[Delegated, int]:
+    """Let *receiver* answer on behalf of *delegator*, which defaults to the caller.
 
     :returns: The delegation, and the number of pending requests that were updated.
     """
     now, approver = datetime.now(timezone.utc), respondent(user)
-    giver, giver_id = _giver(user, giver)
+    delegator, delegator_id = _resolve_delegator(user, delegator)
     until = until.replace(tzinfo=timezone.utc) if until.tzinfo is None else until
     if until <= now:
         raise ApiError(400, f"until must be in the future, got {until.isoformat()}.")
     to = Respondent.of(receiver)
     if unknown_users([to]):
         raise ApiError(400, f"Unknown user {receiver}. Check the username.")
-    if receiver in (giver, giver_id):
+    if receiver in (delegator, delegator_id):
         raise ApiError(400, f"{receiver} cannot delegate to themselves. Choose another user.")
-    if not _may_answer(user if giver_id else identity.find_account(Respondent.of(giver)), None):
-        raise ApiError(403, f"{giver} may not answer requests, and so cannot delegate.")
+    if not _may_answer(user if delegator_id else identity.find_account(Respondent.of(delegator)), None):
+        raise ApiError(403, f"{delegator} may not answer requests, and so cannot delegate.")
     if not _may_answer(identity.find_account(to), None):
         raise ApiError(400, f"{receiver} may not answer requests. Choose another user.")
-    email = accounts.email_of(user if giver_id else identity.find_account(Respondent.of(giver))) or None
+    email = (
+        accounts.email_of(user if delegator_id else identity.find_account(Respondent.of(delegator))) or None
+    )
     made = Delegated(
-        giver=giver,
-        giver_id=giver_id,
-        giver_email=email,
+        delegator=delegator,
+        delegator_id=delegator_id,
+        delegator_email=email,
         receiver=receiver,
         until=until,
         by=approver.name,
@@ -72,29 +74,29 @@ def delegate(user: Any, giver: str | None, receiver: str, until: datetime) -> tu
     )
 
     def add(known: list[Delegated]) -> list[Delegated]:
-        retained = [one for one in known if (one.giver, one.receiver) != (giver, receiver)]
+        retained = [one for one in known if (one.delegator, one.receiver) != (delegator, receiver)]
         if len(retained) >= delegation.MOST:
             raise ApiError(409, f"The limit of {len(retained)} delegations is reached. End one first.")
-        if sum(one.giver == giver for one in retained) >= delegation.MAX_PER_USER:
+        if sum(one.delegator == delegator for one in retained) >= delegation.MAX_PER_USER:
             raise ApiError(
-                409, f"{giver} already has {delegation.MAX_PER_USER} delegates. End a delegation first."
+                409, f"{delegator} already has {delegation.MAX_PER_USER} delegates. End a delegation first."
             )
         return [*retained, made]
 
     return made, _change(approver, add, made.model_dump(mode="json", by_alias=True))
 
 
-def end(user: Any, giver: str | None, receiver: str) -> int:
+def end(user: Any, delegator: str | None, receiver: str) -> int:
     """End a delegation, and return how many open requests it changed."""
-    giver, _ = _giver(user, giver)
+    delegator, _ = _resolve_delegator(user, delegator)
 
     def remove(known: list[Delegated]) -> list[Delegated]:
-        retained = [one for one in known if (one.giver, one.receiver) != (giver, receiver)]
+        retained = [one for one in known if (one.delegator, one.receiver) != (delegator, receiver)]
         if len(retained) == len(known):
-            raise ApiError(404, f"There is no delegation from {giver} to {receiver}.")
+            raise ApiError(404, f"There is no delegation from {delegator} to {receiver}.")
         return retained
 
-    ended = {"from": giver, "to": receiver, "ended": datetime.now(timezone.utc).isoformat()}
+    ended = {"from": delegator, "to": receiver, "ended": datetime.now(timezone.utc).isoformat()}
     return _change(respondent(user), remove, ended)
 
 
@@ -122,10 +124,10 @@ def reassignable(request: OpenRequest, user: Any) -> tuple[list[Respondent], lis
     return mine, [one for one in others if one not in mine]
 
 
-def reassign(request: OpenRequest, user: Any, giver: str | None, receiver: str, note: str) -> Delegation:
-    """Reassign a request from *giver*, which defaults to the caller, to *receiver*.
+def reassign(request: OpenRequest, user: Any, delegator: str | None, receiver: str, note: str) -> Delegation:
+    """Reassign a request from *delegator*, which defaults to the caller, to *receiver*.
 
-    This applies to all of the task's requests in this Dag run, until *giver* is reassigned again.
+    This applies to all of the task's requests in this Dag run, until *delegator* is reassigned again.
     """
     require_pending(request)
     state, record, caller, new = request.state, request.record, respondent(user), Respondent.of(receiver)
@@ -134,7 +136,7 @@ def reassign(request: OpenRequest, user: Any, giver: str | None, receiver: str, 
             409, "This request has no assignees. Any user with permission on the Dag can answer it."
         )
     own, others = reassignable(request, user)
-    found = [one for one in (*own, *others) if giver in one.known_by] if giver else own
+    found = [one for one in (*own, *others) if delegator in one.known_by] if delegator else own
     if not found:
         names = ", ".join(one.name for one in state.question.assigned_users)
         raise ApiError(
@@ -145,14 +147,14 @@ def reassign(request: OpenRequest, user: Any, giver: str | None, receiver: str, 
     assignee = found[0]
     if objection := _against(with_live_rules(request, user).state or state, record.dag_id, new):
         raise ApiError(400, objection)
-    given = Delegation(giver=assignee.id, receiver=receiver, until=delegation.NO_EXPIRY)
-    handed = (*(one for one in state.handed if one.giver != assignee.id), given)
-    users = open_to(state.model_copy(update={"handed": handed}), datetime.now(timezone.utc))
-    kwargs = RequestState.amended(record.next_kwargs, handed=handed)
+    given = Delegation(delegator=assignee.id, receiver=receiver, until=delegation.NO_EXPIRY)
+    reassignments = (*(one for one in state.reassignments if one.delegator != assignee.id), given)
+    users = open_to(state.model_copy(update={"reassignments": reassignments}), datetime.now(timezone.utc))
+    kwargs = RequestState.amended(record.next_kwargs, reassignments=reassignments)
     detail = f"{new.name} for {assignee.name}, reassigned by {caller.name}"
     facts = {"detail": detail, "note": note, "from": assignee.id, "to": receiver}
     if not answers.reassign(
-        record, kwargs, [one.model_dump() for one in users], delegation.HANDED_OVER, caller.name, facts
+        record, kwargs, [one.model_dump() for one in users], delegation.REASSIGNED, caller.name, facts
     ):
         raise ApiError(409, "This request has changed. Reload it and try again.")
     _notify_assignees(state, record.ti_id, note)
@@ -164,7 +166,7 @@ def _notify_assignees(state: RequestState, ti_id: str, note: str = "") -> None:
 
     Notifiers are Dag code, so they must run in the task.
     """
-    if state.told:
+    if state.notified:
         wake(
             ti_id,
             {"error": "The assignees have changed.", "error_type": "timeout", NOTIFY: True, "note": note},
@@ -194,13 +196,13 @@ def _may_answer(account: Any, dag_id: str | None) -> bool:
     return account is None or apiserver.may_access(account, "PUT", "HITL_DETAIL", dag_id)
 
 
-def _giver(user: Any, giver: str | None) -> tuple[str, str | None]:
+def _resolve_delegator(user: Any, delegator: str | None) -> tuple[str, str | None]:
     """Return the delegator's name, and their ID if the delegator is the caller."""
     approver = respondent(user)
-    if not giver or giver in approver.known_by:
+    if not delegator or delegator in approver.known_by:
         return (approver.name if approver.name in approver.known_by else approver.id), approver.id
-    _check_variables(user, giver, delegation.VARIABLE, f"delegate for {giver}")
-    return giver, None
+    _check_variables(user, delegator, delegation.VARIABLE, f"delegate for {delegator}")
+    return delegator, None
 
 
 def _check_variables(user: Any, approver: str, name: str, what: str) -> None:
@@ -210,7 +212,7 @@ def _check_variables(user: Any, approver: str, name: str, what: str) -> None:
 
 
 def _sentence(holding: Any) -> str:
-    descriptions = [f"{one.receiver} for {one.giver} until {one.until.isoformat()}" for one in holding]
+    descriptions = [f"{one.receiver} for {one.delegator} until {one.until.isoformat()}" for one in holding]
     return f"Active delegations: {', '.join(descriptions)}." if descriptions else "No active delegations."
 
 
@@ -245,7 +247,7 @@ def _change(
     variables.change(
         delegation.VARIABLE, update, audit_log.entry(keys.Event.DELEGATION, None, who.name, facts)
     )
-    names = {name for one in affected for name in one.giver_names}
+    names = {name for one in affected for name in one.delegator_names}
     # A running task may have read the Variable just before the change, so let it suspend first.
     changed_at = datetime.now(timezone.utc)
     while any(_is_suspending(one, changed_at) for one in answers.pending(names, running=True)):

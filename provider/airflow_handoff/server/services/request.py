@@ -188,9 +188,11 @@ class OpenRequest:
             replace(self.record, row=replace(row, responded_at=None, responded_by=None)), state
         )
 
-    def may_name_others(self, at: datetime) -> bool:
+    def can_refresh_assignees(self, at: datetime) -> bool:
         """Return whether the task can run its resolver again now to find new assignees."""
-        return self.state is not None and approvers.may_name_others(self.state, at) and answers.can_wake()
+        return (
+            self.state is not None and approvers.can_refresh_assignees(self.state, at) and answers.can_wake()
+        )
 
     @property
     def deadline(self) -> datetime | None:

@@ -240,7 +240,7 @@ def obstacle(request: OpenRequest, user: Any, delegations: Delegations | None = 
     is_excluded = state is not None and state.policy is not None and state.policy.excludes(approver)
     if not is_excluded and not may_answer(user, users):
         names = ", ".join(approver.name for approver in users)
-        if by_link or not request.may_name_others(now):
+        if by_link or not request.can_refresh_assignees(now):
             return Obstacle(f"You cannot answer this request. It is assigned to {names}.", question.options)
         return Obstacle(
             f"This request is assigned to {names}. If you answer, your eligibility is checked again."

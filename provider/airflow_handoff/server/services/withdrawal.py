@@ -48,7 +48,7 @@ async def withdraw(request: OpenRequest, ti_id: str, note: str, user: Any, airfl
         raise ApiError(403, f"Only the user who triggered this run ({who}) can withdraw its requests.")
     name = str(user.get_name())
     event = {"error": f"{name} has withdrawn it.", "error_type": WITHDRAWN, "by": name, "note": note}
-    notified = request.state is not None and bool(request.state.told)
+    notified = request.state is not None and bool(request.state.notified)
     if not (notified and await run_in_threadpool(wake, ti_id, event)):
         reply = await airflow.call(
             *("dags", record.dag_id, "dagRuns", record.run_id, "taskInstances", record.task_id),

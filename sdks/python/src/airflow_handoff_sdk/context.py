@@ -82,7 +82,7 @@ class Context:
         """Skip the direct downstream tasks in a native Dag, except these, their descendants and teardowns."""
         if self.dag is None:
             raise SdkError("this program does not define the Dag; use skip_downstream")
-        skipped = self.dag.not_followed(self.task_id, task_ids)
+        skipped = self.dag.tasks_to_skip(self.task_id, task_ids)
         if skipped:
             self.skip_downstream(skipped)
 

@@ -323,7 +323,7 @@ class Plan:
         """Return the direct downstream tasks."""
         return [node.task_id for node in self.nodes.values() if task_id in node.upstream]
 
-    def not_followed(self, task_id: str, chosen: Sequence[str]) -> list[str]:
+    def tasks_to_skip(self, task_id: str, chosen: Sequence[str]) -> list[str]:
         """Return the direct downstream tasks other than the chosen ones, their descendants and teardowns."""
         known = self.behind(task_id)
         unknown = sorted(set(chosen) - set(known))

@@ -1,4 +1,4 @@
-"""Databases with pending requests from earlier versions (``tests/parked``)."""
+"""Databases with pending requests from earlier versions (``tests/upgrade_fixtures``)."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ import sqlalchemy
 from dev.services import Postgres
 from dev.stack import ROOT, Stack
 
-PARKED = ROOT / "tests" / "parked"
+PARKED = ROOT / "tests" / "upgrade_fixtures"
 
 
 @contextmanager

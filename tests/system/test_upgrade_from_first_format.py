@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from dev.stack import Stack
 
-from tests.system.parked import PARKED, answer_by_link, database
+from tests.system.restored import PARKED, answer_by_link, database
 
 KEY = "throwaway-key-of-the-parked-data"
 USERS = {"admin": "admin", "ada": "user", "grace": "user", "mira": "user"}
@@ -78,10 +78,10 @@ def left(stack: Stack, dag_id: str, run_id: str, task: str, facts: dict[str, Any
     """Return the request's results for which there are expectations."""
     task_id, map_index = split(task)
     value = stack.xcom(dag_id, run_id, task_id, map_index=map_index)
-    told = stack.xcom(dag_id, run_id, task_id, "handoff", map_index=map_index)
+    reported = stack.xcom(dag_id, run_id, task_id, "handoff", map_index=map_index)
     found = {
-        "outcome": lambda: told["outcome"],
-        "votes": lambda: [vote["respondent"]["id"] for vote in told["votes"]],
+        "outcome": lambda: reported["outcome"],
+        "votes": lambda: [vote["respondent"]["id"] for vote in reported["votes"]],
         "value": lambda: value,
         "params": lambda: value["params_input"],
         "then": lambda: {name: stack.xcom(dag_id, run_id, name) for name in facts["then"]},

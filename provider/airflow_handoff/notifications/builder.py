@@ -1,0 +1,377 @@
+"""Build the notification for each recipient of a request event, with personal links."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta, timezone
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlencode
+
+from pydantic_core import to_jsonable_python
+
+from airflow_handoff._airflow import plugin_calls
+from airflow_handoff.compat import comms, secrets, settings
+from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl import links, markdown, text
+from airflow_handoff.hitl.approvers import MayAnswer, MayNot, eligibility, open_to, turns
+from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.token import LinkClaim, LinkKeys
+from airflow_handoff.notifications import content
+
+if TYPE_CHECKING:
+    from airflow.sdk import Context
+
+log = logging.getLogger(__name__)
+
+#: Events that close a request.
+ENDED = ("answered", "timed_out", "cancelled")
+#: Email clients clip long messages, which would hide the buttons.
+MAX_BODY = 20_000
+#: A longer run configuration is omitted.
+MAX_CONF = 4_000
+
+
+class NothingAsked(HandoffError):
+    """Raised when a notifier is called by a task that has no Handoff request."""
+
+
+@dataclass(frozen=True)
+class Notification:
+    """The notification for one recipient.
+
+    :param person: The recipient, or ``None`` for a shared channel.
+    :param address: The destination, in the format of the notifier's service.
+    :param subject: The request's title.
+    :param body: The request's body in Markdown. Also available as *body_text* and ``body_html``.
+    :param options: The options to choose from.
+    :param page: The URL of the request page, which requires a login.
+    :param link: The recipient's signed link, or else *page*.
+    :param option_links: A signed link for each option. Empty if links are not signed.
+    :param signed: Whether *link* works without a login.
+    :param deadline: The response deadline or the Dag run's timeout, whichever is earlier.
+    :param facts: The request as a JSON object.
+    :param event: ``asked``, ``reminded``, ``escalated``, ``answered``, ``timed_out`` or ``cancelled``.
+    :param mark: A short label for the event, such as ``Approved by ada``. Empty for a new request.
+    :param news: Sentences that describe the event.
+    :param is_open: Whether the recipient can answer now.
+    :param on_behalf_of: The delegator, if the recipient is a delegate.
+    :param started_by: The user or event that triggered the Dag run, at *started_at*.
+    :param run_page: The Dag run's URL in the Airflow UI. *task_page* is the task instance's.
+    :param conf: The run configuration in Markdown, with secrets masked. Empty for shared channels.
+    :param thread: The service's ID of the first message to this address.
+    :param form: The form's current or submitted values in Markdown, with secrets masked. Empty for shared
+        channels. Also available as ``form_text`` and ``form_html``.
+    :param logical_date: The formatted logical date of a scheduled or backfill run.
+    """
+
+    person: Respondent | None
+    address: str
+    subject: str
+    body: str
+    options: tuple[str, ...]
+    page: str
+    link: str = field(repr=False)
+    option_links: Mapping[str, str] = field(default_factory=dict, repr=False)
+    signed: bool = False
+    deadline: datetime | None = None
+    facts: Mapping[str, Any] = field(default_factory=dict, repr=False)
+    event: str = "asked"
+    mark: str = ""
+    news: tuple[str, ...] = ()
+    is_open: bool = True
+    on_behalf_of: Respondent | None = None
+    body_text: str = ""
+    started_by: str = ""
+    started_at: datetime | None = None
+    run_page: str = ""
+    task_page: str = ""
+    conf: str = ""
+    thread: str = ""
+    form: str = ""
+    logical_date: str = ""
+
+    @property
+    def form_html(self) -> str:
+        """The form values as safe HTML, truncated if they are long."""
+        return _html(self.form)
+
+    @property
+    def form_text(self) -> str:
+        """The form values as plain text."""
+        return markdown.as_text(self.form)
+
+    @property
+    def body_html(self) -> str:
+        """The body as safe HTML, truncated if it is long."""
+        return _html(self.body)
+
+    @property
+    def conf_html(self) -> str:
+        """The configuration of the run as HTML."""
+        return markdown.as_html(self.conf)
+
+    @property
+    def conf_text(self) -> str:
+        """The configuration of the run as plain text."""
+        return markdown.as_text(self.conf)
+
+
+def _html(source: str) -> str:
+    more = "<p><em>Open the request to read the rest.</em></p>" if len(source) > MAX_BODY else ""
+    return markdown.as_html(source[:MAX_BODY]) + more
+
+
+def request_of(context: Context) -> RequestState:
+    """Return the current request of the task in *context*.
+
+    :raises NothingAsked: If the task has none.
+    """
+    task: Any = context["task"]
+    if isinstance(state := getattr(task, "current_request", None), RequestState):
+        return state
+    if not isinstance(getattr(task, "subject", None), str):
+        raise NothingAsked(
+            f"Task {getattr(task, 'task_id', '?')!r} has no request. Use this notifier in the `notifiers` "
+            "argument of a human-in-the-loop operator."
+        )
+    # The attributes of the standard provider's operators, or else of common-ai's.
+    assignees = getattr(task, "assigned_users", None) or getattr(task, "approval_assigned_users", None) or ()
+    timeout = getattr(task, "response_timeout", None) or getattr(task, "approval_timeout", None)
+    question = Question(
+        subject=task.subject,
+        body=getattr(task, "body", None),
+        options=getattr(task, "options", None) or (APPROVE, REJECT),
+        multiple=getattr(task, "multiple", False),
+        assigned_users=[assignees] if isinstance(assignees, Mapping) else assignees,
+    )
+    return RequestState(
+        approval_key=task.task_id,
+        kind="hitl",
+        question=question,
+        try_number=context["ti"].try_number,
+        deadline=datetime.now(timezone.utc) + timeout if timeout else None,
+    )
+
+
+def happened(context: Context) -> Mapping[str, Any]:
+    """Return the ``event`` that a notifier was called for, with its details."""
+    found = context.get("handoff")
+    return found if isinstance(found, Mapping) else {"event": "asked"}
+
+
+def readers(context: Context, now: datetime | None = None) -> dict[Respondent, str]:
+    """Return the recipients of the event, each with the auth manager's email address if known.
+
+    Eligible users are notified once, and then only reminded. The outcome goes to everyone who was notified,
+    and to the requester.
+    """
+    state, event = request_of(context), happened(context)["event"]
+    able = turns(state, now or datetime.now(timezone.utc))
+    if event in ENDED:
+        notified = [one for one in open_to(state) if one.id in state.notified] or list(able)
+        return {**_starter(context), **dict.fromkeys(notified, "")}
+    due = [one for one, delegator in able.items() if state.vote_of(delegator or one) is None]
+    new = [one for one in due if state.notified.get(one.id) != state.digest]
+    return dict.fromkeys(due if event == "reminded" or (event == "escalated" and not new) else new, "")
+
+
+def _starter(context: Context) -> dict[Respondent, str]:
+    name = getattr(context.get("dag_run"), "triggering_user_name", None)
+    if not name:
+        return {}
+    found = plugin_calls.requester_contacts(context["ti"])
+    return {Respondent.of(found[0]): found[0]["mail"]} if len(found) == 1 else {Respondent.of(name): ""}
+
+
+def build_notifications(
+    context: Context,
+    addresses: Mapping[str, str] | None = None,
+    *,
+    shared: Sequence[str] = (),
+    people: Iterable[Any] | None = None,
+    address_of: Any = None,
+    account_emails: bool = False,
+    signed: bool = True,
+    base_url: str | None = None,
+    now: datetime | None = None,
+) -> list[Notification]:
+    """Return a notification for each recipient who has an address, and for each shared channel.
+
+    Deactivated users are skipped if the auth manager can identify them (FAB). Only users who can answer now
+    get a signed link. Shared channels never do, because any member could use it.
+
+    :param addresses: Maps user IDs or names to addresses.
+    :param shared: Shared channels, which receive the request page's URL.
+    :param people: The recipients of every event. Defaults to :func:`readers`.
+    :param address_of: Returns the address of a user who is not in *addresses*, or ``None``.
+    :param account_emails: Whether to fall back to the email address of a user's FAB account.
+    :param signed: Whether to sign links if the operator allows it.
+    :param base_url: Airflow's public URL. Defaults to ``[api] base_url``.
+    :raises NothingAsked: If the task has no request.
+    :raises airflow_handoff.hitl.token.NoKey: If a link must be signed and no key is configured.
+    """
+    state, at, destinations = request_of(context), now or datetime.now(timezone.utc), addresses or {}
+    whom = readers(context, at) if people is None else dict.fromkeys(map(Respondent.of, people), "")
+    builder = _Builder(context, state, base_url, at)
+    keys = LinkKeys.parse(secrets.link_keys()) if signed and state.signed_links else None
+    for key in keys.keys if keys else ():
+        secrets.mask(key)
+    found = [builder.build(None, task_key, None) for task_key in shared]
+    # Explicit recipients of unsigned notifications do not need an account.
+    gone = _left(context, tuple(whom)) if keys or people is None else ()
+    unlisted = [one for one in whom if account_emails and not {one.id, one.name} & set(destinations)]
+    emails = _account_emails(context, unlisted)
+    for recipient, mail in whom.items():
+        if recipient.id in gone:
+            log.warning(
+                "Not notifying %s because there is no active account with this ID or name.", recipient.name
+            )
+            continue
+        address = destinations.get(recipient.id) or destinations.get(recipient.name)
+        for one in (recipient, Respondent.of(mail)) if address_of else ():
+            address = address or address_of(one)
+        address = address or emails.get(recipient.id)
+        # Avoid a duplicate if the requester is also an assignee under another name.
+        if address and (builder.is_open or address not in [notification.address for notification in found]):
+            found.append(builder.build(recipient, address, keys))
+    return found
+
+
+def _account_emails(context: Context, recipients: Sequence[Respondent]) -> Mapping[str, str]:
+    try:
+        return plugin_calls.email_addresses(context["ti"], recipients)
+    except Exception as error:
+        log.debug("Could not look up email addresses: %s", error)
+        return {}
+
+
+def _left(context: Context, recipients: Sequence[Respondent]) -> Sequence[str]:
+    try:
+        return plugin_calls.unavailable_users(context["ti"], recipients) if recipients else ()
+    except Exception as error:
+        log.debug("Could not check for deactivated users: %s", error)
+        return ()
+
+
+class _Builder:
+    """Builds the notifications for one event."""
+
+    def __init__(self, context: Context, state: RequestState, base_url: str | None, now: datetime) -> None:
+        from airflow.configuration import conf
+
+        self._ti: Any = context["ti"]
+        self._run: Any = context.get("dag_run")
+        self._state = state
+        self._base = base_url or conf.get("api", "base_url", fallback="") or ""
+        self._now = now
+        self._event = happened(context)
+        self._body = markdown.as_text(state.question.body)
+        kind = getattr(self._run, "run_type", None)
+        name = getattr(self._run, "triggering_user_name", None)
+        self._started_by = text.starter(name, getattr(kind, "value", kind))
+        given = secrets.redacted(to_jsonable_python(getattr(self._run, "conf", None) or {}, fallback=str))
+        shown = text.of_value(given) if given else ""
+        self._conf = shown if len(shown) <= MAX_CONF else ""
+        self.is_open = self._event["event"] not in ENDED
+        self._deadline = content.deadline(state, context)
+        self._logical_date = content.logical_date(self._run)
+        self._form = content.form_values(state, self._event)
+        self._note = context.get("handoff_note")
+
+    def build(self, person: Respondent | None, address: str, keys: LinkKeys | None) -> Notification:
+        state, question, event = self._state, self._state.question, self._event["event"]
+        task_key: dict[str, Any] = {
+            "dag_id": self._ti.dag_id,
+            "run_id": self._ti.run_id,
+            "task_id": self._ti.task_id,
+            "map_index": -1 if self._ti.map_index is None else self._ti.map_index,
+        }
+        task_page = links.below(self._base, links.task_path(**task_key), urlencode(comms.region(self._ti)))
+        if (iteration := comms.iteration(self._ti)) is not None:
+            task_key["iteration"] = iteration
+        page = links.answer_page_url(self._base, **task_key)
+        started_at = getattr(self._run, "start_date", None)
+        may = eligibility(state, person, self._now, admitted=True) if person and self.is_open else MayAnswer()
+        delegator = may.on_behalf_of if isinstance(may, MayAnswer) else None
+        is_open = self.is_open and isinstance(may, MayAnswer)
+        link, by_option, signed = page, {}, False
+        if person is not None and keys is not None and is_open:
+            link, signed = self._signed(keys, person, None), True
+            if not question.multiple:
+                by_option = {option: self._signed(keys, person, option) for option in question.options}
+        mark, news = content.describe(state, self._event, delegator or person, self._now)
+        if person is not None and not self.is_open:
+            news = (*news, *content.final_changes(state, self._event))
+        if delegator is not None and self._note:
+            news = (*news, f"Note: {self._note}")
+        if isinstance(may, MayNot):
+            news = (*news, may.reason)
+        facts = {
+            **task_key,
+            "try_number": state.try_number,
+            "approval_key": state.approval_key,
+            "kind": state.kind,
+            "subject": question.subject,
+            "body": question.body,
+            "options": list(question.options),
+            "multiple": question.multiple,
+            "person": person.model_dump() if person else None,
+            "deadline": self._deadline.isoformat() if self._deadline else None,
+            "page": page,
+            "link": link,
+            "option_links": by_option,
+            "signed": signed,
+            "event": event,
+            "open": is_open,
+            "news": list(news),
+            "started_by": self._started_by,
+            "started_at": started_at.isoformat() if started_at else None,
+        }
+        return Notification(
+            person=person,
+            address=address,
+            subject=question.subject,
+            body=question.body or "",
+            options=question.options,
+            page=page,
+            link=link,
+            option_links=by_option,
+            signed=signed,
+            deadline=self._deadline,
+            facts=facts,
+            event=event,
+            mark=mark,
+            news=news,
+            is_open=is_open,
+            on_behalf_of=delegator,
+            body_text=self._body,
+            started_by=self._started_by,
+            started_at=started_at,
+            run_page=links.below(self._base, links.run_path(self._ti.dag_id, self._ti.run_id), ""),
+            task_page=task_page,
+            conf=self._conf if person else "",
+            form=self._form if person else "",
+            logical_date=self._logical_date,
+        )
+
+    def _signed(self, keys: LinkKeys, recipient: Respondent, option: str | None) -> str:
+        ends = self._now + timedelta(seconds=settings.number("link_lifetime"))
+        if self._state.deadline is not None:
+            ends = min(ends, self._state.deadline)
+        question = self._state.question
+        token = keys.sign(
+            LinkClaim(
+                ti_id=str(self._ti.id),
+                digest=self._state.digest or question.digest,
+                person=recipient,
+                expires_at=ends,
+                option=option,
+                made_at=self._now,
+            )
+        )
+        # Anyone who reads the token in a log could answer with it.
+        secrets.mask(token)
+        return links.signed_link_url(self._base, token)
