@@ -17,7 +17,6 @@ ROOT = Path(__file__).resolve().parents[1]
 PUBLIC = (
     "airflow.configuration",
     "airflow.exceptions",
-    "airflow.listeners",
     "airflow.notifications.basenotifier",
     "airflow.plugins_manager",
     "airflow.providers.apprise.hooks",

@@ -75,7 +75,6 @@ def test_every_way_to_end(run: Any) -> None:
         "silent": "ended without reporting a result (exit code 0)",
         "broken": "violated",
         "misspelt": "did you mean 'execution_timeout'?",
-        "nowhere": "did you mean 'fixture'?",
         "late": "execution_timeout of 6 s",
         "limited": "execution_timeout of 6 s",
     }.items():

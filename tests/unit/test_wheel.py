@@ -56,9 +56,10 @@ def test_every_file_of_the_package_is_in_the_wheel(wheel):
 
 
 def test_nothing_else_is_in_the_wheel(wheel):
-    """One top-level package and its metadata, with the licence and the notice."""
+    """The package, the module that Airflow imports to find examples, and the metadata."""
     tops = {name.split("/")[0] for name in wheel.namelist()}
-    (info,) = tops - {"airflow_handoff"}
+    assert "airflow_provider_handoff.py" in tops
+    (info,) = tops - {"airflow_handoff", "airflow_provider_handoff.py"}
     assert info.endswith(".dist-info")
     licences = {Path(n).name for n in wheel.namelist() if n.startswith(f"{info}/licenses/")}
     assert licences == {"LICENSE", "NOTICE"}

@@ -9,31 +9,10 @@ from __future__ import annotations
 
 import importlib
 import inspect
-import logging
 from collections.abc import Mapping
 from typing import Any
 
 from airflow_handoff.suggestions import did_you_mean
-
-log = logging.getLogger("airflow.task")
-
-
-def report_unrouted_stub(task_instance: Any) -> None:
-    """Log an error if the Python task that is about to run is a stub."""
-    task = getattr(task_instance, "task", None)
-    stub = type(task).__name__ in ("_StubOperator", "StubOperator")
-    if stub and "execute" not in vars(task):  # The test fixtures override execute to run the program.
-        log.error(explain(str(getattr(task, "queue", None) or "default"), _queues()))
-
-
-def _queues() -> Mapping[str, Any]:
-    from airflow.configuration import conf
-
-    try:
-        found = conf.getjson("sdk", "queue_to_coordinator", fallback={})
-    except Exception:
-        return {}
-    return found if isinstance(found, Mapping) else {}
 
 
 def explain(queue: str, queues: Mapping[str, Any]) -> str:

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from airflow.configuration import conf
-from airflow.listeners import hookimpl
 from airflow.plugins_manager import AirflowPlugin
 
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
@@ -20,17 +19,6 @@ async def routes(scope: Scope, receive: Receive, send: Send) -> None:
     from airflow_handoff.server.api.rest import build
 
     await build()(scope, receive, send)
-
-
-class QueueListener:
-    """Reports stub tasks whose queue is not routed to a coordinator."""
-
-    @hookimpl
-    def on_task_instance_running(self, task_instance: Any) -> None:
-        """Log an error if a stub task is running as Python."""
-        from airflow_handoff.doctor.queues import report_unrouted_stub
-
-        report_unrouted_stub(task_instance)
 
 
 def _home() -> str:
@@ -96,10 +84,12 @@ def callback_secret(ti: Any, key: str, map_index: int = -1) -> str:
 
 
 class HandoffPlugin(AirflowPlugin):
-    """Registers Handoff's endpoints, middleware, UI links, listener and template macros."""
+    """Registers Handoff's endpoints, middleware, UI links and template macros.
+
+    It must not register a listener, because Airflow then rejects every Dag with ``end_from_trigger=True``.
+    """
 
     name = "handoff"
-    listeners: list[Any] = [QueueListener()]  # noqa: RUF012 - Airflow's way
     fastapi_apps: list[Any] = [{"name": "handoff", "url_prefix": "/handoff", "app": routes}]  # noqa: RUF012 - Airflow's way
     macros: list[Any] = [callback_url, callback_secret]  # noqa: RUF012 - Airflow's way
     external_views: list[Any] = _navigation()

@@ -2,30 +2,12 @@
 
 from __future__ import annotations
 
-import logging
-from types import SimpleNamespace
 from typing import Any
 
-import pluggy
 import pytest
 
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.doctor import queues
-from airflow_handoff.server.plugin import HandoffPlugin, QueueListener
-
-
-class Specs:
-    """The hook as Airflow specifies it."""
-
-    @pluggy.HookspecMarker("airflow")
-    def on_task_instance_running(self, previous_state: object, task_instance: object) -> None:
-        """Handle the start of a task."""
-
-
-class _StubOperator:
-    """A class with the same name as Airflow's."""
-
-    queue = "jva"
 
 
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
@@ -48,36 +30,6 @@ def test_misspelt_queue(known: dict[str, str], words: str) -> None:
 def test_older_airflow() -> None:
     """The message states that coordinators require Airflow 3.3."""
     assert "Airflow 3.3" in queues.explain("java", {})
-
-
-def test_listener_ignores_other_tasks(
-    caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The listener writes one line for a stub and nothing for any other task."""
-    monkeypatch.setattr(queues, "_queues", lambda: {"java": "jdk"})
-    listener = QueueListener()
-    with caplog.at_level(logging.INFO, logger="airflow.task"):
-        queues.log.propagate, before = True, queues.log.propagate
-        try:
-            listener.on_task_instance_running(SimpleNamespace(task=SimpleNamespace(queue="jva")))
-            assert caplog.records == []
-            listener.on_task_instance_running(SimpleNamespace(task=_StubOperator()))
-        finally:
-            queues.log.propagate = before
-    (record,) = caplog.records
-    assert "runs as Python" in record.getMessage()
-
-
-def test_plugin_registers_listener(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Airflow's own listener manager calls the plugin's listener."""
-    (listener,) = HandoffPlugin.listeners
-    manager = pluggy.PluginManager("airflow")
-    manager.add_hookspecs(Specs())
-    manager.register(listener)
-    called = []
-    monkeypatch.setattr(queues, "report_unrouted_stub", called.append)
-    manager.hook.on_task_instance_running(previous_state=None, task_instance="ti")
-    assert called == ["ti"]
 
 
 # -- invalid coordinator configuration
