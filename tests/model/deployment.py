@@ -18,7 +18,7 @@ from unittest import mock
 import pytest
 import time_machine
 from airflow import settings
-from airflow.models import DagRun, TaskInstance
+from airflow.models import DagModel, DagRun, TaskInstance
 from airflow.models.dag_version import DagVersion
 from airflow.models.dagbag import DBDagBag
 from airflow.models.hitl import HITLDetail
@@ -40,6 +40,9 @@ ROLES = {"admin": "Admin", "olaf": "Op", "viewer": "Viewer"} | dict.fromkeys(
     ("ada", "bob", "cleo", "dan", "rita"), "User"
 )
 SUSPENDED = ("awaiting_input", "deferred")
+#: The most task executions, or scheduler loops, before a Dag counts as never settling.
+MAX_WORKERS = 200
+_ENCODING = ("content-encoding", "content-length")
 _httpx = getattr(sdk_client, "httpx2", None) or sdk_client.httpx
 
 
@@ -61,7 +64,6 @@ def start(database_url: str) -> Iterator[Deployment]:
             "CORE__AUTH_MANAGER": "airflow.providers.fab.auth_manager.fab_auth_manager.FabAuthManager",
             "CORE__FERNET_KEY": f"{secrets.token_urlsafe(32)}=",
             "CORE__LOAD_EXAMPLES": "False",
-            "CORE__DAGS_ARE_PAUSED_AT_CREATION": "False",
             "CORE__MIN_SERIALIZED_DAG_UPDATE_INTERVAL": "0",
             "DATABASE__SQL_ALCHEMY_CONN": database_url,
             "DATABASE__EXTERNAL_DB_MANAGERS": "airflow.providers.fab.auth_manager.models.db.FABDBManager",
@@ -93,7 +95,7 @@ class Deployment:
         self.execution_api = client
         self.slack = slack
         slack.post = lambda **request: self.call(None, "POST", "/handoff/v1/slack", **request)
-        self.dags = {}
+        self.dags, self._parsers = {}, {}
         self.user_ids = {name: self.add_user(name, role) for name, role in ROLES.items()}
 
     def add_user(self, name, role):
@@ -127,59 +129,88 @@ class Deployment:
         return self.client.request(method, path, headers=login | (headers or {}), **request)
 
     def deploy(self, dag):
-        """Store a Dag as the Dag processor does."""
+        """Store a Dag as the Dag processor does. A new Dag is not paused.
+
+        :param dag: a Dag, or a function that builds it. Each worker calls the function, as it would parse the
+            file, so that no state survives in the operators.
+        """
         from airflow.dag_processing.collection import update_dag_parsing_results_in_db as store
         from airflow.serialization.serialized_objects import LazyDeserializedDAG
 
-        self.dags[dag.dag_id] = dag
-        dag.relative_fileloc = "dags.py"
+        parse = dag if callable(dag) else lambda: dag
+        parsed = parse()
+        self.dags[parsed.dag_id], self._parsers[parsed.dag_id] = parsed, parse
+        parsed.relative_fileloc, parsed.is_paused_upon_creation = "dags.py", False
         extra = {"files_parsed": set()} if "files_parsed" in inspect.signature(store).parameters else {}
         with create_session(scoped=False) as session:
-            dags = [LazyDeserializedDAG.from_dag(dag)]
-            store("dags-folder", None, dags, {}, None, set(), session=session, **extra)
+            dags, errors = [LazyDeserializedDAG.from_dag(parsed)], {}
+            store("dags-folder", None, dags, errors, None, set(), session=session, **extra)
+        assert not errors, errors
 
-    def task_instance(self, dag_id, task_id):
-        """Return the current attempt of a task in the Dag's only run."""
+    def task_instances(self, dag_id, task_id=None, run_id=None):
+        """Return the current attempts, ordered by run, task and map index (or loop iteration)."""
+        filters = {"dag_id": dag_id, "task_id": task_id, "run_id": run_id}
+        query = select(TaskInstance).filter_by(**{name: value for name, value in filters.items() if value})
         with create_session(scoped=False) as session:
-            return session.scalar(select(TaskInstance).filter_by(dag_id=dag_id, task_id=task_id))
+            found = [ti for ti in session.scalars(query) if getattr(ti, "working_set", True)]
+        return sorted(found, key=lambda ti: (ti.run_id, ti.task_id, ti.map_index))
+
+    def task_instance(self, dag_id, task_id, map_index=None, run_id=None):
+        """Return the current attempt of a task, by default the first instance, or ``None``."""
+        found = self.task_instances(dag_id, task_id, run_id)
+        return next((ti for ti in found if map_index in (None, ti.map_index)), None)
 
     def advance(self, dag_id, *, kill_after=None):
-        """Schedule and run tasks until none can make progress.
+        """Schedule and run the tasks of every run of a Dag until none can make progress.
 
         :param kill_after: kill the first worker once it has made this many API calls, if a retry is left.
         :returns: whether a worker was killed.
         """
         killed = False
-        for _ in range(30):
-            if not (ready := self._schedule(dag_id)):
+        for _ in range(MAX_WORKERS):
+            if not (ready := self.schedule(dag_id)):
                 return killed
             ti = ready[0]
-            killed |= self._execute(ti, kill_after if ti.try_number <= ti.max_tries else None)
+            killed |= self.execute(ti, kill_after if ti.try_number <= ti.max_tries else None)
             kill_after = None
         raise AssertionError(f"The tasks of {dag_id} are rescheduled endlessly.")
 
-    def _schedule(self, dag_id):
-        self.clock.shift(timedelta(seconds=2))
-        with create_session(scoped=False) as session:
-            run = session.scalar(select(DagRun).filter_by(dag_id=dag_id))
-            if run.state not in ("queued", "running"):
-                return []
-            run.state, run.dag = "running", DBDagBag().get_dag_for_run(run, session=session)
-            version = DagVersion.get_latest_version(dag_id, session=session).id
-            for ti in run.get_task_instances(session=session):
-                if ti.state not in State.finished and ti.dag_version_id != version:
-                    ti.dag_version_id = version
-                    run.verify_integrity(dag_version_id=version, session=session)
-                if ti.state in SUSPENDED and (event := self._event(ti, session)):
-                    handle_event_submit(TriggerEvent(event), task_instance=ti, session=session)
-            session.commit()
-            run.schedule_tis(run.update_state(session=session, execute_callbacks=False)[0], session=session)
-            session.commit()
-            session.expire_all()
-            return sorted(
-                session.scalars(select(TaskInstance).filter_by(dag_id=dag_id, state="scheduled")),
-                key=lambda ti: ti.task_id,
-            )
+    def schedule(self, dag_id):
+        """Repeat the scheduler's loop until a task is ready or nothing changes. Return the ready tasks."""
+        before = None
+        for _ in range(MAX_WORKERS):
+            self.clock.shift(timedelta(seconds=2))
+            with create_session(scoped=False) as session:
+                if session.get(DagModel, dag_id).is_paused:
+                    return []
+                active = DagRun.state.in_(("queued", "running"))
+                runs = session.scalars(select(DagRun).filter_by(dag_id=dag_id).where(active)).all()
+                for run in runs:
+                    self._schedule_run(run, session)
+                running = {run.run_id for run in runs if run.state == "running"}
+            instances = [ti for ti in self.task_instances(dag_id) if ti.run_id in running]
+            ready = [ti for ti in instances if ti.state == "scheduled"]
+            states = [(ti.id, ti.map_index, ti.state) for ti in instances]
+            if ready or not running or states == before:
+                return ready
+            before = states
+        raise AssertionError(f"The states of {dag_id} change endlessly.")
+
+    def _schedule_run(self, run, session):
+        run.state, run.dag = "running", DBDagBag().get_dag_for_run(run, session=session)
+        version = DagVersion.get_latest_version(run.dag_id, session=session).id
+        instances = run.get_task_instances(session=session)
+        outdated = [ti for ti in instances if ti.state not in State.finished and ti.dag_version_id != version]
+        for ti in outdated:
+            ti.dag_version_id = version
+        if outdated:
+            run.verify_integrity(dag_version_id=version, session=session)
+        for ti in instances:
+            if ti.state in SUSPENDED and (event := self._event(ti, session)):
+                handle_event_submit(TriggerEvent(event), task_instance=ti, session=session)
+        session.commit()
+        run.schedule_tis(run.update_state(session=session, execute_callbacks=False)[0], session=session)
+        session.commit()
 
     @staticmethod
     def _event(ti, session):
@@ -193,20 +224,26 @@ class Deployment:
             return {"error": "The response timeout has passed.", "error_type": "timeout"}
         return None
 
-    def _execute(self, ti, kill_after):
+    def execute(self, ti, kill_after=None):
+        """Run one scheduled task on a worker, and return whether the worker exited without a result.
+
+        Like a real worker, it repeats a call after a 5xx response, and exits if it is not allowed to start.
+        """
         from airflow.api_fastapi.execution_api.app import _jwt_generator
 
-        calls = 0
+        calls, denied = 0, False
 
         def forward(request):
-            nonlocal calls
+            nonlocal calls, denied
             calls += 1
             if kill_after is not None and calls > kill_after:
                 raise WorkerKilled
             response = self.execution_api.request(
                 request.method, str(request.url), headers=dict(request.headers), content=request.read()
             )
-            headers = {"content-type": "application/json"}
+            denied = response.is_error and request.url.path.endswith(f"/{ti.id}/run")
+            # The content is already decoded.
+            headers = {name: value for name, value in response.headers.items() if name not in _ENCODING}
             return _httpx.Response(response.status_code, content=response.content, headers=headers)
 
         with create_session(scoped=False) as session:
@@ -215,31 +252,32 @@ class Deployment:
         token = _jwt_generator().generate({"sub": str(ti.id), "scope": "execution"})
         transport = _httpx.MockTransport(forward)
         client = sdk_client.Client(base_url=f"{BASE_URL}/execution/", token=token, transport=transport)
+        task = self._parsers[ti.dag_id]().get_task(ti.task_id)
         fields = {
             name: getattr(ti, name) for name in sdk_models.TaskInstance.model_fields if hasattr(ti, name)
         }
+        if not task.get_needs_expansion():  # The column also numbers the iterations of a loop.
+            fields["map_index"] = -1
         with (
             mock.patch.object(InProcessTestSupervisor, "_api_client", return_value=client),
             # In one long-lived process, the masker would recompile every link that was ever signed.
             mock.patch("airflow.sdk.log.mask_secret"),
+            mock.patch("tenacity.nap.time"),
         ):
             try:
-                run_task_in_process(
-                    sdk_models.TaskInstance(**fields), self.dags[ti.dag_id].get_task(ti.task_id)
-                )
+                run_task_in_process(sdk_models.TaskInstance(**fields), task)
             except (WorkerKilled, Exception):
                 # Airflow's cleanup can raise other errors, but a killed process would never reach it.
-                if kill_after is None or calls <= kill_after:
+                if not denied and (kill_after is None or calls <= kill_after):
                     raise
         return self._fail_if_unfinished(ti.id)
 
-    @staticmethod
-    def _fail_if_unfinished(ti_id):
+    def _fail_if_unfinished(self, ti_id):
         """Handle a lost worker as the scheduler does."""
         with create_session(scoped=False) as session:
             ti = session.get(TaskInstance, ti_id)
             if ti is None or ti.state not in ("queued", "running"):
                 return False
             ti.task = DBDagBag().get_dag_for_run(ti.dag_run, session=session).get_task(ti.task_id)
-            ti.handle_failure("The worker was killed.", session=session)
+            ti.handle_failure("The worker exited.", session=session)
             return True
