@@ -1,4 +1,4 @@
-"""Record which account triggered a Dag run.
+"""Record the requester of a Dag run: the account that triggered it, or that last replaced its configuration.
 
 Airflow stores only a name, which users can edit or share, and its own audit log entry is written even for a
 request that fails.
@@ -8,49 +8,103 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextvars import ContextVar
-from datetime import datetime, timezone
+from dataclasses import dataclass, field
 from typing import Any
 
 from airflow_handoff._store import audit_log
 from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import RequestRecord
 
-_ACCOUNT: ContextVar[Mapping[str, str] | None] = ContextVar("airflow_handoff_requester", default=None)
 _AIRFLOW_EVENTS = ("trigger_dag_run", "create_backfill", "materialize_asset")
 
 
+@dataclass(frozen=True)
+class _Recording:
+    account: Callable[[], Mapping[str, str]]
+    applies: Callable[[str, str | None], bool]
+    #: The IDs of the runs that were inserted so far.
+    inserted: set[int] = field(default_factory=set)
+
+
+_RECORDING: ContextVar[_Recording | None] = ContextVar("airflow_handoff_requester", default=None)
+
+
 @contextlib.contextmanager
-def recording(account: Mapping[str, str]) -> Iterator[None]:
-    """Record *account* for each Dag run that is inserted in this context, in the same transaction."""
+def recording(
+    account: Callable[[], Mapping[str, str]], applies: Callable[[str, str | None], bool]
+) -> Iterator[None]:
+    """Record the requester of each run that this context creates or reconfigures, in the same transaction.
+
+    :param account: Returns the caller's account.
+    :param applies: Returns whether to do so for a Dag ID and version ID. ``None`` is the latest version.
+    """
+    from airflow.models.backfill import BackfillDagRun
     from airflow.models.dagrun import DagRun
     from sqlalchemy import event
 
-    if not event.contains(DagRun, "after_insert", _record):
-        event.listen(DagRun, "after_insert", _record)
-    token = _ACCOUNT.set(account)
+    for model, listener in ((DagRun, _on_new_run), (BackfillDagRun, _on_backfilled_run)):
+        if not event.contains(model, "after_insert", listener):
+            event.listen(model, "after_insert", listener)
+    token = _RECORDING.set(_Recording(account, applies))
     try:
         yield
     finally:
-        _ACCOUNT.reset(token)
+        _RECORDING.reset(token)
 
 
-def _record(_mapper: Any, connection: Any, run: Any) -> None:
-    from airflow.models.log import Log
-    from sqlalchemy import insert
+def _on_new_run(_mapper: Any, connection: Any, run: Any) -> None:
+    if (current := _RECORDING.get()) is not None:
+        current.inserted.add(run.id)
+        if _applies(current, run):
+            _append(connection, run, run.triggering_user_name, current.account())
 
-    if (account := _ACCOUNT.get()) is not None:
-        statement = insert(Log).values(
-            dttm=datetime.now(timezone.utc),
-            event=Event.RUN_TRIGGERED,
-            dag_id=run.dag_id,
-            run_id=run.run_id,
-            owner=account["username"],
-            owner_display_name=run.triggering_user_name,
-            extra=audit_log.encode({"account": account}),
+
+def _on_backfilled_run(_mapper: Any, connection: Any, link: Any) -> None:
+    """Handle a backfill that reprocesses a run. Airflow replaces its configuration but keeps its user."""
+    from airflow.models.backfill import Backfill
+    from airflow.models.dagrun import DagRun
+    from sqlalchemy import select, update
+
+    current = _RECORDING.get()
+    if current is None or link.dag_run_id is None or link.dag_run_id in current.inserted:
+        return
+    query = select(
+        *(DagRun.dag_id, DagRun.run_id, DagRun.created_dag_version_id, DagRun.conf),
+        *(Backfill.dag_run_conf, Backfill.triggering_user_name),
+    ).join_from(DagRun, Backfill, DagRun.backfill_id == Backfill.id)
+    run = connection.execute(query.where(DagRun.id == link.dag_run_id)).one()
+    # A backfill without a configuration keeps the run's, and so does any backfill on Airflow 3.1.
+    if run.dag_run_conf is not None and run.conf == run.dag_run_conf and _applies(current, run):
+        name = run.triggering_user_name
+        connection.execute(
+            update(DagRun).where(DagRun.id == link.dag_run_id).values(triggering_user_name=name)
         )
-        connection.execute(statement)
+        _append(connection, run, name, current.account())
+
+
+def _applies(current: _Recording, run: Any) -> bool:
+    version = run.created_dag_version_id and str(run.created_dag_version_id)
+    return current.applies(run.dag_id, None) or current.applies(run.dag_id, version)
+
+
+def _append(connection: Any, run: Any, name: str | None, account: Mapping[str, str]) -> None:
+    from airflow.models.log import Log
+    from sqlalchemy.orm import Session
+
+    # The caller's session is flushing. Unlike a plain INSERT, the ORM lets Airflow add the Dag's team.
+    with Session(bind=connection) as session, session.begin():
+        session.add(
+            Log(
+                event=Event.RUN_TRIGGERED,
+                dag_id=run.dag_id,
+                run_id=run.run_id,
+                owner=account["username"],
+                owner_display_name=name,
+                extra=audit_log.encode({"account": account}),
+            )
+        )
 
 
 def recorded(record: RequestRecord) -> Mapping[str, str] | None:

@@ -1,4 +1,4 @@
-"""Update the stored question whenever a task upserts its HITL row.
+"""Update the stored question whenever a Handoff task upserts its HITL row.
 
 Up to Airflow 3.3, the row keeps the first question, so users would see an outdated one after a clear, retry
 or revision. Airflow has already authorized the upsert with the task's token.
@@ -26,11 +26,13 @@ def refresh(exchange: Exchange) -> BufferedResponse:
     """Write the current question to the row and the response, and report unknown assignees."""
     # Airflow has checked the path's task instance against the task's token.
     ti_id, question = exchange.request.scope["path"].rpartition("/")[2], json.loads(exchange.sent)
+    if (record := records.read_attempt(ti_id)) is None or not is_managed(record):
+        return exchange.reply
     reply = exchange.reply if HAS_REPLACED_QUESTIONS else _refreshed(exchange, ti_id, question)
     try:
-        if (record := records.read_attempt(ti_id)) is not None and is_managed(record):
+        if (record := record if HAS_REPLACED_QUESTIONS else records.read_attempt(ti_id)) is not None:
             audit.record_request(record)
-        _note_unknown(ti_id, question)
+            _note_unknown(record, question)
     except Exception:
         log.exception("Could not record the request of task instance %s", ti_id)
     return reply
@@ -46,18 +48,17 @@ def _refreshed(exchange: Exchange, ti_id: str, question: dict[str, Any]) -> Buff
     return exchange.reply.with_json(merged)
 
 
-def _note_unknown(ti_id: str, upsert: dict[str, Any]) -> None:
+def _note_unknown(record: records.RequestRecord, upsert: dict[str, Any]) -> None:
     """Write an audit log entry for assignees that match no user.
 
     Airflow checks assignees only when a user answers, so a typo would otherwise go unnoticed until then.
     """
     unknown = unknown_users(map(Respondent.of, upsert.get("assigned_users") or ()))
-    record = records.read_attempt(ti_id) if unknown else None
-    if not unknown or record is None:
+    if not unknown:
         return
     detail = " ".join(map(unknown_warning, unknown))
     noted = audit.read_entries(TaskKey(*record.coordinates), keys.Event.UNKNOWN_ASSIGNEE, limit=1000)
-    if any((one.facts.get("ti_id"), one.facts.get("detail")) == (ti_id, detail) for one in noted):
+    if any((one.facts.get("ti_id"), one.facts.get("detail")) == (record.ti_id, detail) for one in noted):
         return
     log.warning("%s of %s, run %s: %s", record.task_id, record.dag_id, record.run_id, detail)
     audit_log.append(keys.Event.UNKNOWN_ASSIGNEE, record, "handoff", {"detail": detail})

@@ -1,19 +1,29 @@
-"""Record the account that triggers a Dag run."""
+"""Record the account that supplies a Dag run's configuration, if the Dag can create Handoff requests."""
 
 from __future__ import annotations
 
-from starlette.concurrency import run_in_threadpool
+import functools
+
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from airflow_handoff._airflow import accounts, apiserver
-from airflow_handoff._store import requesters
+from airflow_handoff._store import dags, records, requesters
+from airflow_handoff.server.services import approval_keys
 
 
 async def record_requester(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
-    """Run *app*, recording the caller as the requester of the runs that it creates."""
+    """Run *app*, recording the caller as the requester of the runs that it creates or reconfigures."""
     if (user := await apiserver.authenticated_user(scope)) is None:
         await app(scope, receive, send)
         return
-    account = await run_in_threadpool(accounts.Account.of, user)
-    with requesters.recording(account._asdict()):
+    # A backfill asks once for each run.
+    account = functools.cache(lambda: accounts.Account.of(user)._asdict())
+    with requesters.recording(account, functools.cache(_can_ask)):
         await app(scope, receive, send)
+
+
+def _can_ask(dag_id: str, dag_version_id: str | None) -> bool:
+    return bool(approval_keys.of_dag(dag_id, dag_version_id)) or any(
+        (task.get("_operator_name") or task.get("task_type")) in records.NON_PYTHON_OPERATORS
+        for task in dags.read_dag(dag_id, dag_version_id).values()
+    )

@@ -23,6 +23,7 @@ from airflow_handoff.hitl.revocations import users_of
 from airflow_handoff.hitl.token import decoded
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.services import audit, identity, recovery, respondents, superseding
+from airflow_handoff.server.services.request import is_managed
 
 log = logging.getLogger(__name__)
 
@@ -102,7 +103,7 @@ def _store(record: RequestRecord, key: str, value: Any) -> None:
     elif key != XCom.RUN_NOTE:
         audit.record_outcome(record, value)
     # Airflow 3.4 lets a task replace the note but not read it, which would lose what users wrote.
-    elif not notes.add_to_note(record.dag_id, record.run_id, str(value)):
+    elif is_managed(record) and not notes.add_to_note(record.dag_id, record.run_id, str(value)):
         log.warning("The note of Dag %s, run %s is too long to add %r", record.dag_id, record.run_id, value)
 
 
