@@ -5,11 +5,14 @@ from __future__ import annotations
 from datetime import timedelta
 
 import pytest
+from airflow.models import TaskInstance
 from airflow.providers.standard.operators.hitl import ApprovalOperator as StandardApproval
 from airflow.sdk import DAG
+from airflow.utils.session import create_session
 from click.testing import CliRunner
 from dev import rows
 from dev.harness import event, supervised
+from sqlalchemy import update
 
 from airflow_handoff._store import records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
@@ -51,3 +54,15 @@ async def test_case_back_to_the_standard_provider(api, dag_id, capfd):
         theirs = StandardApproval(task_id="plain", subject="Buy it?")
     with supervised() as driver:
         assert driver.resume_with(theirs, {**kwargs, "event": event("Approve")}).state == "success"
+
+
+@pytest.mark.parametrize("state", [{"version": 999}, {"question": 7}])
+async def test_unreadable_request_is_listed(api, dag_id, capfd, state):
+    """It would fail after Handoff is uninstalled."""
+    rows.add_task(dag_id, "run", "unreadable")
+    change = update(TaskInstance).filter_by(dag_id=dag_id)
+    with create_session() as session:
+        session.execute(change.values(next_kwargs={"handoff": state}))
+    assert CliRunner().invoke(to_standard).exit_code == 1
+    (line,) = [line for line in capfd.readouterr().out.splitlines() if "unreadable" in line]
+    assert "not migrated" in line

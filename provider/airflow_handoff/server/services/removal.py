@@ -28,13 +28,19 @@ def to_standard(now: bool) -> None:
     left = 0
     with own_output() as out:
         from airflow_handoff._store import answers
+        from airflow_handoff.exceptions import HandoffError
         from airflow_handoff.hitl.policy import Rules
         from airflow_handoff.hitl.state import RequestState
         from airflow_handoff.server.services.request import OpenRequest
 
-        for request in map(OpenRequest.leniently, answers.pending()):
-            record, state = request.record, request.state
-            if state is None:
+        for record in answers.pending():
+            try:
+                request = OpenRequest.of(record)
+            except HandoffError as error:
+                left += 1
+                print(f"{OpenRequest(record, None).task_key}: not migrated: {error}", file=out)
+                continue
+            if (state := request.state) is None:
                 continue  # Created by another provider.
             if state.policy is not None and state.policy.model_copy(update={"first": ()}) != Rules():
                 status = "not migrated: it has a policy. Answer it first, or clear it after the switch."
