@@ -99,6 +99,9 @@ mysql: $(call ready,$(NEWEST)-fab) ## Run the model-based tests on MySQL
 model: $(call ready,$(NEWEST)-fab) ## Run the short model-based test and its regression tests
 	@.venv-$(NEWEST)-fab/bin/python $(TESTS) -m "not full" tests/model
 
+model-long: $(call ready,$(NEWEST)-fab) ## Run generated histories with a new seed for an hour (ARGS="--help")
+	@.venv-$(NEWEST)-fab/bin/python -m tests.model.generated $(ARGS)
+
 chaos: $(call ready,$(NEWEST)) tools ## Kill components at random while requests run (ARGS="--help")
 	@$(BIN)/python -m tests.chaos $(ARGS)
 
@@ -160,5 +163,5 @@ bench-answers: environments ## Benchmark answers; see docs/reference/benchmarks.
 bench-whole-dags: bench-native-dags # The former name.
 
 .PHONY: help venv environments constraints tools clean test test-system test-full test-language lint types unit \
-	compat inprocess smoke system slow fab model mysql chaos full-unit $(FULL_UNIT) full-system full-deployments \
-	full-history docs release demo features $(BENCHMARKS) bench-answers
+	compat inprocess smoke system slow fab model model-long model-mutations mysql chaos full-unit $(FULL_UNIT) \
+	full-system full-deployments full-history docs release demo features $(BENCHMARKS) bench-answers

@@ -95,7 +95,7 @@ class Deployment:
         self.execution_api = client
         self.slack = slack
         slack.post = lambda **request: self.call(None, "POST", "/handoff/v1/slack", **request)
-        self.dags, self._parsers = {}, {}
+        self.dags, self._parsers, self._dag_bag = {}, {}, DBDagBag()
         self.user_ids = {name: self.add_user(name, role) for name, role in ROLES.items()}
 
     def add_user(self, name, role):
@@ -146,6 +146,7 @@ class Deployment:
             dags, errors = [LazyDeserializedDAG.from_dag(parsed)], {}
             store("dags-folder", None, dags, errors, None, set(), session=session, **extra)
         assert not errors, errors
+        self._dag_bag = DBDagBag()  # A version without runs is updated in place.
 
     def task_instances(self, dag_id, task_id=None, run_id=None):
         """Return the current attempts, ordered by run, task and map index (or loop iteration)."""
@@ -197,7 +198,7 @@ class Deployment:
         raise AssertionError(f"The states of {dag_id} change endlessly.")
 
     def _schedule_run(self, run, session):
-        run.state, run.dag = "running", DBDagBag().get_dag_for_run(run, session=session)
+        run.state, run.dag = "running", self._dag_bag.get_dag_for_run(run, session=session)
         version = DagVersion.get_latest_version(run.dag_id, session=session).id
         instances = run.get_task_instances(session=session)
         outdated = [ti for ti in instances if ti.state not in State.finished and ti.dag_version_id != version]
@@ -224,10 +225,12 @@ class Deployment:
             return {"error": "The response timeout has passed.", "error_type": "timeout"}
         return None
 
-    def execute(self, ti, kill_after=None):
+    def execute(self, ti, kill_after=None, before_call=None):
         """Run one scheduled task on a worker, and return whether the worker exited without a result.
 
         Like a real worker, it repeats a call after a 5xx response, and exits if it is not allowed to start.
+
+        :param before_call: called before each of the worker's API calls.
         """
         from airflow.api_fastapi.execution_api.app import _jwt_generator
 
@@ -238,6 +241,8 @@ class Deployment:
             calls += 1
             if kill_after is not None and calls > kill_after:
                 raise WorkerKilled
+            if before_call:
+                before_call()
             response = self.execution_api.request(
                 request.method, str(request.url), headers=dict(request.headers), content=request.read()
             )
@@ -278,6 +283,6 @@ class Deployment:
             ti = session.get(TaskInstance, ti_id)
             if ti is None or ti.state not in ("queued", "running"):
                 return False
-            ti.task = DBDagBag().get_dag_for_run(ti.dag_run, session=session).get_task(ti.task_id)
+            ti.task = self._dag_bag.get_dag_for_run(ti.dag_run, session=session).get_task(ti.task_id)
             ti.handle_failure("The worker exited.", session=session)
             return True

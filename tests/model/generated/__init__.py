@@ -1,0 +1,1 @@
+"""Generated Dags and actions, checked against a model of the documented rules."""

@@ -1,0 +1,247 @@
+"""The documented effect of decisions on the tasks of one Dag run, implemented independently of Handoff."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+from tests.model.generated.plans import APPROVALS, BRANCHES, UNMATCHED
+from tests.model.generated.rules import require
+
+_NEEDS_ONE = ("one_success", "none_failed_min_one_success", "all_done_min_one_success")
+#: Whether a task runs, given the set of its parents' final states. ``failed`` includes ``upstream_failed``.
+_RUNS = {
+    "all_success": lambda states: states <= {"success"},
+    "one_success": lambda states: "success" in states,
+    "none_failed_min_one_success": lambda states: "success" in states and "failed" not in states,
+    "all_done_min_one_success": lambda states: "success" in states and "skipped" not in states,
+    "none_failed": lambda states: "failed" not in states,
+    "none_skipped": lambda states: "skipped" not in states,
+    "one_done": lambda states: bool(states & {"success", "failed"}),
+    "all_failed": lambda states: states == {"failed"},
+    "one_failed": lambda states: "failed" in states,
+    "all_skipped": lambda states: states == {"skipped"},
+    **dict.fromkeys(("all_done", "always", "all_done_setup_success"), lambda states: True),
+}
+
+
+class RunModel:
+    """The decisions in one Dag run, and what they allow."""
+
+    def __init__(self, plan, requester):
+        self.plan, self.requester = plan, requester
+        #: Users who were the requester before the run's configuration was replaced.
+        self.former_requesters = set()
+        #: What ``source`` returned last.
+        self.items = None
+        #: Requests by task name and index. The index is the map index or the loop iteration, or else -1.
+        self.requests = {}
+        #: The outcomes of summaries, and of requests that an Op marked as successful, by the same keys.
+        self.verdicts = {}
+        #: The items that each HITL task has ever approved.
+        self.approved = defaultdict(set)
+        #: Who received the slots of assignees, by the keys of *requests*. They survive a clear.
+        self.reassigned = defaultdict(dict)
+        #: The items that each task received, by task name and index.
+        self.executed = defaultdict(dict)
+        #: Everyone who has ever answered each HITL task, and those for whom they did.
+        self.respondents = defaultdict(set)
+        self.iteration = 1
+        #: Whether a user changed states in a way that can legitimately keep approved tasks from running.
+        self.disturbed = False
+
+    def indexes(self, node):
+        """Return the indexes that a HITL task or a summary must have."""
+        if node.group == "revise":
+            return [self.iteration]
+        return [0, 1, 2] if node.mapping else [-1]
+
+    def outcomes(self, name, index):
+        """Return the possible outcomes of a finished decision, or ``{None}``."""
+        if (name, index) in self.verdicts:
+            return self.verdicts[name, index]
+        request = self.requests.get((name, index))
+        return request.outcomes if request and request.finished else {None}
+
+    def summarize(self, node):
+        """Record the decision of a summary that has run."""
+        (approval,) = (self.plan.nodes[name] for name in node.parents)
+        needed = {"all": 3, "majority": 2, "any": 1, 2: 2}[node.arguments["require"]]
+        found = [self.outcomes(approval.name, index) for index in self.indexes(approval)]
+        no = "no" if node.arguments["on_reject"] == "skip" else "failed"
+        counts = sum(one == {"yes"} for one in found), sum(bool(one & {"yes", "marked"}) for one in found)
+        self.verdicts[node.name, -1] = {"yes" if count >= needed else no for count in counts}
+
+    # -- a task runs only with its approval, and with the value that was shown
+
+    def check_start(self, node, index, item=None, result=None):
+        """Check a task that has started with these arguments."""
+        item = item or (result.get("item") if isinstance(result, dict) else None)
+        for name in self.plan.ancestors(node.name):
+            decider = self.plan.nodes[name]
+            if not decider.asks and decider.kind != "summary":
+                continue
+            own = self._own_index(decider, node, index, item)
+            found = {one: self.outcomes(name, one) for one in self.indexes(decider)}
+            details = f"{node.name}[{index}] started with {item}, but {name} is {found}"
+            require(not self._is_vetoed(decider, node, own), "ran although rejected", details)
+            if self._depends_on(decider, node):
+                require(self._is_reachable(decider, node, own), "ran without approval", details)
+                self._check_value(decider, node, own, item, result)
+
+    def _own_index(self, decider, node, index, item):
+        """Return the index of the one decision that applies to a task, or ``None`` if all apply."""
+        if decider.group == node.group == "revise" or decider.mapping == node.mapping == "group":
+            return index
+        if not decider.mapping or not node.mapping:
+            return None
+        shown = {key[1] for key, one in self.requests.items() if key[0] == decider.name and one.item == item}
+        if shown:
+            return min(shown)
+        return self.items.index(item) if item in (self.items or ()) else "unknown"
+
+    def _follows(self, decider, child, outcome):
+        """Return whether a decision lets a direct downstream task run."""
+        if outcome == "marked" or child.kind in ("teardown", "summary"):
+            return True
+        if decider.kind in BRANCHES or decider.arguments.get("on_reject", "").startswith("branch:"):
+            return outcome == ("no" if child.name == "archive" else "yes")
+        return outcome == "yes" or decider.kind not in (*APPROVALS, "summary")
+
+    def _excludes(self, decider, child, own):
+        """Return whether finished decisions certainly skip a direct downstream task."""
+
+        def is_against(index):
+            found = self.outcomes(decider.name, index)
+            return all(one in ("yes", "no") and not self._follows(decider, child, one) for one in found)
+
+        if own is not None:
+            return is_against(own)
+        indexes = self.indexes(decider)
+        policy = decider.arguments.get("reject_policy", "any")
+        needed = {"any": 1, "majority": len(indexes) // 2 + 1, "all": len(indexes)}[policy]
+        return sum(map(is_against, indexes)) >= needed
+
+    def _is_vetoed(self, decider, node, own):
+        everywhere = decider.arguments.get("ignore_downstream_trigger_rules") and self.plan.shape != "summary"
+        return (everywhere or decider.name in node.parents) and self._excludes(decider, node, own)
+
+    def _depends_on(self, decider, node):
+        return not self._can_run(node, decider, lambda child: False)
+
+    def _is_reachable(self, decider, node, own):
+        indexes = self.indexes(decider) if own is None else [] if own == "unknown" else [own]
+        if not all(self.outcomes(decider.name, index) & {"yes", "no", "marked"} for index in indexes):
+            return False
+
+        def is_open(child):
+            # A task that all indexes share needs every instance of a mapped task before it.
+            each = self.indexes(decider) if own is None and child.mapping and decider.mapping else [own]
+            return not any(self._excludes(decider, child, index) for index in each)
+
+        return self._can_run(node, decider, is_open)
+
+    def _can_run(self, node, decider, is_open):
+        """Return whether the trigger rules let a task run, if only *decider* can hold it back."""
+        parents = [
+            is_open(node) if name == decider.name else self._can_run(self.plan.nodes[name], decider, is_open)
+            for name in node.parents
+        ]
+        return all(parents) if node.rule == "all_success" else node.rule not in _NEEDS_ONE or any(parents)
+
+    def _check_value(self, decider, node, own, item, result):
+        if decider.kind == "summary":
+            return
+        indexes = self.indexes(decider) if own in (None, "unknown") else [own]
+        if any("marked" in self.outcomes(decider.name, index) for index in indexes):
+            return
+        if item is not None and decider.kind in APPROVALS and node.name != "archive":
+            shown = self.approved[decider.name]
+            details = f"{node.name} received {item}, but {decider.name} approved {sorted(shown)}"
+            require(
+                set(item if isinstance(item, list) else [item]) <= shown, "ran with another value", details
+            )
+        if node.result == decider.name and node.mapping != "result":
+            require(result is not None, "result is missing", f"{node.name} received no result")
+        if node.result == decider.name and result is not None:
+            quantity = result.get("params_input", result).get("quantity")
+            requests = [
+                self.requests[key] for index in indexes if (key := (decider.name, index)) in self.requests
+            ]
+            shown = {(one.item, state.quantity) for one in requests for state in one.states}
+            matches = any(count == quantity and result.get("item", name) == name for name, count in shown)
+            require(matches, "ran with another value", f"{node.name} received {result}, expected {shown}")
+
+    # -- if nobody interferes, every approved task runs
+
+    def check_finished(self, states, note):
+        """Check a run in which nothing is pending.
+
+        :param states: the states of the task instances, by task name and index.
+        :param note: the run's note.
+        """
+        if self.disturbed or any(len(found) > 1 for found in self._all_outcomes()):
+            return
+        expected = {}
+        for node in self.plan.nodes.values():
+            expected[node.name] = self._expected(node, expected)
+            actual = {index: state for (name, index), state in states.items() if name == node.name}
+            details = f"{node.name} is {actual}, expected {expected[node.name]}"
+            if node.mapping in (*UNMATCHED, "result"):
+                self._check_items(node, expected, actual, note)
+            elif node.kind != "loop_gate":
+                due = [index for index, state in expected[node.name].items() if state == "success"]
+                require(
+                    all(actual.get(index) == "success" for index in due), "approved task did not run", details
+                )
+            require(None not in expected[node.name].values(), "request did not open", details)
+
+    def _all_outcomes(self):
+        return [self.outcomes(*key) for key in (*self.requests, *self.verdicts)]
+
+    def _expected(self, node, expected):
+        """Return the final state of each instance of a task."""
+        found = {}
+        for index in self.indexes(node):
+            parents = [self.plan.nodes[name] for name in node.parents]
+            states = {
+                state
+                for parent in parents
+                for one, state in expected[parent.name].items()
+                if one == index or not parent.mapping == node.mapping == "group"
+            }
+            deciders = [self.plan.nodes[name] for name in self.plan.ancestors(node.name)]
+            if any(
+                self._is_vetoed(one, node, index if one.mapping and node.mapping else None)
+                for one in deciders
+                if one.asks or one.kind == "summary"
+            ):
+                found[index] = "skipped"
+            elif not _RUNS[node.rule](states):
+                found[index] = "failed" if "failed" in states else "skipped"
+            elif node.asks or node.kind == "summary":
+                (outcome,) = self.outcomes(node.name, index)
+                found[index] = "success" if outcome in ("yes", "no") else outcome
+            elif node.kind == "loop_gate":
+                found[index] = "success" if self.outcomes(node.parents[0], index) == {"yes"} else "failed"
+            else:
+                found[index] = "success"
+        if node.mapping == "result" and self.plan.nodes[node.result].kind == "task.approval":
+            # A rejected item has no result, so no task is created for it.
+            kept = {
+                index: state for index, state in found.items() if self.outcomes(node.result, index) != {"no"}
+            }
+            return kept or found
+        return found
+
+    def _check_items(self, node, expected, actual, note):
+        """Check a task whose indexes differ from those of the approval before it."""
+        due = [self.items[index] for index, state in expected[node.name].items() if state == "success"]
+        ran = [self.executed[node.name].get(index) for index, state in actual.items() if state == "success"]
+        details = f"{node.name} is {actual} and ran with {ran}, expected {due}"
+        if node.mapping == "result":
+            require(len(ran) == len(due), "approved task did not run", details)
+        elif missing := set(due) - set(ran) - set(self.items[:1] if node.mapping == "filtered" else ()):
+            require(len(due) < len(self.items), "approved task did not run", details)
+            require(
+                node.name in (note or ""), "doubtful items not reported", f"{missing} in the note {note!r}"
+            )

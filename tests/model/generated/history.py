@@ -1,0 +1,377 @@
+"""Run one plan on the deployment, and compare every worker and every answer with the model."""
+
+from __future__ import annotations
+
+import itertools
+import random
+import textwrap
+from collections import Counter, defaultdict
+from dataclasses import replace
+from datetime import datetime, timedelta, timezone
+
+from airflow.models import DagRun, Variable
+from airflow.models.hitl import HITLDetail
+from airflow.utils.session import create_session
+from sqlalchemy import delete, select
+from sqlalchemy.orm import selectinload
+from tests.model.deployment import MAX_WORKERS, SUSPENDED
+from tests.model.generated import channels, dags, endpoints, rules
+from tests.model.generated.channels import Answer, Mailbox
+from tests.model.generated.concurrency import Call
+from tests.model.generated.graph import RunModel
+from tests.model.generated.plans import APPROVALS, CALLBACK
+from tests.model.generated.rules import Context, Request, require
+
+_NUMBERS = itertools.count()
+#: The most answers that the users need to decide every request of a history.
+_MAX_ANSWERS = 120
+_CLEARED = (None, "up_for_retry", "restarting")
+
+
+def now():
+    """Return the deployment's time."""
+    return datetime.now(timezone.utc)
+
+
+class History:
+    """A Dag, its runs, and the model of each run."""
+
+    def __init__(self, airflow, plan):
+        self.airflow, self.plan = airflow, plan
+        self.random = random.Random(f"{plan.seed} {plan.number}")
+        self.dag_id, self.journal = f"generated_{next(_NUMBERS)}", dags.Journal()
+        self.nodes = {node.task_id: node for node in plan.nodes.values()}
+        self.runs, self.mailboxes = {}, defaultdict(Mailbox)
+        self.delegations, self.retries, self.days = set(), 3, itertools.count(1)
+        self.audit_log_deleted = self.shares_a_name = False
+        #: What happened, for the report of a failure.
+        self.log = []
+        #: How often each action, operation and channel was used.
+        self.reached = Counter()
+        self._instances, self._confs = {}, {}
+        #: The length of the log when the scheduler last had nothing to do.
+        self._settled_at = None
+
+    # -- setting up
+
+    def start(self):
+        """Reset the accounts, deploy the Dag and trigger a run."""
+        airflow = self.airflow
+        for name in rules.USERS:
+            if name not in airflow.user_ids:
+                airflow.user_ids[name] = airflow.add_user(name, "User")
+            airflow.edit_user(name, username=name, first_name=name.title(), last_name="Example", active=True)
+        airflow.emails.clear()
+        airflow.slack.messages.clear()
+        with create_session() as session:
+            session.execute(delete(Variable))
+        self.deploy()
+        self.trigger("rita", "R")
+        self.advance()
+
+    def deploy(self):
+        """Deploy the Dag with the current ``retries``."""
+        retries = self.retries
+        self.log.append(f"deploy with {retries} retries")
+        self.airflow.deploy(lambda: dags.build(self.plan, self.dag_id, self.journal, retries))
+
+    def trigger(self, user, run_id):
+        """Create a run that is newer than the others."""
+        body = {"dag_run_id": run_id, "logical_date": (dags.START + timedelta(next(self.days))).isoformat()}
+        self.api(user, "trigger_dag_run", body, must=True)
+
+    def wait(self, hours):
+        """Let time pass."""
+        self.log.append(f"wait for {hours} hours")
+        self.airflow.clock.shift(timedelta(hours=hours))
+
+    # -- Airflow's API
+
+    def api(self, user, operation, body=None, *, query=None, must=False, **path):
+        """Call an operation of Airflow's API, and update the model with what the call has changed."""
+        method, template = endpoints.operations(self.airflow)[operation]
+        url = template.format(**{"dag_id": self.dag_id} | path)
+        self._instances = self.instances()
+        response = self.airflow.call(user, method, url, json=body, params=query)
+        self.log.append(f"{user}: {operation} {path} {body or ''} {query or ''} -> {response.status_code}")
+        require(response.status_code < 500, "server error", response.text)
+        require(response.is_success or not must, "ordinary action denied", response.text)
+        self.reached[operation] += response.is_success
+        self._update_runs(user)
+        self._update_instances(user)
+        return response
+
+    def instances(self):
+        """Return the task instances by run, task and index."""
+        return {(ti.run_id, ti.task_id, ti.map_index): ti for ti in self.airflow.task_instances(self.dag_id)}
+
+    def dag_runs(self):
+        """Return the Dag's runs by ID."""
+        with create_session(scoped=False) as session:
+            query = select(DagRun).filter_by(dag_id=self.dag_id).options(selectinload(DagRun.dag_run_note))
+            return {run.run_id: run for run in session.scalars(query.order_by(DagRun.id))}
+
+    def _update_runs(self, user):
+        found = self.dag_runs()
+        self.runs = {run_id: model for run_id, model in self.runs.items() if run_id in found}
+        for run_id, run in found.items():
+            if run_id not in self.runs:
+                self.runs[run_id] = RunModel(self.plan, user)
+            elif run.conf != self._confs[run_id]:
+                self.runs[run_id].former_requesters.add(self.runs[run_id].requester)
+                self.runs[run_id].requester = user
+            self._confs[run_id] = run.conf
+
+    def _update_instances(self, user):
+        """Discard the decision of each task that a user has cleared, marked or deleted."""
+        after = self.instances()
+        for key in {*self._instances, *after}:
+            old, new, node = self._instances.get(key), after.get(key), self.nodes.get(key[1])
+            model = self.runs.get(key[0])
+            if not model or not node or (old and new and (old.id, old.state) == (new.id, new.state)):
+                continue
+            state = new.state if new else "deleted"
+            if old or state:
+                self.log.append(f"    {key}: {old and old.state} -> {state}")
+            if node.asks and state == "success":
+                require(user == "olaf", "marked as successful", f"{user} marked {key}")
+            model.requests.pop((node.name, key[2]), None)
+            model.verdicts.pop((node.name, key[2]), None)
+            if state == "success" and user == "olaf":
+                for index in model.indexes(node) if key[2] == -1 else [key[2]]:
+                    model.verdicts[node.name, index] = {"marked"}
+        for run_id, model in self.runs.items():
+            iterations = [key[2] for key in after if key[0] == run_id and key[1].startswith("revise.")]
+            model.iteration = max(iterations, default=1)
+
+    # -- workers
+
+    def advance(self, *, workers=MAX_WORKERS, kill_after=None):
+        """Run ready tasks in random order, until none is left or *workers* have run."""
+        for _ in range(workers):
+            if not self.step(kill_after):
+                return
+            kill_after = None
+        require(workers < MAX_WORKERS, "endless rescheduling", "the tasks never settle")
+
+    def step(self, kill_after=None, during=None):
+        """Run one ready task and check it. Return whether there was one.
+
+        :param during: called with the task instance before each of the worker's API calls.
+        """
+        if self._settled_at == len(self.log):
+            return False
+        if not (ready := self.airflow.schedule(self.dag_id)):
+            self._settled_at = len(self.log)
+            return False
+        ti = self.random.choice(ready)
+        node, model = self.nodes.get(ti.task_id), self.runs[ti.run_id]
+        if not (node and node.asks and ti.try_number <= ti.max_tries):
+            kill_after = None
+        self.journal.calls.clear()
+        lost = self.airflow.execute(ti, kill_after, during and (lambda: during(ti)))
+        after = self.airflow.task_instance(self.dag_id, ti.task_id, ti.map_index, ti.run_id)
+        self.reached["worker"] += 1
+        killed = f" (killed after {kill_after} calls)" if lost and kill_after is not None else ""
+        calls = textwrap.shorten(str(self.journal.calls or ""), 120)
+        self.log.append(
+            f"    worker {ti.run_id} {ti.task_id}[{ti.map_index}] {calls} -> {after.state}{killed}"
+        )
+        if node is None:
+            return True
+        if node.group == "revise":
+            model.iteration = max(model.iteration, ti.map_index)
+        if node.asks:
+            self._check_request(model, node, after, killed)
+        elif node.kind == "summary":
+            model.summarize(node)
+        for call in self.journal.calls:
+            if node.kind == "source":
+                model.items = call
+            else:
+                model.check_start(node, ti.map_index, *call)
+                model.executed[node.name][ti.map_index] = call[0]
+        return True
+
+    def question(self, ti):
+        """Return the item, the round and the quantity that a request shows, and whether it has an answer."""
+        with create_session(scoped=False) as session:
+            if (row := session.get(HITLDetail, ti.id)) is None:
+                return None
+            quantity = row.params.get("quantity", rules.proposed(1))
+            quantity = quantity["value"] if isinstance(quantity, dict) else quantity
+            return *dags.parse_subject(row.subject), quantity, row.responded_at is not None
+
+    def _check_request(self, model, node, ti, killed):
+        key, question = (node.name, ti.map_index), self.question(ti)
+        state = "pending" if ti.state in SUSPENDED else ti.state
+        request = model.requests.get(key)
+        if request is None and state in ("pending", "success"):
+            model.check_start(node, ti.map_index)
+            current = model.items[ti.map_index] if node.mapping and model.items else model.items
+            item = question[0] if question else "+".join(current) if isinstance(current, list) else current
+            request = model.requests[key] = Request.open(node, item, now())
+            request.may_forget = self.audit_log_deleted
+        is_superseded = self._is_superseded(model, key)
+        if request is None:
+            if is_superseded and state == "skipped":
+                model.verdicts[key] = {"skipped"}
+            return
+        if is_superseded:
+            request.states |= {replace(one, outcome="skipped") for one in request.states}
+        if state in _CLEARED:
+            require(killed or model.disturbed, "task crashed", f"{ti.task_id} is retried without a reason")
+            request.retried(now())
+        elif state in ("failed", "skipped") and model.disturbed:
+            del model.requests[key]
+        else:
+            request.tick(self.context(model, node, ti))
+            request.observe(state, question[1:3] if state == "pending" else None)
+            if state == "pending":
+                is_same = question[0] == request.item or not any(one.votes for one in request.states)
+                require(is_same or node.kind not in APPROVALS, "votes kept for another value", question)
+                request.item = question[0]
+            if state == "success" and "yes" in request.outcomes:
+                model.approved[node.name] |= set(str(request.item).split("+"))
+        shown = question and question[1:3]
+        self.mailboxes[(ti.run_id, *key)].collect(self.airflow, ti.id, request, shown)
+
+    def _is_superseded(self, model, key):
+        """Return whether another run may have approved the same request."""
+        others = [other for other in self.runs.values() if other is not model]
+        supersedes = self.plan.nodes[key[0]].arguments.get("supersede")
+        return bool(supersedes) and any(
+            other.approved[key[0]] or (key in other.requests and "yes" in other.requests[key].outcomes)
+            for other in others
+        )
+
+    # -- answers
+
+    def context(self, model, node, ti):
+        """Return what decides who may answer a request."""
+        excluded, doubtful = set(), set()
+        if node.arguments.get("allow_self_approval") is False:
+            excluded, doubtful = {model.requester}, set(model.former_requesters)
+        if earlier := model.requests.get((node.arguments.get("distinct_from"), -1)):
+            deciders = [{vote.user for vote in state.votes if vote.yes} for state in earlier.states]
+            excluded |= set.intersection(*deciders) if earlier.finished else set()
+        if "distinct_from" in node.arguments:
+            doubtful |= model.respondents[node.arguments["distinct_from"]]
+        represents = self.delegations | set(model.reassigned[node.name, ti.map_index].items())
+        return Context(now(), frozenset(represents), frozenset(excluded), frozenset(doubtful - excluded))
+
+    def pending(self, *, counting=False):
+        """Return the task instances that wait for an answer in active runs.
+
+        :param counting: also return those that are about to count one.
+        """
+        active = {name for name, run in self.dag_runs().items() if run.state in ("queued", "running")}
+        states = (*SUSPENDED, "scheduled") if counting else SUSPENDED
+        found = [ti for ti in self.instances().values() if ti.state in states and ti.run_id in active]
+        return [ti for ti in found if self.request(ti) and (counting or not self.question(ti)[3])]
+
+    def request(self, ti):
+        """Return the model of a task instance's request."""
+        node = self.nodes.get(ti.task_id)
+        return node and self.runs[ti.run_id].requests.get((node.name, ti.map_index))
+
+    def eligible(self, ti, yes):
+        """Return the users whose answer must be accepted."""
+        node, request = self.nodes[ti.task_id], self.request(ti)
+        context = self.context(self.runs[ti.run_id], node, ti)
+        users = [
+            user for user in rules.USERS if user not in rules.RESERVE or "distinct_from" in node.arguments
+        ]
+        return [user for user in users if request.must_accept(user, yes, context)]
+
+    def answer(self, ti, answer, *, after_calls=None):
+        """Submit an answer, run workers while it is delayed, and check the response.
+
+        :param after_calls: submit it while the next worker is running, after this many of its API calls.
+        """
+        node, model = self.nodes[ti.task_id], self.runs[ti.run_id]
+        notification = self.mailboxes[ti.run_id, node.name, ti.map_index].notification(answer)
+        if node.kind == CALLBACK or (answer.channel in ("link", "slack") and not notification):
+            answer, notification = answer._replace(channel="rest"), None
+        _, *shown, is_counting = self.question(ti)
+        if is_counting or node.kind == CALLBACK:
+            answer = answer._replace(quantity=answer.quantity or shown[1])
+        answer = answer._replace(yes=answer.yes or len(rules.options(node)) == 1)
+        call, calls = (
+            Call(lambda: channels.deliver(self.airflow, node, ti, answer, notification)),
+            itertools.count(),
+        )
+        if after_calls is not None:
+            self.step(during=lambda _: next(calls) == after_calls and call.resume())
+        while not call.resume():
+            self.reached["delayed answer"] += 1
+            self.log.append("    the answer is delayed")
+            self.step()
+        status, text = call.result.result()
+        self.log.append(f"{ti.run_id} {ti.task_id}[{ti.map_index}]: {answer} -> {status}")
+        require(status < 500, "server error", text)
+        request, context = self.request(ti), self.context(model, node, ti)
+        if status < 400:
+            self.reached[answer.channel] += 1
+            self._check_accepted(model, request, answer, notification, shown[0], context)
+        elif request and self._must_accept(ti, request, answer, notification, tuple(shown), context):
+            raise rules.Violation("valid answer refused", f"{answer} for {request.states}: {text}")
+        return status < 400
+
+    def _check_accepted(self, model, request, answer, notification, seen_round, context):
+        require(request, "answer to a closed question", answer)
+        if request.node.kind == CALLBACK and None not in request.outcomes:
+            return  # A repeated callback returns the first response.
+        require(not request.lacks_comment(answer.yes, answer.comment), "comment not required", answer)
+        if notification:
+            is_valid = notification.request is request and not notification.revoked
+            require(is_valid, "obsolete notification accepted", answer)
+            notification.used = answer.channel == "link"
+        request.accept(answer.user, answer.yes, answer.quantity, seen_round, context)
+        model.respondents[request.node.name] |= request.respondents
+
+    def _must_accept(self, ti, request, answer, notification, shown, context):
+        if notification and (
+            notification.revoked
+            or notification.used
+            or (notification.attempt, notification.shown) != (ti.id, shown)
+        ):
+            return False
+        return (
+            all((state.round, state.quantity) == shown for state in request.states)
+            and not request.lacks_comment(answer.yes, answer.comment)
+            and not self._is_superseded(self.runs[ti.run_id], (request.node.name, ti.map_index))
+            and request.must_accept(answer.user, answer.yes, context)
+        )
+
+    def decide(self, ti, yes):
+        """Let an eligible user answer."""
+        request = self.request(ti)
+        voted = {vote.user for state in request.states for vote in state.votes}
+        users = self.eligible(ti, yes)
+        users = [user for user in users if user not in voted] or users or rules.USERS[:7]
+        answer = Answer(self.random.choice(users), yes, channel=self.random.choice(channels.CHANNELS))
+        self.answer(ti, answer)
+
+    def finish(self):
+        """Decide every request, then check that the approved tasks have run."""
+        opinions = defaultdict(lambda: self.random.random() < 0.75)
+        for _ in range(_MAX_ANSWERS):
+            self.advance()
+            if not (pending := self.pending()):
+                break
+            ti = self.random.choice(pending)
+            yes = opinions[ti.id, self.question(ti)[1]]
+            self.decide(ti, yes if self.eligible(ti, yes) else not yes)
+        require(not pending, "request cannot be decided", [ti.task_id for ti in pending])
+        instances = self.instances()
+        for run_id, run in self.dag_runs().items():
+            model = self.runs[run_id]
+            states = {
+                (self.nodes[task_id].name, index): ti.state
+                for (owner, task_id, index), ti in instances.items()
+                if owner == run_id and task_id in self.nodes
+            }
+            require(model.disturbed or run.state in ("success", "failed"), "run is stuck", states)
+            model.check_finished(states, run.note)
+            self.reached["undisturbed run"] += not model.disturbed
