@@ -514,6 +514,12 @@ def patches() -> str:
     return "\n".join(lines)
 
 
+def differences() -> str:
+    """Return the list of differences that the differential test allows."""
+    entries = yaml.safe_load((ROOT / "tests" / "system" / "differential" / "expected.yaml").read_text())
+    return "".join(f"- {entry['difference']}\n" for entry in entries)
+
+
 def operations() -> str:
     """Return the table of task operations and their names in each SDK."""
     lines = ["| Operation | Python | Rust | Go |", "|---|---|---|---|"]
@@ -623,7 +629,7 @@ def outputs() -> dict[Path, str]:
         "hitl/operators.md": {"operators": operators()},
         "language-sdks/compatibility-matrix.md": {"operations": operations()},
         "language-sdks/native-dags.md": {"options": options_table()},
-        "operations/airflow-changes.md": {"patches": patches()},
+        "operations/airflow-changes.md": {"patches": patches(), "differences": differences()},
         "reference/benchmarks.md": {"results": benchmarks()},
         "reference/messages.md": {"index": index(), "messages": sections()},
         "reference/policy.md": {"arguments": policy()},

@@ -51,9 +51,10 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         Patch(
             "requester",
             ("server.middleware.requester", "_store.requesters"),
-            "Adds a SQLAlchemy listener for inserts of `DagRun`.",
-            "Records the account that triggered a Dag run, to prevent self-approval.",
-            requires=("airflow.models.dagrun:DagRun",),
+            "Adds SQLAlchemy listeners for new and backfilled runs of Dags with Handoff or non-Python tasks. "
+            "A backfill that replaces a configuration also replaces the triggering user.",
+            "Records the account that supplied a run's configuration, to prevent self-approval.",
+            requires=("airflow.models.dagrun:DagRun", "airflow.models.backfill:BackfillDagRun.dag_run_id"),
         ),
         Patch(
             "login-return",
@@ -84,7 +85,8 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         Patch(
             "request-refresh",
             ("server.middleware.refresh",),
-            "Extends `POST /execution/hitlDetails`. Before Airflow 3.4, it also updates the stored request.",
+            "Extends `POST /execution/hitlDetails` for Handoff tasks. Before Airflow 3.4, it also updates "
+            "the stored request.",
             "Reports unknown assignees, and shows the current question after a retry.",
         ),
         Patch(

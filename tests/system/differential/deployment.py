@@ -1,0 +1,62 @@
+"""Airflow with its default settings, in an environment with or without Handoff."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+from dev.stack import Stack
+
+#: The settings of ``Stack`` that isolate a deployment, or keep it working on a busy machine.
+_KEPT = (
+    "API__BASE_URL",
+    "API__SECRET_KEY",
+    "API_AUTH__JWT_SECRET",
+    "CORE__DAGBAG_IMPORT_TIMEOUT",
+    "CORE__DAGS_FOLDER",
+    "CORE__FERNET_KEY",
+    "CORE__PARALLELISM",
+    "CORE__SIMPLE_AUTH_MANAGER_PASSWORDS_FILE",
+    "CORE__SIMPLE_AUTH_MANAGER_USERS",
+    "DAG_PROCESSOR__DAG_FILE_PROCESSOR_TIMEOUT",
+    "DAG_PROCESSOR__MIN_FILE_PROCESS_INTERVAL",
+    "DATABASE__SQL_ALCHEMY_CONN",
+    "WORKERS__EXECUTION_API_TIMEOUT",
+)
+
+
+class DefaultAirflow(Stack):
+    """A running Airflow that loads the example Dags. They stay paused, because some contact other hosts."""
+
+    def __init__(self, version: str, venv: Path) -> None:
+        super().__init__(version, Path(__file__).parent / "dags")
+        self.venv = venv
+
+    def _environment(self) -> dict[str, str]:
+        return {
+            name: value
+            for name, value in super()._environment().items()
+            if not name.startswith("AIRFLOW__") or name.removeprefix("AIRFLOW__") in _KEPT
+        }
+
+
+def without_handoff(venv: Path, folder: Path) -> Path:
+    """Create an environment in *folder* that links to every package of *venv* except Handoff."""
+    copy = folder / venv.name
+    (packages,) = venv.glob("lib/*/site-packages")
+    linked = copy / packages.relative_to(venv)
+    linked.mkdir(parents=True)
+    for entry in packages.iterdir():
+        if "handoff" not in entry.name:
+            (linked / entry.name).symlink_to(entry)
+    (copy / "bin").mkdir()
+    (copy / "bin" / "python").symlink_to((venv / "bin" / "python").resolve())
+    for name in ("pyvenv.cfg", "handoff-stamp"):
+        if (venv / name).exists():
+            shutil.copy(venv / name, copy)
+    command = copy / "bin" / "airflow"
+    command.write_text(
+        f"#!{copy}/bin/python\nfrom airflow.__main__ import main\nif __name__ == '__main__':\n    main()\n"
+    )
+    command.chmod(0o755)
+    return copy
