@@ -92,12 +92,8 @@ def run(
     if replay is not None:
         done = trial.replay(target, replay, limit=limit, watch=watch)
     else:
-        xcoms: dict[str, dict[str, Any]] = {}
-        for name, value in pairs(xcom, "--xcom").items():
-            other, _, key = name.partition(".")
-            xcoms.setdefault(other, {})[key or "return_value"] = _json_or_text(value, "--xcom")
         has = Holdings(
-            xcoms=xcoms,
+            xcoms=_xcoms(xcom),
             variables=pairs(variable, "--variable"),
             connections={
                 name: {"conn_type": "generic", **_json(value, "--connection")}
@@ -121,6 +117,17 @@ def run(
         if done.removed:
             click.echo(f"Error: {trial.why_removed(target, task or 'the recorded task')}", err=True)
     raise SystemExit(0 if done.sound else 1)
+
+
+def _xcoms(given: tuple[str, ...]) -> dict[str, dict[str, Any]]:
+    xcoms: dict[str, dict[str, Any]] = {}
+    for name, value in pairs(given, "--xcom").items():
+        parts = name.split(".")
+        # The ID of a task in a group contains dots, so provide the value under every reading.
+        for at in range(1, len(parts) + 1):
+            task_id, key = ".".join(parts[:at]), ".".join(parts[at:]) or "return_value"
+            xcoms.setdefault(task_id, {})[key] = _json_or_text(value, "--xcom")
+    return xcoms
 
 
 def _print_result(done: Any) -> None:

@@ -74,12 +74,12 @@ def split_task(name: str) -> tuple[str, str]:
     return dag_id, task_id
 
 
-def why_removed(target: Target, task: str) -> str:
-    """Build the error for a missing task, with suggestions if the program supports ``--airflow-metadata``."""
+def _declared_tasks(target: Target) -> dict[str, tuple[str, str]] | None:
+    """Map each ``DAG.TASK`` of a program to its IDs, if the program supports ``--airflow-metadata``."""
     try:
-        sent = [*target.command, "--airflow-metadata"]
-        received = subprocess.run(  # noqa: S603  # the user's own program, which has just run
-            sent,
+        received = subprocess.run(  # noqa: S603  # the user's own program
+            [*target.command, "--airflow-metadata"],
+            stdin=subprocess.DEVNULL,
             capture_output=True,
             env=dict(target.environment),
             cwd=target.directory,
@@ -88,8 +88,15 @@ def why_removed(target: Target, task: str) -> str:
         ).stdout
         dags = parse_manifest(received).dags
     except (OSError, ValueError, subprocess.SubprocessError):
+        return None
+    return {f"{dag_id}.{name}": (dag_id, name) for dag_id, dag in dags.items() for name in dag.tasks}
+
+
+def why_removed(target: Target, task: str) -> str:
+    """Build the error for a missing task, with suggestions if the program supports ``--airflow-metadata``."""
+    names = _declared_tasks(target)
+    if names is None:
         return f"the program does not have {task}"
-    names = [f"{dag_id}.{name}" for dag_id, dag in dags.items() for name in dag.tasks]
     near = closest(task, names)
     hint = f"did you mean {near}?" if near else f"available tasks: {', '.join(names)}"
     return f"the program does not have {task}; {hint}"
@@ -118,13 +125,15 @@ def try_task(
     """
     Run one task.
 
-    :param task: The task as ``DAG.TASK``. The task ID may contain dots.
+    :param task: The task as ``DAG.TASK``. Both IDs may contain dots.
     :param has: The supervisor's initial data.
     :param changes: Overrides for the startup details.
     :param limit: The timeout in seconds.
     :param watch: Called with each event as it occurs.
     """
     dag_id, task_id = split_task(task)
+    if "." in task_id:  # Only the program knows which dot separates the IDs.
+        dag_id, task_id = (_declared_tasks(target) or {}).get(task, (dag_id, task_id))
     stores = Stores(has, task_id)
     supervisor = FakeSupervisor(startup_details(task_id, changes, dag_id=dag_id), stores, watch=watch)
     record = supervisor.run(list(target.command), dict(target.environment), target.directory, limit)

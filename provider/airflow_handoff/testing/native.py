@@ -9,6 +9,7 @@ import subprocess
 import sys
 from collections.abc import Mapping
 from datetime import timedelta
+from graphlib import TopologicalSorter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -67,7 +68,8 @@ def native_dags(path: Path) -> dict[str, DAG]:
             timeout=60,
             check=False,
         )
-        result = json.loads(process.stdout)
+        # Anything that the Dag's own code prints comes before the result.
+        result = json.loads(process.stdout.rstrip("\n").rpartition("\n")[2])
     except (OSError, ValueError, subprocess.TimeoutExpired) as error:
         raise DagFileUnreadable(f"Cannot read Dags from the program {path}: {error}") from error
     if result.get("import_errors"):
@@ -85,9 +87,14 @@ def _dag(serialized: Mapping[str, Any], program: _Program, approvals: Mapping[st
 
     made: dict[str, Any] = {}
     params = {name: param["default"] for name, param in serialized["params"]}
+    tasks = {each["__var"]["task_id"]: each["__var"] for each in serialized["tasks"]}
+    order = TopologicalSorter(dict.fromkeys(tasks, ()))  # An argument can refer to a later task.
+    for task_id, task in tasks.items():
+        for downstream in task.get("downstream_task_ids", ()):
+            order.add(downstream, task_id)
     with DAG(serialized["dag_id"], schedule=None, params=params) as dag:
-        for each in serialized["tasks"]:
-            made[each["__var"]["task_id"]] = _task(each["__var"], program, made, approvals)
+        for task_id in order.static_order():
+            made[task_id] = _task(tasks[task_id], program, made, approvals)
     for each in serialized["tasks"]:
         for downstream in each["__var"].get("downstream_task_ids", ()):
             made[each["__var"]["task_id"]] >> made[downstream]

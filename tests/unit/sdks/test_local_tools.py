@@ -1,0 +1,52 @@
+"""``handoff run`` and ``handoff test`` accept the Dags that work in production."""
+
+from __future__ import annotations
+
+import json
+import sys
+from pathlib import Path
+
+from click.testing import CliRunner
+
+from airflow_handoff.conformance import run_cli
+from airflow_handoff.sdk_path import python_sdk_path
+from airflow_handoff.testing.native import native_dags
+
+STUB = """
+from airflow_handoff_sdk import task
+
+@task("finance.daily", "books.pay")
+def pay(ctx):
+    return ctx.xcom.pull("books.total")
+"""
+NATIVE = """
+from airflow_handoff_sdk import dag, task
+
+print("loading the configuration")
+
+@dag
+def sales():
+    @task
+    def load(): ...
+    load()
+
+sales()
+"""
+
+
+def test_run_accepts_dots_in_all_ids(tmp_path: Path) -> None:
+    """Both the task and its upstream task are in a group."""
+    (tmp_path / "tasks.py").write_text(STUB)
+    options = ["--json", "--task", "finance.daily.books.pay", "--xcom", "books.total=4217"]
+    command = [sys.executable, "-m", "airflow_handoff_sdk.run", str(tmp_path / "tasks.py")]
+    result = CliRunner().invoke(
+        run_cli.run, [*options, f"--env=PYTHONPATH={python_sdk_path()}", "--", *command]
+    )
+    assert result.exit_code == 0, result.output
+    assert json.loads(result.output)["holdings"]["xcoms"] == {"return_value": 4217}
+
+
+def test_native_dag_may_print(tmp_path: Path) -> None:
+    """The output is not mistaken for the Dag's description."""
+    (tmp_path / "sales.py").write_text(NATIVE)
+    assert native_dags(tmp_path / "sales.py")["sales"].task_ids == ["load"]
