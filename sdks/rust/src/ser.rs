@@ -40,6 +40,11 @@ impl ser::Error for Failure {
     }
 }
 
+// The only fields of these types, with the features `arbitrary_precision` and `raw_value`. Any crate in a
+// program can enable those.
+const JSON_NUMBER: &str = "$serde_json::private::Number";
+const JSON_RAW_VALUE: &str = "$serde_json::private::RawValue";
+
 struct Encoder {
     out: ByteBuf,
     depth: usize,
@@ -92,8 +97,26 @@ impl Compound<'_> {
     #[inline]
     fn field<T: Serialize + ?Sized>(&mut self, key: &str, value: &T) -> Result<()> {
         self.count += 1;
+        if key == JSON_NUMBER || key == JSON_RAW_VALUE {
+            return self.replace_with_json(key, value);
+        }
         self.encoder.serialize_str(key)?;
         value.serialize(&mut *self.encoder).map_err(|failure| failure.at_key(key))
+    }
+
+    /// Replaces one of `serde_json`'s wrapper structs with the JSON that it contains as text.
+    #[cold]
+    fn replace_with_json<T: Serialize + ?Sized>(&mut self, key: &str, text: &T) -> Result<()> {
+        let text = Value::from_json(text).map_err(Failure::new)?;
+        let (text, encoder) = (text.as_str().unwrap_or_default(), &mut *self.encoder);
+        encoder.out.as_mut_vec().truncate(self.header.start);
+        if key == JSON_RAW_VALUE {
+            serde_json::from_str::<serde_json::Value>(text).map_err(Failure::new)?.serialize(encoder)
+        } else if text.contains(['.', 'e', 'E']) {
+            encoder.serialize_f64(text.parse().map_err(Failure::new)?)
+        } else {
+            encoder.serialize_i128(text.parse().map_err(|_| too_wide(text))?)
+        }
     }
 
     #[inline]
@@ -154,7 +177,8 @@ impl<'a> Serializer for &'a mut Encoder {
         self.serialize_u64(v.try_into().map_err(|_| too_wide(v))?)
     }
     fn serialize_f32(self, v: f32) -> Result<()> {
-        self.serialize_f64(v.into())
+        // Widening would turn 19.99 into 19.989999771118164.
+        self.serialize_f64(v.to_string().parse().unwrap_or(v.into()))
     }
     #[inline]
     fn serialize_f64(self, v: f64) -> Result<()> {

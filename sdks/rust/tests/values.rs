@@ -47,7 +47,7 @@ fn agrees_with_serde_json() {
         wait: Duration::from_millis(1500),
         other: (0..20).map(|n| (format!("key{n}"), n.into())).collect(),
     };
-    let expected = serde_json::to_value(&record).unwrap();
+    let expected = serde_json::to_string(&record).unwrap().parse::<Json>().unwrap();
     assert_eq!(read::<Json>(&record).unwrap(), expected);
     assert_eq!(read::<Record>(expected).unwrap(), record);
 }
@@ -118,4 +118,23 @@ fn the_test_context_reads_back_what_was_written() {
     ctx.state().set("cursor", &5, None).unwrap();
     assert_eq!(ctx.state().get("cursor"), Ok(Some(5)));
     assert!(ctx.connection("missing").unwrap_err().is_not_found());
+}
+
+#[test]
+fn numbers_are_written_as_serde_json_prints_them() {
+    assert_eq!(Value::from_json(&19.99f32), Ok(Value::Float(19.99)));
+    let written = Value::from_json(&json!({"price": 19.99, "rows": 3})).unwrap();
+    assert_eq!(written.to_string(), r#"{"price":19.99,"rows":3}"#);
+}
+
+#[test]
+fn a_decimal_is_read_inside_a_flattened_struct() {
+    #[derive(Deserialize)]
+    struct Line {
+        #[serde(flatten)]
+        prices: BTreeMap<String, Decimal>,
+    }
+    let stored = json!({"__classname__": "decimal.Decimal", "__version__": 1, "__data__": 19.99});
+    let line: Line = read(json!({"net": stored, "gross": Decimal("23.70".into())})).unwrap();
+    assert_eq!([&line.prices["net"].0, &line.prices["gross"].0], ["19.99", "23.70"]);
 }

@@ -50,6 +50,12 @@ def test_the_suite_passes():
     assert all(failed == "0" for _, failed in results)
 
 
+@pytest.mark.full
+def test_values_with_arbitrary_precision():
+    """Any crate in a program can enable this feature of ``serde_json``."""
+    assert "test result: ok" in cargo("test", "--test=values", "--features=serde_json/arbitrary_precision")
+
+
 def test_rustfmt_and_clippy_report_nothing():
     """Examples and tests are included."""
     assert cargo("fmt", "--check") == ""
