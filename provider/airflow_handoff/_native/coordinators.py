@@ -134,6 +134,10 @@ class ExecutableCoordinator(base.ExecutableCoordinator, _DagParser, executable.E
             raise ValueError(f"the program exited with code {process.returncode}: {output}") from None
 
 
+class GoCoordinator(base.GoCoordinator, ExecutableCoordinator):  # type: ignore[misc]
+    """The executable coordinator, under the name that the Go SDK's documentation uses."""
+
+
 class NodeCoordinator(base.NodeCoordinator, _DagParser, node.NodeCoordinator):  # type: ignore[misc]
     """Run Node.js bundles and parse their native Dags."""
 

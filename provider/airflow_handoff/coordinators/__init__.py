@@ -38,7 +38,7 @@ def __getattr__(name: str) -> Any:
     from airflow_handoff._airflow.supervisor import import_errors, native
     from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 
-    parses_dags = HAS_NATIVE_DAGS and name in native.PARSERS
+    parses_dags = HAS_NATIVE_DAGS and (name in native.PARSERS or name == "GoCoordinator")
     if parses_dags and native.needs_parser_fallback():
         native.install_parser_fallback()
     if parses_dags:

@@ -8,6 +8,8 @@ import math
 import os
 import threading
 from collections.abc import Mapping, Sequence
+from contextvars import ContextVar
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -51,6 +53,7 @@ if HAS_COORDINATORS:  # Detect an incompatible Airflow at import time, before an
     import airflow_handoff._airflow.supervisor.task  # noqa: F401
 
 _INFO, _WARNING = 20, 30
+_SCAN_ROOTS: ContextVar[tuple[Path, ...]] = ContextVar("scan_roots", default=())
 
 
 class Coordinator(BaseCoordinator):
@@ -156,6 +159,7 @@ class SubprocessCoordinator(Language, Coordinator):
         if takes_arguments is not None:
             self.takes_arguments = bool(takes_arguments)
         self.dag_bundle_name = dag_bundle_name or task_handler_bundle_name
+        self.task_handler_bundle_name, self.task_startup_timeout = self.dag_bundle_name, task_startup_timeout
         self.schema_policy = schema_policy
         self.env = env if isinstance(env, Mapping) else {}
         self.pass_env = several(pass_env)
@@ -176,6 +180,23 @@ class SubprocessCoordinator(Language, Coordinator):
             *self._invalid_strings(bundles_root, env),
         )
         self._logged_withheld = threading.Event()
+
+    @classmethod
+    def __attrs_init_subclass__(cls) -> None:
+        """Initialize this class too if a subclass uses ``attrs.define``, as Airflow's coordinators do."""
+        generated = cls.__init__
+        fields = inspect.signature(generated).parameters
+
+        def initialize(self: SubprocessCoordinator, **options: Any) -> None:
+            own = {name: options.pop(name) for name in fields if name in options}
+            SubprocessCoordinator.__init__(self, **options)
+            generated(self, **own)
+            # The subclass may redefine the fields of Airflow's base class.
+            self.dag_bundle_name = self.dag_bundle_name or self.task_handler_bundle_name
+            self.settings = msgspec.structs.replace(self.settings, startup_timeout=self.task_startup_timeout)
+
+        if generated.__code__.co_filename.startswith("<attrs generated"):
+            cls.__init__ = initialize  # type: ignore[method-assign]
 
     def _attempt(self, task: Mapping[str, Any], more: Mapping[str, Any]) -> tuple[int, str]:
         from airflow_handoff.coordinators.attempt import run_program
@@ -199,7 +220,24 @@ class SubprocessCoordinator(Language, Coordinator):
         if "native_dag" in kwargs:
             path, root = kwargs["native_dag"]
             return self._launch_dag_file(path, root, what)
-        return self.find(what.dag_id, what.task_id, kwargs.get("roots", ()))
+        roots = kwargs.get("roots", ())
+        if type(self)._build_execute_task_command is SubprocessCoordinator._build_execute_task_command:
+            return self.find(what.dag_id, what.task_id, roots)
+        token = _SCAN_ROOTS.set(tuple(roots))
+        try:
+            command, schema_version = self._build_execute_task_command(what=what)
+        finally:
+            _SCAN_ROOTS.reset(token)
+        return Launch(command=command, schema_version=schema_version)
+
+    def _build_execute_task_command(self, *, what: Any) -> tuple[list[str], str | None]:
+        """Return the command and its schema version. Coordinators written for Airflow override this."""
+        launch = self.find(what.dag_id, what.task_id, self._get_scan_roots())
+        return list(launch.command), launch.effective_schema(newest_schema_version())
+
+    def _get_scan_roots(self) -> tuple[Path, ...]:
+        """Return the directories that :meth:`_build_execute_task_command` should search."""
+        return _SCAN_ROOTS.get() or self.roots
 
     def prepare(self, what: Any, **kwargs: Any) -> Prepared:
         """
