@@ -15,7 +15,13 @@ import (
 // underscores. A missing argument fails the task, unless the field is a pointer or is tagged omitempty.
 func Typed[A, R any](function func(*Context, A) (R, error)) Function {
 	var zero A
-	return binding(function, zero, codec.Exact)
+	return binding(function, zero, bindRequired(codec.Exact))
+}
+
+// TypedWithDefaults is like Typed, but every missing argument takes its value from defaults, including zero values
+// such as false. An argument that is None fails the task, unless its field can hold nil.
+func TypedWithDefaults[A, R any](function func(*Context, A) (R, error), defaults A) Function {
+	return binding(function, defaults, bindWithDefault)
 }
 
 // Returning adapts a function without arguments and with a typed result to a Function.
@@ -26,10 +32,10 @@ func Returning[R any](function func(*Context) (R, error)) Function {
 // WithArguments is like Typed, but the non-zero fields of defaults are used for missing arguments.
 // Numbers in fields of type any are float64, as with encoding/json.
 func WithArguments[A any](function func(*Context, A) (any, error), defaults A) Function {
-	return binding(function, defaults, codec.Floats)
+	return binding(function, defaults, bindRequired(codec.Floats))
 }
 
-func binding[A, R any](function func(*Context, A) (R, error), defaults A, mode codec.Mode) Function {
+func binding[A, R any](function func(*Context, A) (R, error), defaults A, set binder) Function {
 	return func(ctx *Context) (any, error) {
 		arguments := defaults
 		into := reflect.ValueOf(&arguments).Elem()
@@ -44,7 +50,7 @@ func binding[A, R any](function func(*Context, A) (R, error), defaults A, mode c
 		if into.Kind() != reflect.Struct {
 			return nil, fmt.Errorf("the arguments of a task must be a struct, got %s", into.Type())
 		}
-		if err := ctx.bind(into, mode); err != nil {
+		if err := ctx.bind(into, set); err != nil {
 			return nil, fmt.Errorf("invalid task arguments: %w", err)
 		}
 		return function(ctx, arguments)
@@ -52,7 +58,7 @@ func binding[A, R any](function func(*Context, A) (R, error), defaults A, mode c
 }
 
 // bind sets the fields of a struct from the task's arguments.
-func (c *Context) bind(into reflect.Value, mode codec.Mode) error {
+func (c *Context) bind(into reflect.Value, set binder) error {
 	c.bound = true
 	arguments, err := c.arguments()
 	if err != nil {
@@ -70,28 +76,40 @@ func (c *Context) bind(into reflect.Value, mode codec.Mode) error {
 		}
 	}
 	for n, field := range fields {
-		if err := bindField(into, field, values[n], mode); err != nil {
+		target, err := field.In(into)
+		if err == nil {
+			err = set(target, field, values[n])
+		}
+		if err != nil {
 			return fmt.Errorf("%s: %w", field.Name, err)
 		}
 	}
 	return nil
 }
 
-func bindField(into reflect.Value, field codec.Field, value codec.Raw, mode codec.Mode) error {
-	target, err := field.In(into)
-	if err != nil {
+// binder sets a field from its argument, which is nil if it is missing.
+type binder func(target reflect.Value, field codec.Field, value codec.Raw) error
+
+func bindRequired(mode codec.Mode) binder {
+	return func(target reflect.Value, field codec.Field, value codec.Raw) error {
+		optional := field.Optional() || !target.IsZero() || target.Kind() == reflect.Pointer
+		err := fmt.Errorf("the argument is missing and has no default")
+		if value != nil {
+			err = value.Decode(target.Addr().Interface(), mode)
+		}
+		if optional && value.IsNil() {
+			return nil
+		}
 		return err
 	}
-	optional := field.Optional() || !target.IsZero() || target.Kind() == reflect.Pointer
-	if value != nil {
-		err = value.Decode(target.Addr().Interface(), mode)
-	} else {
-		err = fmt.Errorf("the argument is missing and has no default")
-	}
-	if optional && value.IsNil() {
+}
+
+func bindWithDefault(target reflect.Value, _ codec.Field, value codec.Raw) error {
+	if value == nil {
 		return nil
 	}
-	return err
+	target.SetZero() // decoding must not write through a map or pointer of the defaults
+	return value.Decode(target.Addr().Interface(), codec.Exact)
 }
 
 // arguments returns the arguments of the function that is about to run, and fetches those that are XComs.

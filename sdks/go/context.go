@@ -2,6 +2,8 @@ package airflowhandoff
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"reflect"
 	"sync"
 
@@ -100,6 +102,17 @@ type Connection struct {
 	ID, Type                             string
 	Host, Login, Password, Schema, Extra *string
 	Port                                 *int64
+}
+
+// ExtraInto decodes the JSON in the extra field. It leaves the variable unchanged if the field is empty.
+func (c *Connection) ExtraInto(into any) error {
+	if c.Extra == nil || *c.Extra == "" {
+		return nil
+	}
+	if err := json.Unmarshal([]byte(*c.Extra), into); err != nil {
+		return fmt.Errorf("cannot read the extra of connection %q: %w", c.ID, err)
+	}
+	return nil
 }
 
 // Connection returns a connection. Use IsNotFound to detect a missing one.

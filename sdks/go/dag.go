@@ -296,25 +296,6 @@ func (t *Tasks) Dag(dag *Dag) *Tasks {
 	return t
 }
 
-// Param decodes a param of a native Dag: the value that the run was triggered with, or the default.
-func (c *Context) Param(name string, into any) error {
-	if c.dag == nil {
-		return fmt.Errorf("cannot read the param %q: this program does not define the Dag", name)
-	}
-	value, declared := c.dag.defaults[name]
-	if !declared {
-		return fmt.Errorf("the Dag has no param %q", name)
-	}
-	// A null overrides the default only if the variable can hold it.
-	if given, found := c.server.DagRun.Conf[name]; given != nil || found && convert(nil, into, codec.Floats) == nil {
-		value = given
-	}
-	if err := convert(value, into, codec.Floats); err != nil {
-		return fmt.Errorf("cannot read the param %q: %w", name, err)
-	}
-	return nil
-}
-
 // Follow skips the direct downstream tasks in a native Dag, except for the chosen ones, their descendants and teardowns.
 // The skipped tasks stay skipped if they are cleared.
 func (c *Context) Follow(chosen ...string) error {

@@ -29,6 +29,36 @@ type outcome struct {
 func (o *outcome) Error() string { return o.reason }
 func (o *outcome) Unwrap() error { return o.kind }
 
+// outcomeOf returns the outcome that an error selects, or nil for an ordinary failure. Among joined errors, Fail
+// takes precedence, then Retry, then an ordinary failure, so that Skip or Defer never hides a failure.
+func outcomeOf(err error) (selected *outcome) {
+	switch err := err.(type) {
+	case *outcome:
+		return err
+	case interface{ Unwrap() error }:
+		return outcomeOf(err.Unwrap())
+	case interface{ Unwrap() []error }:
+		for n, each := range err.Unwrap() {
+			if found := outcomeOf(each); n == 0 || found.severity() > selected.severity() {
+				selected = found
+			}
+		}
+	}
+	return selected
+}
+
+func (o *outcome) severity() int {
+	switch {
+	case o == nil:
+		return 1
+	case o.kind == ErrRetry:
+		return 2
+	case o.kind == ErrFail:
+		return 3
+	}
+	return 0
+}
+
 // Skip returns an error that marks the task as skipped.
 func Skip(reason string) error { return &outcome{kind: ErrSkip, reason: reason} }
 

@@ -181,7 +181,9 @@ func (t *Tasks) execute(ctx *Context) terminal {
 		return success(ctx)
 	}
 	result := &outcome{kind: ErrRetry}
-	if !errors.As(err, &result) {
+	if selected := outcomeOf(err); selected != nil {
+		result = selected
+	} else {
 		Logger(sdkLogger).Error("The task function failed.", "error", err)
 		if policy := t.policies[key]; policy != nil && errors.As(policy(err, ctx), &result) {
 			err = result

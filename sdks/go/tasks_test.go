@@ -1,6 +1,7 @@
 package airflowhandoff
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -148,4 +149,56 @@ func TestExpandingOverAMapYieldsPairs(t *testing.T) {
 	echo := Typed(func(_ *Context, args struct{ Entry []any }) ([]any, error) { return args.Entry, nil })
 	entry, err := ctx.dag.Task("test", echo).Expand("entry", map[string]string{"b": "y", "a": "x"}).function(ctx)
 	expect(t, []any{entry, err}, []any{[]any{"b", "y"}, nil})
+}
+
+func TestJoinedErrorsNeverHideAFailure(t *testing.T) {
+	broken := errors.New("the disk is full")
+	for want, errs := range map[string][]error{
+		"skipped": {fmt.Errorf("loading: %w", Skip("empty")), errors.Join(Skip("empty"), nil)},
+		"failed":  {errors.Join(broken, Skip("empty")), errors.Join(Skip("empty"), Fail("no")), errors.Join(Reschedule(now()), broken)},
+	} {
+		for _, err := range errs {
+			captureLogs(t)
+			message := New().Task("test", "test", returns(nil, err)).execute(NewTestContext(TestInputs{}))
+			expect(t, message.(messages.TaskState).State, want)
+		}
+	}
+}
+
+func TestTypedWithDefaults(t *testing.T) {
+	type args struct {
+		DryRun bool
+		Limit  int
+	}
+	function := TypedWithDefaults(func(_ *Context, given args) (args, error) { return given, nil }, args{Limit: 5})
+	result, err := function(NewTestContext(TestInputs{}))
+	expect(t, []any{result, err}, []any{args{Limit: 5}, nil})
+	_, err = function(NewTestContext(TestInputs{Arguments: object{"limit": nil}}))
+	expect(t, strings.Contains(fmt.Sprint(err), "Limit"), true)
+}
+
+func TestOnlyXComIntoIgnoresNull(t *testing.T) {
+	type row struct{ Note string }
+	ctx, kept := NewTestContext(TestInputs{XComs: object{"up": object{"note": nil}}}), row{"kept"}
+	found, err := ctx.XComInto("up", &kept)
+	expect(t, []any{kept, found, err}, []any{row{"kept"}, true, nil})
+	_, _, err = Pull[row](ctx, "up", XComQuery{})
+	expect(t, err != nil, true)
+}
+
+func TestExactKeyWinsInEachRecord(t *testing.T) {
+	type row struct {
+		ID int `json:"id"`
+	}
+	ctx := NewTestContext(TestInputs{XComs: object{"up": json.RawMessage(`[{"_id":7},{"id":1,"id_":8,"_id":9},{"id_":2}]`),
+		"late": json.RawMessage(`[{"id_":7},{"id":1,"id_":8}]`)}})
+	rows, _, _ := Pull[[]row](ctx, "up", XComQuery{})
+	late, _, _ := Pull[[]row](ctx, "late", XComQuery{})
+	expect(t, append(rows, late...), []row{{7}, {1}, {2}, {7}, {1}})
+}
+
+func TestConnectionExtra(t *testing.T) {
+	text, extra := `{"sslmode": "require"}`, map[string]string{}
+	expect(t, errors.Join((&Connection{}).ExtraInto(&extra), (&Connection{Extra: &text}).ExtraInto(&extra)), nil)
+	expect(t, extra, map[string]string{"sslmode": "require"})
 }

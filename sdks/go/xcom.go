@@ -18,15 +18,17 @@ type XComQuery struct {
 }
 
 // Pull returns an XCom of a task in this Dag run as a T. found is false if the XCom does not exist.
+//
+// For a mapped task with several instances, the value is a list, as with xcom_pull in Python.
 func Pull[T any](ctx *Context, taskID string, query XComQuery) (value T, found bool, err error) {
 	found, err = ctx.pullInto(taskID, query, &value, codec.Exact)
 	return value, found, err
 }
 
 // XComInto decodes the return value of a task in this Dag run, and reports whether it exists.
-// Numbers in values of type any are float64, as with encoding/json.
+// As with encoding/json, numbers in values of type any are float64, and null leaves a field unchanged.
 func (c *Context) XComInto(taskID string, into any) (bool, error) {
-	return c.pullInto(taskID, XComQuery{}, into, codec.Floats)
+	return c.pullInto(taskID, XComQuery{}, into, codec.Lenient)
 }
 
 // XCom returns an XCom of a task in this Dag run exactly as Airflow stores it, or nil if it does not exist.

@@ -6,7 +6,8 @@ first test, so they start in parallel.
 
 By default, a test starts when its run has finished, or is suspended with nothing else running.
 ``until={"task": "state"}`` waits for those states instead, and ``until={}`` does not wait. ``build=`` is a
-function that builds the run's program, and ``writes=`` one that creates the Dag itself.
+function that builds the run's program, and ``writes=`` one that creates the Dag itself. ``prepare=`` is
+called with the stack before the run is triggered.
 
 On PostgreSQL, tests that use only ``run`` or ``runs`` execute concurrently unless they are marked ``alone``;
 see :mod:`tests.system.together`.
@@ -233,6 +234,8 @@ class Campaign:
             try:
                 if build := mark.kwargs.get("build") or mark.kwargs.get("writes"):
                     available(build)
+                if prepare := mark.kwargs.get("prepare"):
+                    prepare(self.stack)
                 self.stack.trigger(run.dag_id, mark.kwargs.get("conf"), run.run_id)
             except (StackError, pytest.skip.Exception, pytest.fail.Exception) as error:
                 self.stack.check()

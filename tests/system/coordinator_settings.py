@@ -125,9 +125,18 @@ for _test in Path(__file__).parent.glob("test_sdk_*.py"):
         "classpath": f"{_OURS}.ExecutableCoordinator",
         "kwargs": {"executables_root": [str(CACHE / _language / "root")]},
     }
+for _name in ("differential-go", "differential-rust", "differential-none"):
+    COORDINATORS[_name] = {
+        "classpath": f"{_OURS}.ExecutableCoordinator",
+        "kwargs": {"executables_root": [str(CACHE / _name / "root")]},
+    }
+COORDINATORS["differential-sdk"] = {
+    "classpath": f"{_OURS}.PythonCoordinator",
+    "kwargs": {"module": str(SOURCES / "differential" / "main.py"), **_OLD_PYTHON},
+}
 #: The Dag bundle for native Dags, and their coordinators.
 PROGRAMS = CACHE / "dags"
-COORDINATORS["whole"] = {"classpath": f"{_OURS}.ExecutableCoordinator", "kwargs": {}}
+COORDINATORS["whole"] = {"classpath": f"{_OURS}.GoCoordinator", "kwargs": {}}
 QUEUES = {name: name for name in COORDINATORS}
 
 #: Settings for non-Python tasks. Airflow ignores them before 3.3.
@@ -137,4 +146,8 @@ FOREIGN_ENV = {
     "AIRFLOW__HANDOFF__RUNTIMES": json.dumps(COORDINATORS),
     "AIRFLOW__LOGGING__NAMESPACE_LEVELS": "noisy=ERROR quiet=DEBUG",
     "PYTHONPATH": str(RUNTIMES),
+    # The sources of Variables and connections in test_parity.
+    "AIRFLOW__WORKERS__SECRETS_BACKEND": "worker_secrets.WorkerSecrets",
+    "AIRFLOW_VAR_DIFFERENTIAL_ENVIRONMENT": "environment",
+    "AIRFLOW_CONN_DIFFERENTIAL_ENVIRONMENT": "postgres://environment.example/books",
 }

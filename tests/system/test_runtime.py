@@ -24,7 +24,7 @@ def test_every_way_to_end(run: Any) -> None:
             "succeed": "success",
             "fail": "failed",
             "skip": "skipped",
-            "remove": "removed",
+            "remove": "failed",
             "retry": "success",
             "reschedule": "success",
             "defer": "success",

@@ -19,7 +19,7 @@ STATES = {
     "succeed": "success",
     "fail": "failed",
     "skip": "skipped",
-    "remove": "removed",
+    "remove": "failed",
     "retry": "success",
     "reschedule": "success",
     "defer": "success",

@@ -66,6 +66,23 @@ def read_task(attempt: str) -> Any:
         return model.dag.get_task(task_id)
 
 
+def read_params(attempt: str) -> dict[str, Any]:
+    """Return the params that a Python task would have: those of the Dag and the task, and the run's conf."""
+    from airflow.configuration import conf
+    from airflow.models.dagrun import DagRun
+    from airflow.models.taskinstance import TaskInstance as TI
+    from airflow.utils.session import create_session
+    from sqlalchemy import select
+
+    task = read_task(attempt)
+    params = {**task.dag.params.dump(), **task.params.dump()}
+    if conf.getboolean("core", "dag_run_conf_overrides_params"):
+        query = select(DagRun.conf).join(TI.dag_run).where(TI.id == native(TI.id, attempt))
+        with create_session(scoped=False) as session:
+            params.update(session.scalar(query.select_from(TI)) or {})
+    return params
+
+
 def read_all_tasks() -> list[Any]:
     """Return the deserialized tasks of the latest version of every Dag."""
     from airflow.models.serialized_dag import SerializedDagModel

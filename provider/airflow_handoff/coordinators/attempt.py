@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import signal
 import threading
 import time
@@ -31,6 +32,12 @@ _MAPPED_STUB = (
     "Airflow does not pass the arguments of expand() or partial() to a @task.stub. Use @task.runtime "
     "instead. If the program selects its input by map index, set takes_arguments to false on its coordinator."
 )
+_TEMPLATED_STUB = (
+    "Airflow does not render the templates in the arguments of a @task.stub ({}). Use @task.runtime instead. "
+    "To pass the braces unchanged, return the string from an upstream task."
+)
+#: The start of a Jinja expression. It does not match a Go template such as ``{{ .Name }}``.
+_TEMPLATE = re.compile(r"\{\{-?\s*[A-Za-z_]")
 
 
 def run_program(
@@ -108,10 +115,11 @@ def _serve(
         supervisor.overtime,
         SUSPENDED_OVERTIME,
     )
+    reported, ended = ended.report, run.failing_if_removed(ended, task["what"].task_id)
     _warn_about_ignored(supervisor, task, ended.report, ignored)
     if isinstance(ended.report, RetryTask) and ended.report.retry_reason:
         supervisor.emit(_INFO, f"The task will be retried: {ended.report.retry_reason}", {})
-    code = run.host.exit_code
+    code = run.host.exit_code if ended.report is reported else 1
     return (0 if ended.report else 1) if code is None else code, ended.failure
 
 
@@ -126,9 +134,14 @@ def _begin(
         run.stop(f"Cannot clear the XComs of the previous attempt: {error}")
         run.end()
         return details
-    if settings.ignores_arguments or supervisor.is_gone or not _has_mapped_arguments(supervisor, task):
+    if settings.ignores_arguments or supervisor.is_gone or is_native(task["dag_rel_path"]):
         return details
-    if supervisor.supports_arguments:
+    if templated := _templated_arguments(details):
+        run.stop(_TEMPLATED_STUB.format(", ".join(templated)))
+        run.end()
+    elif not _has_mapped_arguments(supervisor, task):
+        return details
+    elif supervisor.supports_arguments:
         run.stop(_MAPPED_STUB)
         run.end()
     else:  # This program never receives arguments, so it cannot depend on them.
@@ -136,8 +149,14 @@ def _begin(
     return details
 
 
+def _templated_arguments(details: Mapping[str, Any]) -> list[str]:
+    bindings = (details.get("ti_context") or {}).get("arg_bindings") or ()
+    given = [one for one in bindings if not one.get("from_default")]  # Airflow never renders defaults.
+    return [one["name"] for one in given if _TEMPLATE.search(str(one.get("value")))]
+
+
 def _has_mapped_arguments(supervisor: TaskSupervisor, task: Mapping[str, Any]) -> bool:
-    if task["what"].map_index in (None, -1) or is_native(task["dag_rel_path"]):
+    if task["what"].map_index in (None, -1):
         return False
     try:
         return MAPPED_ARGUMENTS in ask_limit(task["client"], task["what"])[1]
@@ -149,9 +168,8 @@ def _has_mapped_arguments(supervisor: TaskSupervisor, task: Mapping[str, Any]) -
 def _warn_about_ignored(
     supervisor: TaskSupervisor, task: Mapping[str, Any], report: Terminal | None, ignored: list[str] | None
 ) -> None:
-    """Log the task options that have no effect on a stub, fetching them if the task failed early."""
-    failed = report is None or report.state in ("failed", "up_for_retry")
-    if ignored is None and failed and not supervisor.is_gone:
+    """Log the task options that have no effect on a stub, fetching them if the task finished early."""
+    if ignored is None and not supervisor.is_gone:
         with contextlib.suppress(Exception):
             ignored = ask_limit(task["client"], task["what"])[1]
     ignored = [name for name in ignored or () if name != MAPPED_ARGUMENTS]  # Reported at startup.

@@ -106,7 +106,7 @@ class Language:
         if tasks and task_id not in tasks:
             notes.append(f"{bundle.path} declares {', '.join(tasks)} for this Dag, but not {task_id}")
         timeout = bundle.metadata.execution_timeout(dag_id, task_id)
-        return replace(self.launch_of(bundle), execution_timeout=timeout, notes=notes)
+        return replace(self.launch_of(bundle), execution_timeout=timeout, notes=notes, tasks=tasks or ())
 
     def _read_dag_file(self, path: Path) -> Bundle:
         catalogue = self.index([path]).scan()  # The cache avoids hashing the file for every task.

@@ -10,6 +10,7 @@ from typing import Literal, get_args
 import msgspec
 
 from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.suggestions import did_you_mean
 from airflow_handoff.wire.limits import Limits
 
 SchemaPolicy = Literal["strict", "newest-known", "unmigrated"]
@@ -38,6 +39,7 @@ class Launch:
     :param what: A description of the bundle for the task log.
     :param notes: Additional task log messages, for example about skipped bundles.
     :param sdk: The SDK language and version, if declared.
+    :param tasks: The tasks that the program declares for the Dag, if known.
     """
 
     command: Sequence[str]
@@ -49,11 +51,18 @@ class Launch:
     notes: Sequence[str] = ()
     sdk: str = ""
     newest_schema_version: str | None = None
+    tasks: Sequence[str] = ()
 
     def effective_schema(self, newest: str) -> str | None:
         """Return the schema to use for this runtime, given the ``newest`` one that Airflow supports."""
         later = self.newest_schema_version
         return later if later and later <= newest else self.schema_version
+
+
+def describe_missing_task(launch: Launch | None, task_id: str) -> str:
+    """Return the error for a task that its program reported as ``removed``."""
+    hint = did_you_mean(task_id, launch.tasks if launch else (), or_list=True)
+    return f"The program does not implement the task {task_id!r}{hint or '.'}"
 
 
 def apply_policy(policy: str, schema: str | None, known: Sequence[str]) -> tuple[str | None, str]:

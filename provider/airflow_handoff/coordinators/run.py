@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 import msgspec
 
-from airflow_handoff.coordinators.launch import Prepared, RunSettings
+from airflow_handoff.coordinators.launch import Prepared, RunSettings, describe_missing_task
 from airflow_handoff.process import Host, Phase
 
 if TYPE_CHECKING:  # The protocol modules are imported while the program is starting.
@@ -34,6 +34,11 @@ OVERTIME = 20.0
 PYTHON_TASK_GRACE = 3.0
 _SUSPENDING = frozenset({"DeferTask", "AwaitInputTask", "RescheduleTask"})
 _WARNING = 30
+_TIMED_OUT = {
+    "type": "ErrorResponse",
+    "error": "GENERIC_ERROR",
+    "detail": {"message": "the task has timed out"},
+}
 
 
 class Supervisor(Protocol):
@@ -108,7 +113,7 @@ class Run:
         self.reported: dict[str, Any] | None = None
         self.started: float | None = None
         self._failure: str | None = None
-        self._stopping = False
+        self._stopping = self._timed_out = False
         self._killed: str | None = None
         self._prepared = Prepared()
         self.host = Host(self, boot)
@@ -200,7 +205,7 @@ class Run:
     def _ended(self) -> Ended:
         code = self.host.exit_code
         outcome = self._session.finish(code)
-        if outcome.report is None:
+        if outcome.report is None or self._timed_out:
             started = str(self.host.failure) if self.host.failure else None
             return Ended(None, None, self._failure or started or outcome.failure)
         late = self._failure  # A failure after the report does not change the outcome.
@@ -212,6 +217,12 @@ class Run:
         if late:
             self._supervisor.emit(_WARNING, late, {})
         return Ended(outcome.report, self.reported, None)
+
+    def failing_if_removed(self, ended: Ended, task_id: str) -> Ended:
+        """Convert the report that the program does not implement its task into a failure."""
+        if ended.report is None or ended.report.state != "removed":
+            return ended
+        return Ended(None, None, describe_missing_task(self._prepared.launch, task_id))
 
     # -- timers and termination
 
@@ -231,9 +242,8 @@ class Run:
 
     def _expire(self) -> None:
         what = "task" if self._final else "program"  # A Python task has a separate timeout.
-        reason = f"The {what} exceeded its execution_timeout of {self._limit:g} s and was stopped."
-        self._session.break_off(reason)
-        self.stop(reason)
+        self._timed_out = True  # The program can still send requests to clean up, but not report a state.
+        self.stop(f"The {what} exceeded its execution_timeout of {self._limit:g} s and was stopped.")
 
     def _stop_lingering(self) -> None:
         done = "had reported" if self.reported is not None else "had closed its channel"
@@ -291,6 +301,10 @@ class Run:
     def _answer(self, request: RequestReceived) -> None:
         if request.note:
             self._supervisor.emit(_WARNING, request.note, {})
+        if request.terminal and self._timed_out:
+            if self._final:
+                self._session.reply(request, None, _TIMED_OUT)
+            return
         if self._final or not request.terminal:  # else the session has acknowledged it
             self._session.reply(request, *self._supervisor.answer(request))
         if request.terminal and self._session.report is not None:

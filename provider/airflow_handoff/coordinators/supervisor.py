@@ -74,6 +74,8 @@ class AirflowSupervisor:
     def answer(self, request: RequestReceived) -> Reply:
         """Pass a request to Airflow and return the reply."""
         message = request.message
+        if request.terminal and request.body.get("state") == "removed":
+            return Reply()  # Airflow would run the downstream tasks, so the caller fails the task instead.
         try:
             # The session may have changed a terminal message, so validate it again.
             model = message.model if isinstance(message, ForAirflow) else self._airflow.parse(request.body)

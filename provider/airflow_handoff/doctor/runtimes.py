@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from airflow_handoff._airflow.supervisor.config import known_schema_versions
+from airflow_handoff._airflow.supervisor.config import custom_xcom_backend, known_schema_versions
 from airflow_handoff.bundles.index import Catalogue
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.coordinators.launch import UnsupportedSchema, apply_policy
@@ -129,6 +129,12 @@ def used_queues(routes: Mapping[str, Any], made: Mapping[str, Any]) -> Iterator[
             "queues-unread", "warning", "Dags", message, "run the doctor on a host with database access"
         )
         return
+    if used and (backend := custom_xcom_backend()):
+        message = (
+            f"stub tasks bypass the XCom backend {backend}, so they can read references instead of values"
+        )
+        advice = "use @task.runtime for programs that read XComs"
+        yield Finding("xcom-backend", "warning", "[core] xcom_backend", message, advice)
     for queue, tasks in sorted(used.items()):
         subject = f"queue {queue!r}"
         if queue in routes:

@@ -21,7 +21,8 @@ from typing import TYPE_CHECKING, Any, ClassVar  # noqa: E402
 from airflow.sdk import BaseOperator  # noqa: E402
 
 from airflow_handoff._airflow.supervisor.config import configured  # noqa: E402
-from airflow_handoff._airflow.supervisor.replies import Reply  # noqa: E402
+from airflow_handoff._airflow.supervisor.replies import Reply, failure  # noqa: E402
+from airflow_handoff._store.keys import Call  # noqa: E402
 from airflow_handoff.compat.errors import (  # noqa: E402
     AirflowException,
     AirflowFailException,
@@ -148,7 +149,7 @@ class ExternalRuntimeOperator(BaseOperator):
         from airflow_handoff.coordinators.run import Run
 
         ti: Any = context["ti"]
-        airflow = _ResultCapture(TaskBridge(), ti)
+        airflow = _ResultCapture(TaskBridge(), context)
         try:
             with Run(boot.take_waiting(ti), final=False) as run:
                 self.__dict__["_running"] = run
@@ -189,6 +190,7 @@ class ExternalRuntimeOperator(BaseOperator):
                 AirflowSupervisor(airflow, telemetry),
                 lambda: startup_details(ti, resumed=resumed, bindings=bindings),
             )
+            ended = run.failing_if_removed(ended, ti.task_id)
             state = state if ended.report is None else ended.report.state
         finally:
             telemetry.ended(run.host.exit_code, state)
@@ -249,9 +251,11 @@ def _as_datetime(value: Any) -> datetime:
 
 
 class _ResultCapture:
-    """Forwards requests to the supervisor, but captures the return value for the operator to return."""
+    """Forwards requests to the supervisor, but serves the params and captures the return value."""
 
-    def __init__(self, bridge: TaskBridge, ti: Any) -> None:
+    def __init__(self, bridge: TaskBridge, context: Mapping[str, Any]) -> None:
+        ti = context["ti"]
+        self._context, self._task = context, ti.task
         self.bridge = bridge
         self.emit, self.parse = bridge.emit, bridge.parse
         self.result = _NOTHING
@@ -262,12 +266,32 @@ class _ResultCapture:
     def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
         kind = type(model).__name__
+        if kind == "GetXCom" and model.key == Call.PARAMS:
+            from airflow_handoff._airflow.supervisor.bridge import encoded
+
+            value = {"params": encoded(self._context["params"])}
+            return Reply({"type": "XComResult", "key": model.key, "value": value})
         if kind in ("SetXCom", "GetXCom", "DeleteXCom") and self._is_result(model):
-            if kind == "SetXCom" and _returnable(model.value):
+            if kind == "SetXCom" and (_returnable(model.value) or not self._task.do_xcom_push):
                 self.result = model.value
                 return Reply()
             self.push_result(request_id)
+            if kind == "SetXCom" and (error := self._push_outputs(model.value, request_id)):
+                return error
         return self.bridge.answer(model, request_id, carrier)
+
+    def _push_outputs(self, result: Any, request_id: int) -> Reply | None:
+        """Apply ``multiple_outputs`` to a result that the operator cannot return, and return any error."""
+        if not self._task.multiple_outputs:
+            return None
+        if not isinstance(result, dict) or any(mark in result for mark in _MARKED):
+            return failure("a task with multiple_outputs must return a map", 422)
+        replies = (self._push(key, value, request_id) for key, value in result.items())
+        return next((reply for reply in replies if reply.error), None)
+
+    def _push(self, key: str, value: Any, request_id: int) -> Reply:
+        body = {"type": "SetXCom", "key": key, "value": value, **self._where}
+        return self.bridge.answer(self.parse(body), request_id, None)
 
     def _is_result(self, model: Any) -> bool:
         index = -1 if model.map_index is None else model.map_index
@@ -277,9 +301,8 @@ class _ResultCapture:
     def push_result(self, request_id: int = 0) -> None:
         """Push the captured value as an XCom instead of returning it from the operator."""
         if self.result is not _NOTHING:
-            body = {"type": "SetXCom", "key": "return_value", "value": self.result, **self._where}
-            self.result = _NOTHING
-            self.bridge.answer(self.parse(body), request_id, None)
+            result, self.result = self.result, _NOTHING
+            self._push("return_value", result, request_id)
 
 
 def _returnable(value: Any) -> bool:

@@ -22,6 +22,11 @@ use crate::when::When;
 
 type Map = BTreeMap<String, Value>;
 
+/// The virtual XCom through which Handoff provides the params of a Python Dag.
+pub(crate) const PARAMS_KEY: &str = "handoff_params";
+const NO_DEFAULTS: &str =
+    "it is not in the run's conf, and its default is unavailable without Handoff on the API server";
+
 /// Describes the running task instance and gives it access to Airflow.
 ///
 /// Clones are cheap, refer to the same task instance, and can be moved to other threads.
@@ -160,17 +165,31 @@ impl Context {
         Value::from_json(&self.dag_run().conf.clone().unwrap_or_default())?.into_type()
     }
 
-    /// Returns a param of a native Dag: the value that the run was triggered with, or the default.
+    /// Returns a param: the value that the run was triggered with, or the default.
+    ///
+    /// A stub task gets the defaults from Handoff's API server plugin. Without it, only the run's `conf` is
+    /// known.
     ///
     /// # Errors
-    /// Returns [`Error::Mismatch`] if the param does not exist or has another type.
+    /// Returns [`Error::Mismatch`] if the param has another type, or if it does not exist and `T` is not an
+    /// `Option`.
     pub fn param<T: DeserializeOwned>(&self, name: &str) -> Result<T, Error> {
-        let given = self.dag_run().conf.as_ref().and_then(|conf| conf.get(name)).cloned();
-        let default = || Value::from_json(&self.dag.as_ref().and_then(|dag| dag.params.get(name)));
-        given
-            .map_or_else(default, Ok)?
-            .into_type()
+        self.param_value(name)
+            .and_then(Value::into_type)
             .map_err(|error| error.about(format_args!("param {name:?}")))
+    }
+
+    fn param_value(&self, name: &str) -> Result<Value, Error> {
+        let given = self.dag_run().conf.as_ref().and_then(|conf| conf.get(name)).cloned();
+        if let Some(dag) = &self.dag {
+            return given.map_or_else(|| Value::from_json(&dag.params.get(name)), Ok);
+        }
+        match self.xcom(self.task_id()).key(PARAMS_KEY).map_index(-1).get::<Value>()? {
+            Some(served) => {
+                Ok(served.get("params").and_then(|all| all.get(name)).cloned().unwrap_or_default())
+            }
+            None => given.ok_or_else(|| Error::Mismatch(NO_DEFAULTS.into())),
+        }
     }
 
     /// Skips the direct downstream tasks in a native Dag, except for `tasks`, their descendants and
@@ -467,6 +486,9 @@ impl<'a> XCom<'a> {
     }
 
     /// Returns the value, or `None` if it does not exist.
+    ///
+    /// For a mapped task with several instances, the value is a list, as with `xcom_pull`. [`all`](XCom::all)
+    /// returns a list for any number of instances.
     ///
     /// # Errors
     /// Returns [`Error::Mismatch`] if the value has another type. See also [`Client::request`].

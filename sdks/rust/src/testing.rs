@@ -7,7 +7,7 @@ use std::net::{TcpListener, TcpStream};
 use serde::Serialize;
 
 use crate::client::Client;
-use crate::context::Context;
+use crate::context::{Context, PARAMS_KEY};
 use crate::frame::Frame;
 use crate::messages::{ConnectionResult, StartupDetails};
 use crate::value::Value;
@@ -92,6 +92,8 @@ impl TestContext {
     /// Returns the context. A background thread serves its requests over loopback until it is dropped.
     pub fn build(mut self) -> Context {
         let mut startup = std::mem::take(&mut self.startup);
+        let params = startup.ti_context.dag_run.conf.clone().unwrap_or_default();
+        self = self.keyed_xcom("test", PARAMS_KEY, Value::from([("params", json(params))]));
         let ti = &mut startup.ti;
         (ti.dag_id, ti.task_id, ti.run_id) = ("test".into(), "test".into(), "test".into());
         (ti.try_number, ti.map_index) = (1, -1);

@@ -31,6 +31,7 @@ class FakeApi:
     max_tries: int = 0
     calls: list[tuple[str, str, Any]] = field(default_factory=list)
     xcoms: dict[str, Any] = field(default_factory=dict)
+    mapped_xcoms: list[Any] = field(default_factory=list)
     stale_xcoms: list[str] = field(default_factory=list)
     variables: dict[str, str] = field(default_factory=dict)
     connections: dict[str, dict[str, Any]] = field(default_factory=dict)
@@ -86,6 +87,8 @@ class FakeApi:
             )
         if path.endswith("/handoff_execution_timeout") and self.limit is not None:
             return httpx.Response(200, json={"key": "handoff_execution_timeout", "value": self.limit})
+        if path.endswith("/slice"):
+            return httpx.Response(200, json=self.mapped_xcoms)
         if path.startswith("/xcoms/") and request.method != "DELETE":
             if request.method == "POST":
                 self.xcoms[path.split("/")[-1]] = body

@@ -366,7 +366,7 @@ def test_null_lists(stage: Any) -> None:
     assert result.api.bodies("/state")[0]["outlet_events"] == []
 
 
-@pytest.mark.parametrize("state", ["failed", "skipped", "removed"])
+@pytest.mark.parametrize("state", ["failed", "skipped"])
 def test_reported_state_counts_whatever_the_exit_code(stage: Any, state: str) -> None:
     """A skip is not lost when the process ends with an error afterwards."""
     result = stage.script(f'ask("TaskState", state="{state}", end_date=NOW); sys.exit(5)')

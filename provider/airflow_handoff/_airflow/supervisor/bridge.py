@@ -23,12 +23,13 @@ from airflow.sdk.execution_time import task_runner as _runner
 from airflow.sdk.log import mask_secret
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
+from airflow_handoff._airflow.supervisor.lookups import Lookups
 from airflow_handoff._airflow.supervisor.replies import (
     Emit,
     Reply,
     completed,
     failure,
-    mask_structured,
+    mask_secrets,
     refusal,
 )
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_PROVIDER_CLI
@@ -53,6 +54,8 @@ class TaskBridge:
         self.emit: Emit = _emitter()
         #: The most recent HITL request.
         self.asked: dict[str, Any] = {}
+        advice = "Only a return value without dates, decimals or other Python objects is stored through it."
+        self._lookups = Lookups(self.emit, ("SetXCom",), advice)
 
     def parse(self, body: dict[str, Any]) -> Any:
         """
@@ -69,6 +72,9 @@ class TaskBridge:
 
     def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
+        return self._lookups.answer(model, self._forward)
+
+    def _forward(self, model: Any) -> Reply:
         from airflow.sdk.exceptions import AirflowRuntimeError
 
         name = type(model).__name__
@@ -88,7 +94,7 @@ class TaskBridge:
             return failure(f"{type(error).__name__}: {error}", None)
         if message is None:
             return Reply()
-        _mask(message)
+        mask_secrets(message)
         # Unset fields may not exist in older schemas. The wire protocol uses the field aliases.
         body: dict[str, Any] = message.model_dump(exclude_unset=True, by_alias=True)
         return Reply(body={**body, "type": message.type})
@@ -123,14 +129,6 @@ def _fetched(message: Any) -> Any:
             update={"root": [value(SimpleNamespace(value=item)) for item in message.root]}
         )
     return message
-
-
-def _mask(message: Any) -> None:
-    if type(message).__name__ == "ConnectionResult" and message.password:
-        mask_secret(message.password)
-    if type(message).__name__ == "VariableResult" and message.value:
-        mask_secret(message.value, message.key)
-    mask_structured(message, mask_secret)
 
 
 @contextlib.contextmanager

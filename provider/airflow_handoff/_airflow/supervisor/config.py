@@ -129,6 +129,12 @@ def logging_environment(settings: Iterable[str] = ()) -> dict[str, str]:
     return variables
 
 
+def custom_xcom_backend() -> str | None:
+    """Return the class path of the configured XCom backend, unless it is Airflow's default."""
+    path = str(_conf().get("core", "xcom_backend", fallback="") or "")
+    return None if not path or (path.startswith("airflow.") and path.endswith(".BaseXCom")) else path
+
+
 def host_environment() -> Mapping[str, str]:
     """Return the environment of this process."""
     return os.environ

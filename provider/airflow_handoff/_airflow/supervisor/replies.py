@@ -58,6 +58,17 @@ def refusal(error: Any) -> BadRequest:
     return BadRequest(f"{where}: {first['msg']}" if where else first["msg"], 400 if unknown else 422)
 
 
+def mask_secrets(message: Any) -> None:
+    """Mask a connection's password and the sensitive parts of a Variable or connection extra."""
+    from airflow.sdk.log import mask_secret
+
+    if type(message).__name__ == "ConnectionResult" and message.password:
+        mask_secret(message.password)
+    if type(message).__name__ == "VariableResult" and message.value:
+        mask_secret(message.value, message.key)
+    mask_structured(message, mask_secret)
+
+
 def mask_structured(message: Any, mask: Callable[[Any, Any], None]) -> None:
     """
     Mask sensitive values nested in a JSON variable or connection extra.

@@ -20,6 +20,7 @@ from airflow_handoff._airflow.supervisor.config import (
     NoCoordinators,
     newest_schema_version,
 )
+from airflow_handoff._airflow.supervisor.lookups import Lookups
 from airflow_handoff._airflow.supervisor.probe import probe
 from airflow_handoff._airflow.supervisor.replies import (
     BadRequest,
@@ -54,6 +55,11 @@ __all__ = ["BadRequest", "BaseCoordinator", "Emit", "Reply", "TaskSupervisor"]
 
 _worker_log = structlog.get_logger(logger_name="airflow_handoff.coordinators")
 _SERVER_TERMINATED = str(_supervisor.SERVER_TERMINATED)
+_XCOM_REQUESTS = frozenset({"GetXCom", "GetXComSequenceItem", "GetXComSequenceSlice", "SetXCom"})
+_XCOM_ADVICE = (
+    "A stub task uses the metadata database directly, so it can read a reference instead of a value. "
+    "Use `@task.runtime` to read values through the backend."
+)
 
 
 @functools.cache
@@ -126,6 +132,7 @@ class TaskSupervisor(ActivitySubprocess):
         self._log = _worker_log.bind()  # Bind once instead of for every line.
         self._bound: tuple[str, ...] = ()
         self.emit = emitter(self._get_target_loggers())
+        self._lookups = Lookups(self.emit, _XCOM_REQUESTS, _XCOM_ADVICE)
 
     # -- start
 
@@ -162,6 +169,9 @@ class TaskSupervisor(ActivitySubprocess):
     def _prepare_ti_context(self, ti: Any, ti_context: Any) -> Any:
         """Record the stub's argument names, which Airflow 3.4 sends only in its newest schema."""
         self._bound = tuple(str(one.root.name) for one in ti_context.arg_bindings or ())
+        self._lookups.argument_tasks = {
+            getattr(one.root, "task_id", "") for one in ti_context.arg_bindings or ()
+        }
         return ti_context
 
     @property
@@ -191,6 +201,9 @@ class TaskSupervisor(ActivitySubprocess):
 
     def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
+        return self._lookups.answer(model, lambda request: self._forward(request, request_id, carrier))
+
+    def _forward(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         self._replies.clear()
         if type(model) is RetryTask and model.retry_reason:
             model = model.model_copy(update={"retry_reason": str(redact(model.retry_reason))})

@@ -16,7 +16,7 @@ import jwt
 from airflow_handoff._airflow import accounts
 from airflow_handoff._airflow.plugin_calls import RequesterInfo
 from airflow_handoff._airflow.supervisor import limits
-from airflow_handoff._store import audit_log, notes, records
+from airflow_handoff._store import audit_log, dags, notes, records
 from airflow_handoff._store.keys import Call, Event, XCom
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.revocations import users_of
@@ -48,6 +48,7 @@ _CALLS: dict[str, Callable[[RequestRecord], Any]] = {
     Call.REQUESTER: _requester,
     Call.REQUESTER_CONTACTS: _requester_contacts,
     Call.TASK_OPTIONS: lambda record: limits.read_limit(record.ti_id),
+    Call.PARAMS: lambda record: {"params": dags.read_params(record.ti_id)},
 }
 _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
     Call.ANSWERS: lambda record, text: text.isdecimal() and recovery.answers(record, int(text)),

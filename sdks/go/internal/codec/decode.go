@@ -18,7 +18,7 @@ type decoder struct {
 	data []byte
 	mode Mode
 	// positions caches the result of Find, because every record of a list has the same keys.
-	positions map[*typeInfo]map[string]int
+	positions map[*typeInfo]map[string]match
 }
 
 // Decode stores the value in the variable that into points to. A value that the variable cannot hold is an error.
@@ -85,7 +85,6 @@ func (d *decoder) mismatch(v reflect.Value) error {
 func (d *decoder) null(v reflect.Value) error {
 	switch target := v.Addr().Interface().(type) {
 	case *time.Time, pythonValue:
-		return d.mismatch(v)
 	case json.Unmarshaler:
 		d.data = d.data[1:]
 		return target.UnmarshalJSON([]byte("null"))
@@ -93,6 +92,10 @@ func (d *decoder) null(v reflect.Value) error {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface, reflect.Slice, reflect.Map:
 		v.SetZero()
+		d.data = d.data[1:]
+		return nil
+	}
+	if d.mode == Lenient {
 		d.data = d.data[1:]
 		return nil
 	}
@@ -280,11 +283,11 @@ func (d *decoder) structure(v reflect.Value, info *typeInfo, depth int) error {
 		return d.mismatch(v)
 	}
 	if d.positions == nil {
-		d.positions = map[*typeInfo]map[string]int{}
+		d.positions = map[*typeInfo]map[string]match{}
 	}
 	positions := d.positions[info]
 	if positions == nil {
-		positions = map[string]int{}
+		positions = map[string]match{}
 		d.positions[info] = positions
 	}
 	fields := d.data
@@ -293,10 +296,15 @@ func (d *decoder) structure(v reflect.Value, info *typeInfo, depth int) error {
 		if key, d.data, err = msgp.ReadStringZC(d.data); err != nil {
 			return err
 		}
-		n, cached := positions[string(key)]
+		found, cached := positions[string(key)]
 		if !cached {
-			n = position(info.fields, string(key), fields, size)
-			positions[string(key)] = n
+			n := Find(info.fields, string(key))
+			found = match{n, n >= 0 && !strings.EqualFold(info.fields[n].Name, string(key))}
+			positions[string(key)] = found
+		}
+		n := found.position
+		if found.inexact && hasKey(fields, size, info.fields[n].Name) { // "id" wins over "_id" in each record
+			n = -1
 		}
 		if n < 0 {
 			d.data, err = msgp.Skip(d.data)
@@ -310,20 +318,22 @@ func (d *decoder) structure(v reflect.Value, info *typeInfo, depth int) error {
 	return nil
 }
 
-// position is like Find, but ignores a key such as "_id" if the map's entries also contain the closer match "id".
-func position(fields []Field, key string, entries []byte, size int) int {
-	n := Find(fields, key)
-	if n < 0 || strings.EqualFold(fields[n].Name, key) {
-		return n
-	}
+// match is the field for a key. It is inexact if it required ignoring underscores.
+type match struct {
+	position int
+	inexact  bool
+}
+
+// hasKey reports whether the entries of a map contain a key, ignoring case.
+func hasKey(entries []byte, size int, name string) bool {
 	for range size {
-		other, value, _ := msgp.ReadStringBytes(entries)
-		if strings.EqualFold(fields[n].Name, other) {
-			return -1
+		key, value, _ := msgp.ReadStringZC(entries)
+		if len(key) == len(name) && strings.EqualFold(string(key), name) {
+			return true
 		}
 		entries, _ = msgp.Skip(value)
 	}
-	return n
+	return false
 }
 
 func (d *decoder) field(parent reflect.Value, field *Field, depth int) error {

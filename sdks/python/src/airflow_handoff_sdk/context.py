@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import logging
+
 from airflow_handoff_sdk import requests
 from airflow_handoff_sdk.errors import ApiServerError, NotFound, SdkError
 from airflow_handoff_sdk.jsonsafe import check, revive, serialize
@@ -19,6 +21,8 @@ if TYPE_CHECKING:
     Body = Dict[str, Any]
 
 UNSET = requests.UNSET
+#: The virtual XCom through which Handoff provides the params of a Python Dag.
+PARAMS_KEY = "handoff_params"
 _current: list[Context] = []
 
 
@@ -62,6 +66,7 @@ class Context:
         self.map_index_label: str | None = None
         #: The Dag, if this program defines it.
         self.dag: Any = None
+        self._params: Body | None = None
         self._skipped: set[str] = set()
         self.xcom = XComs(self)
         self.variables = Variables(self)
@@ -74,9 +79,25 @@ class Context:
 
     @property
     def params(self) -> Body:
-        """The params of a native Dag: the values that the run was triggered with, or the defaults."""
-        defaults = {} if self.dag is None else self.dag.defaults()
+        """The task's params: the values that the run was triggered with, or the defaults.
+
+        A stub task gets them from Handoff's API server plugin. Without it, only the run's ``conf`` is known.
+        """
+        if self.dag is None:
+            if self._params is None:
+                self._params = self._fetch_params()
+            return self._params
+        defaults = self.dag.defaults()
         return {**defaults, **{name: value for name, value in self.conf.items() if name in defaults}}
+
+    def _fetch_params(self) -> Body:
+        served = self.xcom.pull(key=PARAMS_KEY, map_index=-1)
+        if served is not None:
+            return served["params"]  # type: ignore[no-any-return]
+        logging.getLogger("airflow_handoff_sdk").warning(
+            "The defaults of params are unavailable without Handoff on the API server. Using the run's conf."
+        )
+        return self.conf
 
     def follow(self, *task_ids: str) -> None:
         """Skip the direct downstream tasks in a native Dag, except these, their descendants and teardowns."""
@@ -190,11 +211,15 @@ class XComs:
         run_id: str | None = None,
         include_prior_dates: bool = False,
         default: Any = None,
+        decode: bool = True,
     ) -> Any:
         """Return an XCom, or ``default`` if it does not exist.
 
         :param task_id: defaults to this task.
-        :param map_index: selects an instance of a mapped task. :meth:`pull_all` reads all instances.
+        :param map_index: selects an instance of a mapped task. Without it, the result is a list if there are
+            several instances, as with ``xcom_pull``. :meth:`pull_all` always returns a list.
+        :param decode: whether to convert dates, decimals and other Python objects. If false, they stay in
+            Airflow's serialized form, which is valid JSON.
         """
         reply = self._context.request(
             requests.GetXCom(
@@ -204,7 +229,7 @@ class XComs:
                 **self._where(task_id, dag_id, run_id),
             )
         )
-        value = revive(reply.get("value"))
+        value = revive(reply.get("value")) if decode else reply.get("value")
         return default if value is None else value
 
     def pull_all(
@@ -214,13 +239,14 @@ class XComs:
         *,
         dag_id: str | None = None,
         run_id: str | None = None,
+        decode: bool = True,
     ) -> list[Any]:
-        """Return the XComs of all instances of a mapped task, ordered by map index."""
+        """Return the XComs of all instances of a mapped task, ordered by map index. See :meth:`pull`."""
         where = self._where(task_id, dag_id, run_id)
         reply = self._context.request(
             requests.GetXComSequenceSlice(key=key, start=None, stop=None, step=None, **where)
         )
-        return [revive(item) for item in reply["root"]]
+        return [revive(item) if decode else item for item in reply["root"]]
 
     def push(self, key: str, value: Any) -> None:
         """Store a value as an XCom of this task.

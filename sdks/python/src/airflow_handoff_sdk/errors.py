@@ -76,3 +76,7 @@ def supervisor_error(body: Any, request: str) -> SupervisorError:
     elif code == "API_SERVER_ERROR":
         kind = ApiServerError
     return kind(code, body.get("detail"), request)
+
+
+class Terminated(BaseException):
+    """Raised in the main thread after SIGTERM, so that ``finally`` blocks and context managers clean up."""

@@ -6,7 +6,7 @@ import logging
 
 from airflow_handoff_sdk.binding import bind, bound_arguments
 from airflow_handoff_sdk.context import Context, _current
-from airflow_handoff_sdk.errors import HumanTimeout, SdkError, TriggerFailed
+from airflow_handoff_sdk.errors import HumanTimeout, SdkError, Terminated, TriggerFailed
 from airflow_handoff_sdk.outcomes import Fail, Retry, Skip, Suspend, iso_timestamp, now, seconds
 from airflow_handoff_sdk.replay import ASKED
 from airflow_handoff_sdk.requests import UNSET, RetryTask, SucceedTask, TaskState
@@ -28,9 +28,10 @@ def run_task(
     registry: Mapping[tuple[str, str], Task],
     import_error: BaseException | None = None,
 ) -> Body:
-    """Run the context's task and return its terminal message. This function never raises.
+    """Run the context's task and return its terminal message.
 
     :param import_error: the error from loading the program, if any.
+    :raises Terminated: after SIGTERM. All other errors become the terminal message.
     """
     _current.append(context)
     found = registry.get((context.dag_id, context.task_id))
@@ -45,6 +46,8 @@ def run_task(
         if result is not None:
             context.xcom.push_result(result)
         return _succeeded(context)
+    except Terminated:
+        raise
     except Suspend as suspension:
         return suspension.message
     except BaseException as error:
@@ -101,10 +104,13 @@ def _no_resume(name: str, kwargs: Body | None, found: Task) -> SdkError:
 
 
 def _removed(context: Context, registry: Mapping[tuple[str, str], Task]) -> Body:
+    from difflib import get_close_matches
+
     known = ", ".join(sorted(f"{dag}.{task}" for dag, task in registry)) or "none"
-    log.error(
-        "No function is registered for %s.%s. Registered tasks: %s.", context.dag_id, context.task_id, known
-    )
+    close = get_close_matches(context.task_id, [task for dag, task in registry if dag == context.dag_id], 1)
+    hint = f"; did you mean {close[0]!r}?" if close else "."
+    name = f"{context.dag_id}.{context.task_id}"
+    log.error("No function is registered for %s%s Registered tasks: %s.", name, hint, known)
     return TaskState(state="removed", end_date=_now())
 
 

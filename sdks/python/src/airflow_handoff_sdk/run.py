@@ -8,10 +8,13 @@ program prints the bundle manifest instead, and with ``--airflow-dags`` the seri
 from __future__ import annotations
 
 import os
+import signal
 import socket
 import sys
+import threading
 
 from airflow_handoff_sdk import logs
+from airflow_handoff_sdk.errors import SdkError, Terminated, WireError
 from airflow_handoff_sdk.loading import load
 
 TYPE_CHECKING = False
@@ -97,10 +100,36 @@ def _problem(target: str) -> BaseException | None:
     return None
 
 
+class _CleanupOnSigterm:
+    """Unwinds the task function before SIGTERM terminates the process, unless the program handles it."""
+
+    received = False
+
+    def __enter__(self) -> None:
+        if (
+            signal.getsignal(signal.SIGTERM) == signal.SIG_DFL
+            and threading.current_thread() is threading.main_thread()
+        ):
+            self._pid = os.getpid()
+            signal.signal(signal.SIGTERM, self._interrupt)
+
+    def _interrupt(self, *_: object) -> None:
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        if os.getpid() != self._pid:  # A forked child, such as a pool worker, inherits the handler.
+            os.kill(os.getpid(), signal.SIGTERM)
+        self.received = True
+        raise Terminated
+
+    def __exit__(self, *_: object) -> None:
+        if signal.getsignal(signal.SIGTERM) == self._interrupt:
+            signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        if self.received:  # The supervisor decides the state, even if the function caught the exception.
+            os.kill(os.getpid(), signal.SIGTERM)
+
+
 def _work(comm: socket.socket, problem: BaseException | None) -> int:
     from airflow_handoff_sdk.client import Client
     from airflow_handoff_sdk.context import Context
-    from airflow_handoff_sdk.errors import SdkError, WireError
     from airflow_handoff_sdk.execution import fallback_message, log, run_task
     from airflow_handoff_sdk.tasks import DAGS, ERROR_COLLECTORS, REGISTRY
 
@@ -118,7 +147,8 @@ def _work(comm: socket.socket, problem: BaseException | None) -> int:
             context.dag = DAGS.get(context.dag_id)
         except (KeyError, TypeError, AttributeError) as error:
             raise WireError(f"invalid StartupDetails: {type(error).__name__} {error}") from error
-        message = run_task(context, REGISTRY, problem or ERROR_COLLECTORS[-1].get(context.dag_id))
+        with _CleanupOnSigterm():
+            message = run_task(context, REGISTRY, problem or ERROR_COLLECTORS[-1].get(context.dag_id))
         client.settle()
         try:
             client.request(message)

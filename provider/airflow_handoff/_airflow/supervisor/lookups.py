@@ -1,0 +1,124 @@
+"""
+Look up Variables, connections and XComs for a program in the same way as for a Python task.
+
+Airflow implements these rules in the process of a Python task, so its supervisor does not apply them.
+"""
+
+from __future__ import annotations
+
+import functools
+import json
+from collections.abc import Callable, Collection
+from typing import Any
+
+from airflow_handoff._airflow.supervisor.config import custom_xcom_backend
+from airflow_handoff._airflow.supervisor.replies import Emit, Reply, failure, mask_secrets
+from airflow_handoff._store.keys import CALLS
+
+_ENVIRONMENT_BACKEND = "airflow.secrets.environment_variables.EnvironmentVariablesBackend"
+_CONNECTION_FIELDS = ("host", "schema", "login", "password", "port", "extra")
+_WARNING = 30
+
+
+class Lookups:
+    """
+    The lookups of one task attempt.
+
+    :param emit: Writes to the task log.
+    :param bypassing: The types of the requests that do not go through a custom XCom backend.
+    :param advice: The sentence to add to the warning about such a request.
+    """
+
+    def __init__(self, emit: Emit, bypassing: Collection[str], advice: str) -> None:
+        self._emit, self._bypassing, self._advice = emit, bypassing, advice
+        #: The tasks whose results are arguments of the program.
+        self.argument_tasks: Collection[str] = ()
+
+    def answer(self, request: Any, forward: Callable[[Any], Reply]) -> Reply:
+        """
+        Handle a request.
+
+        :param forward: Sends a request to Airflow.
+        """
+        name = type(request).__name__
+        if name in ("GetVariable", "GetConnection"):
+            return self._from_worker(request) or forward(request)
+        if name in self._bypassing and request.key not in CALLS:
+            self._warn_about_backend()
+        reply = forward(request)
+        if name == "GetXCom" and request.map_index is None and _is_missing(reply):
+            return self._pull_mapped(request, forward)
+        return reply
+
+    def _warn_about_backend(self) -> None:
+        self._bypassing = ()
+        if backend := custom_xcom_backend():
+            self._emit(_WARNING, f"The program bypasses the XCom backend {backend}. {self._advice}", {})
+
+    def _pull_mapped(self, request: Any, forward: Callable[[Any], Reply]) -> Reply:
+        """Return the values of all instances of a task, as ``xcom_pull`` does without ``map_indexes``."""
+        from airflow.sdk.execution_time.comms import GetXComSequenceSlice
+
+        fields = request.model_dump(exclude={"type", "map_index"})
+        reply = forward(GetXComSequenceSlice(**fields, start=None, stop=None, step=None))
+        if reply.body is None or "root" not in reply.body:
+            return reply
+        values = reply.body["root"]
+        # xcom_pull unwraps a single value, but an argument is a list regardless of its length.
+        is_argument = request.key == "return_value" and request.task_id in self.argument_tasks
+        unwrap = len(values) == 1 and not (is_argument and values != [None])
+        return Reply(
+            {"type": "XComResult", "key": request.key, "value": values[0] if unwrap else values or None}
+        )
+
+    @functools.cached_property
+    def _backends(self) -> list[Any]:
+        """The worker's secrets backend, if any, and its environment."""
+        try:
+            from airflow.sdk.configuration import ensure_secrets_loaded
+        except ImportError:  # Airflow 3.1
+            from airflow.configuration import ensure_secrets_loaded
+        return list(ensure_secrets_loaded(default_backends=[_ENVIRONMENT_BACKEND]))
+
+    def _from_worker(self, request: Any) -> Reply | None:
+        try:
+            backends = self._backends
+        except Exception as error:
+            return failure(f"Cannot load the worker's secrets backend: {type(error).__name__}: {error}", None)
+        for backend in backends:
+            try:
+                found = _read_secret(backend, request)
+            except Exception as error:
+                # The message is omitted because it can contain a connection URI.
+                problem = f"The secrets backend {type(backend).__name__} raised {type(error).__name__}"
+                if any(cls.__name__ == "AirflowSecretsBackendAccessDenied" for cls in type(error).__mro__):
+                    return failure(problem, 403)
+                self._emit(_WARNING, f"{problem}. Trying the next source.", {})
+                continue
+            if found is not None:
+                mask_secrets(found)
+                return Reply(found.model_dump(by_alias=True))
+        return None
+
+
+def _is_missing(reply: Reply) -> bool:
+    return reply.body is not None and reply.body["type"] == "XComResult" and reply.body.get("value") is None
+
+
+def _read_secret(backend: Any, request: Any) -> Any:
+    """Return Airflow's model of the reply, or None if the backend does not have the value."""
+    from airflow.sdk.execution_time.comms import ConnectionResult, GetVariable, VariableResult
+
+    if isinstance(request, GetVariable):
+        value = backend.get_variable(key=request.key)
+        return None if value is None else VariableResult(key=request.key, value=_as_text(value))
+    found = backend.get_connection(conn_id=request.conn_id)
+    if not found:
+        return None
+    fields = {name: getattr(found, name) for name in _CONNECTION_FIELDS}
+    return ConnectionResult(conn_id=request.conn_id, conn_type=found.conn_type or "", **fields)
+
+
+def _as_text(value: Any) -> str:
+    """Convert a Variable to a string. Backends that read JSON or YAML files can return other types."""
+    return value if isinstance(value, str) else json.dumps(value, default=str)

@@ -1,0 +1,71 @@
+"""Edge cases of the behavior that ``tests/system/test_parity.py`` compares with a Python task."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any
+
+import attrs
+import pytest
+
+from airflow_handoff.compat.versions import HAS_COORDINATORS
+from airflow_handoff.coordinators.base import SubprocessCoordinator
+
+pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
+
+
+@pytest.mark.parametrize(("retry", "state"), [(False, "failed"), (True, "up_for_retry")])
+def test_unknown_task_fails(stage: Any, retry: bool, state: str) -> None:
+    """A retry gives a deployment time to deliver the program."""
+    stage.api.should_retry = retry
+    result = stage.script('ask("TaskState", state="removed", end_date=NOW)', launch={"tasks": ["t1", "pay"]})
+    assert result.api.states == [state]
+    assert any("'t1'" in line for line in result.lines("error"))
+
+
+def test_worker_environment_precedes_the_api_server(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The password is masked, although it does not come from the API server."""
+    monkeypatch.setenv("AIRFLOW_VAR_TARGET", "worker")
+    monkeypatch.setenv("AIRFLOW_CONN_VAULT", "postgres://ada:only-on-the-worker@db.example/app")
+    stage.api.variables["target"] = "database"
+    result = stage.script("""
+        password = ask("GetConnection", conn_id="vault")[0]["password"]
+        say(f"using {password}")
+        set_xcom([ask("GetVariable", key="target")[0]["value"], password])
+        succeed()
+    """)
+    assert result.api.xcoms["return_value"] == ["worker", "only-on-the-worker"]
+    assert "only-on-the-worker" not in result.text
+
+
+def test_success_after_the_timeout_does_not_count(stage: Any) -> None:
+    """The cleanup's other requests are served."""
+    source = """
+        import signal
+        signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
+        signal.sigwait({signal.SIGTERM})
+        set_xcom(True, "cleaned")
+        succeed()
+    """
+    result = stage.script(source, execution_timeout=1.5)
+    assert (result.api.states, result.api.xcoms) == (["failed"], {"cleaned": True})
+
+
+@attrs.define(kw_only=True)
+class WrittenForAirflow(SubprocessCoordinator):
+    """A coordinator in the style of Airflow's, with only its base class replaced."""
+
+    script: str = attrs.field(converter=str)
+
+    def _build_execute_task_command(self, *, what: Any) -> tuple[list[str], str | None]:
+        (root,) = self._get_scan_roots()
+        return [sys.executable, str(root / self.script), what.task_id], None
+
+
+def test_coordinator_written_for_airflow(stage: Any) -> None:
+    """It accepts its own fields and the arguments of the base class."""
+    (stage.folder / "task.py").write_text(f"{stage.runtime}\nset_xcom(sys.argv[1]); succeed()")
+    coordinator = WrittenForAirflow(script="task.py", task_startup_timeout=30, bundles_root=stage.folder)
+    result = stage.run(coordinator)
+    assert (result.state, result.api.xcoms) == ("success", {"return_value": "t"})
+    assert coordinator.settings.startup_timeout == 30
