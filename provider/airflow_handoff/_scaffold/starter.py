@@ -203,6 +203,11 @@ def write_starter(
     :param native_dag: whether to create a native Dag, which has no Python Dag file.
     :raises ConformanceError: for an unknown language, a non-empty folder or an invalid name.
     """
+    if language in ("java", "typescript"):
+        raise ConformanceError(
+            f"Handoff has no template for {language}, which uses Airflow's own SDK. "
+            f"Follow the guide in docs/language-sdks/sdk-{language}.md."
+        )
     if language not in _FILES:
         raise ConformanceError(f"There is no SDK for {language!r}. The languages are: {', '.join(LANGUAGES)}")
     project = folder.resolve().name.replace("-", "_")

@@ -6,9 +6,12 @@ import json
 import sys
 from pathlib import Path
 
+import pytest
 from click.testing import CliRunner
 
+from airflow_handoff._scaffold.starter import write_starter
 from airflow_handoff.conformance import run_cli
+from airflow_handoff.exceptions import ConformanceError
 from airflow_handoff.sdk_path import python_sdk_path
 from airflow_handoff.testing.native import native_dags
 
@@ -50,3 +53,11 @@ def test_native_dag_may_print(tmp_path: Path) -> None:
     """The output is not mistaken for the Dag's description."""
     (tmp_path / "sales.py").write_text(NATIVE)
     assert native_dags(tmp_path / "sales.py")["sales"].task_ids == ["load"]
+
+
+@pytest.mark.parametrize("language", ["java", "typescript"])
+def test_init_points_to_an_existing_guide(tmp_path: Path, language: str) -> None:
+    """These languages use Airflow's SDKs."""
+    with pytest.raises(ConformanceError) as raised:
+        write_starter(language, tmp_path / "numbers")
+    assert (Path(__file__).parents[3] / str(raised.value).split()[-1].rstrip(".")).is_file()
