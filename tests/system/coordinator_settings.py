@@ -136,7 +136,7 @@ COORDINATORS["differential-sdk"] = {
 }
 #: The Dag bundle for native Dags, and their coordinators.
 PROGRAMS = CACHE / "dags"
-COORDINATORS["whole"] = {"classpath": f"{_OURS}.GoCoordinator", "kwargs": {}}
+COORDINATORS["whole"] = {"classpath": f"{_OURS}.ExecutableCoordinator", "kwargs": {}}
 QUEUES = {name: name for name in COORDINATORS}
 
 #: Settings for non-Python tasks. Airflow ignores them before 3.3.

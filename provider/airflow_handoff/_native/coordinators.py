@@ -87,8 +87,8 @@ class _DagParser(base.SubprocessCoordinator):
         return dict(allowed_environment(host_environment(), pass_env=self.pass_env, env=variables).values)
 
 
-class ExecutableCoordinator(base.ExecutableCoordinator, _DagParser, executable.ExecutableCoordinator):  # type: ignore[misc]
-    """Run executable bundles, parse their native Dags, and run the approvals in those Dags."""
+class _ApprovalRunner(_DagParser):
+    """Runs the approvals of native Dags as Python tasks."""
 
     def _attempt(self, task: Mapping[str, Any], more: Mapping[str, Any]) -> tuple[int, str]:
         from airflow_handoff.coordinators.attempt import run_program
@@ -134,7 +134,11 @@ class ExecutableCoordinator(base.ExecutableCoordinator, _DagParser, executable.E
             raise ValueError(f"the program exited with code {process.returncode}: {output}") from None
 
 
-class GoCoordinator(base.GoCoordinator, ExecutableCoordinator):  # type: ignore[misc]
+class ExecutableCoordinator(base.ExecutableCoordinator, _ApprovalRunner, executable.ExecutableCoordinator):  # type: ignore[misc]
+    """Run executable bundles, parse their native Dags, and run the approvals in those Dags."""
+
+
+class GoCoordinator(base.GoCoordinator, _ApprovalRunner, executable.ExecutableCoordinator):  # type: ignore[misc]
     """The executable coordinator, under the name that the Go SDK's documentation uses."""
 
 

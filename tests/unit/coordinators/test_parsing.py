@@ -36,7 +36,7 @@ def load(): ...
 
 
 @pytest.fixture
-def parsed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
+def parsed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> Any:
     """Pack a program, and have it parsed as a Dag processor does; one coordinator has a folder of its own."""
     from airflow.sdk.execution_time.coordinator import reset_coordinator_manager
 
@@ -44,7 +44,8 @@ def parsed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     folder.mkdir()
     classpath = "airflow.dag_processing.bundles.local.LocalDagBundle"
     bundle = {"name": "prod", "classpath": classpath, "kwargs": {"path": str(folder)}}
-    coordinator = {"classpath": "airflow_handoff.coordinators.ExecutableCoordinator"}
+    name = getattr(request, "param", "ExecutableCoordinator")
+    coordinator = {"classpath": f"airflow_handoff.coordinators.{name}"}
     monkeypatch.setenv("AIRFLOW__DAG_PROCESSOR__DAG_BUNDLE_CONFIG_LIST", json.dumps([bundle]))
     other = {**coordinator, "kwargs": {"executables_root": [str(tmp_path)]}}
     monkeypatch.setenv("AIRFLOW__SDK__COORDINATORS", json.dumps({"other": other, "programs": coordinator}))
@@ -77,6 +78,7 @@ def parsed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     reset_coordinator_manager()
 
 
+@pytest.mark.parametrize("parsed", ["ExecutableCoordinator", "GoCoordinator"], indirect=True)
 def test_native_dags_are_parsed(parsed: Any) -> None:
     """The source is included, and tasks default to the coordinator's queue."""
     result = parsed(SALES.format(call="sales()"))

@@ -45,8 +45,8 @@ def _fallback(manager: Any, classpath: str, bundle_name: str) -> str | None:
         if name in PARSERS
         else []
     )
-    # A GoCoordinator comes last, so that configurations from before it could parse keep their choice.
-    keys = sorted(keys, key=lambda key: type(manager.get_coordinator(key)).__name__ == "GoCoordinator")
+    if name == "ExecutableCoordinator" and not keys:
+        keys = manager.get_coordinator_keys_for_class("airflow_handoff.coordinators.GoCoordinator")
     for key in keys:
         found = manager.get_coordinator(key)
         if not found.roots and found.dag_bundle_name in (None, bundle_name):
