@@ -48,6 +48,13 @@ func (d *Dag) ApprovalWith(id string, policy ApprovalPolicy) *DagTask {
 	})
 }
 
+// ApproveValue adds an approval that shows the result of a task, and returns exactly that value once it is
+// approved. Pass the approval as an argument to the tasks that use the value.
+func (d *Dag) ApproveValue(id string, value *DagTask, policy ApprovalPolicy) *DagTask {
+	policy.Options = merged(policy.Options, object{"value_of": value.id})
+	return d.ApprovalWith(id, policy).After(value)
+}
+
 func (p ApprovalPolicy) arguments() (arguments object, err error) {
 	if err := convert(p, &arguments, codec.Verbatim); err != nil {
 		return nil, err

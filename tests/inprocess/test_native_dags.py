@@ -29,6 +29,24 @@ def cluster():
 
 cluster()
 """
+INVOICE = """
+from datetime import date
+from decimal import Decimal
+
+from airflow_handoff_sdk import approval, dag, task
+
+DRAFT = {"amount": Decimal("19.99"), "due": date(2027, 1, 15), "note": None}
+
+@dag
+def invoice():
+    @task
+    def draft(): return DRAFT
+    @task
+    def pay(approved): assert approved == DRAFT, approved
+    pay(approval("approve", subject="Pay this invoice?", value=draft()))
+
+invoice()
+"""
 
 
 @pytest.mark.parametrize(("choice", "paid"), [("Approve", "success"), ("Reject", "skipped")])
@@ -56,3 +74,14 @@ def test_program_without_dags_is_reported(human: Human, tmp_path: Path) -> None:
     program.write_text('from airflow_handoff_sdk import task\n\n@task("sales", "load")\ndef load(): ...\n')
     with pytest.raises(DagFileUnreadable, match="defines no Dag"):
         human.run(program)
+
+
+@pytest.mark.parametrize(("choice", "state"), [("Approve", "success"), ("Reject", "skipped")])
+def test_approval_releases_its_value(human: Human, tmp_path: Path, choice: str, state: str) -> None:
+    """The decimal, the date and the null are shown, and reach the downstream task with their types."""
+    program = tmp_path / "invoice.py"
+    program.write_text(INVOICE)
+    human.will("approve", choice)
+    run = human.run(program)
+    assert "19.99" in run.asked[0].body
+    assert (run.state, run.states["pay"]) == ("success", state)

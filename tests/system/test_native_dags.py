@@ -136,10 +136,10 @@ def test_two_of_three_approve_by_email(stack: Any) -> None:
                     run.describe()
                 )
             for mail in [mail for mail in mails[:9] if mail["To"] == f"{user}@example.org"]:
-                assert "Pay 4200?" in mail["Subject"]
+                assert "4200" in mail.get_body(("plain",)).get_content().replace(",", "")
                 approve_by_email(stack, mail)
         for run in runs:
             assert run.wait_run() == "success", run.describe()
-            assert run.xcom("pay") == "paid"
+            assert run.xcom("pay") == 4200
             assert run.hitl()[0]["params_input"]["account"] == "operations"
         stack.client().delete("/api/v2/connections/smtp_default")

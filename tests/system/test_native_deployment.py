@@ -169,11 +169,11 @@ def test_answer_survives_a_reworded_question(airflow, work):
     project.deploy()
     run = start(airflow, "sales")
     run.wait_tasks({"approve": airflow.parked_state})
-    project.edit("Publish %d?", "Release %d?")
+    project.edit("Publish this", "Release this")
     project.deploy()
     assert run.answer("approve", "Approve").status_code == 200
     assert run.wait_run() == "success", run.describe()
-    assert (run.states()["publish"], run.hitl()[0]["subject"]) == ("success", "Publish 6?")
+    assert (run.states()["publish"], run.xcom("publish")) == ("success", 6)
 
 
 def test_packing_reports_an_ignored_name_and_a_cycle(airflow, work):

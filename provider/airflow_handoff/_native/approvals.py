@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any
 
-from airflow.sdk import Param
+from airflow.sdk import Param, get_current_context
 
 from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Group
 from airflow_handoff.suggestions import did_you_mean
@@ -25,10 +25,22 @@ def approval_operator(description: Mapping[str, Any], **options: Any) -> Approva
     """
     Create the operator in the current Dag.
 
-    :param description: The operator's arguments as JSON. Durations are in seconds.
+    :param description: The operator's arguments as JSON. Durations are in seconds. ``value_of`` names an
+        upstream task whose result is shown, and returned after approval.
     :param options: Standard task options, including ``task_id``.
     """
-    return ApprovalOperator(**options, **_arguments(description))
+    arguments = _arguments(description)
+    if (source := arguments.pop("value_of", None)) is None:
+        return ApprovalOperator(**options, **arguments)
+    from airflow_handoff.operators.taskflow import ApprovalFunctionOperator
+
+    def value() -> Any:
+        context = get_current_context()
+        task = context["task"].dag.get_task(source)
+        result = task.output.resolve(context)
+        return list(result) if task.is_mapped else result
+
+    return ApprovalFunctionOperator(python_callable=value, **options, **arguments)
 
 
 def _arguments(description: Mapping[str, Any]) -> dict[str, Any]:

@@ -63,7 +63,11 @@ def build_dag(entry: Mapping[str, Any]) -> DAG:
     for task in source.tasks:
         dag.task_dict[task.task_id].set_downstream([dag.task_dict[name] for name in task.downstream_task_ids])
     dag.validate()  # type: ignore[no-untyped-call]
-    for task_id in approvals:
+    for task_id, approval in approvals.items():
+        if approval.get("value_of") not in (None, *dag.task_dict[task_id].upstream_task_ids):
+            raise ValueError(
+                f"The approval {task_id!r} must be directly downstream of the task that it approves"
+            )
         dag.task_dict[task_id].resolve_template_files()  # Runs the checks that need the complete Dag.
     return dag
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 _RUST = """use std::process::ExitCode;
 
-use airflow_handoff_sdk::{{Context, Dag, Question, TaskResult}};
+use airflow_handoff_sdk::{{ApprovalPolicy, Context, Dag, TaskResult}};
 use serde::Deserialize;
 
 fn extract(ctx: &Context) -> TaskResult<Vec<i64>> {{
@@ -23,22 +23,22 @@ fn total(_: &Context, args: Rows) -> TaskResult<i64> {{
     Ok(args.rows.iter().sum())
 }}
 
-fn question(ctx: &Context) -> TaskResult<Question> {{
-    let total: i64 = ctx.xcom("total").get()?.unwrap_or_default();
-    Ok(Question::new(format!("Publish {{total}}?")))
+#[derive(Deserialize)]
+struct Approved {{
+    total: i64,
 }}
 
-fn publish(_: &Context) -> TaskResult<()> {{
-    tracing::info!("published");
-    Ok(())
+fn publish(_: &Context, args: Approved) -> TaskResult<i64> {{
+    tracing::info!(total = args.total, "published");
+    Ok(args.total)
 }}
 
 fn main() -> ExitCode {{
     let dag = Dag::new("{project}").schedule("@daily").start_date("2026-01-01").param("limit", 3);
     let rows = dag.task("extract", extract).retries(2);
     let total = dag.task("total", total).arg("rows", rows);
-    let approved = dag.approval("approve", question).after(total);
-    dag.task("publish", publish).after(approved);
+    let approved = dag.approve_value("approve", total, ApprovalPolicy::new("Publish this total?"));
+    dag.task("publish", publish).arg("total", approved);
     dag.run()
 }}
 
@@ -56,7 +56,6 @@ mod tests {{
 _GO = """package main
 
 import (
-	"fmt"
 	"os"
 	"time"
 
@@ -81,15 +80,9 @@ func total(_ *handoff.Context, args struct{{ Rows []int }}) (int, error) {{
 	return sum, nil
 }}
 
-func question(ctx *handoff.Context) (handoff.Question, error) {{
-	var total int
-	_, err := ctx.XComInto("total", &total)
-	return handoff.Question{{Subject: fmt.Sprintf("Publish %d?", total)}}, err
-}}
-
-func publish(*handoff.Context) (any, error) {{
-	handoff.Logger("{project}").Info("published")
-	return nil, nil
+func publish(_ *handoff.Context, args struct{{ Total int }}) (int, error) {{
+	handoff.Logger("{project}").Info("published", "total", args.Total)
+	return args.Total, nil
 }}
 
 func main() {{
@@ -97,8 +90,8 @@ func main() {{
 		StartDate(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
 	rows := dag.Task("extract", handoff.Returning(extract)).Retries(2)
 	total := dag.Task("total", handoff.Typed(total)).Arg("rows", rows)
-	approved := dag.Approval("approve", question).After(total)
-	dag.Task("publish", publish).After(approved)
+	approved := dag.ApproveValue("approve", total, handoff.ApprovalPolicy{{Subject: "Publish this total?"}})
+	dag.Task("publish", handoff.Typed(publish)).Arg("total", approved)
 	os.Exit(dag.Run())
 }}
 """
@@ -129,7 +122,7 @@ _PYTHON = '''"""A native Dag, which runs in a Python environment without Airflow
 
 import logging
 
-from airflow_handoff_sdk import ask_human, dag, task
+from airflow_handoff_sdk import approval, dag, task
 
 log = logging.getLogger(__name__)
 
@@ -144,20 +137,15 @@ def total(rows: list):
     return sum(rows)
 
 
-@task.branch
-def approve(ctx):
-    answer = ask_human(f"Publish {{ctx.xcom.pull('total')}}?", ["Approve", "Reject"])
-    return ["publish"] if answer.choice == "Approve" else []
-
-
 @task
-def publish():
-    log.info("published")
+def publish(total: int):
+    log.info("published", extra={{"total": total}})
+    return total
 
 
 @dag(dag_id="{project}", schedule="@daily", start_date="2026-01-01", params={{"limit": 3}})
 def pipeline():
-    total(extract()) >> approve() >> publish()
+    publish(approval("approve", subject="Publish this total?", value=total(extract())))
 
 
 pipeline()

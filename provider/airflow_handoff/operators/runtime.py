@@ -144,6 +144,9 @@ class ExternalRuntimeOperator(BaseOperator):
     def _arguments(self, context: Context) -> Mapping[str, Any]:
         return self.arguments or {}
 
+    def _bindings(self, arguments: Mapping[str, Any]) -> list[dict[str, Any]]:
+        return bind_arguments(arguments)
+
     def _run(self, context: Context, resumed: tuple[str, Mapping[str, Any]] | None) -> Any:
         from airflow_handoff._airflow.supervisor.bridge import TaskBridge
         from airflow_handoff.coordinators.run import Run
@@ -174,7 +177,7 @@ class ExternalRuntimeOperator(BaseOperator):
         ti: Any = context["ti"]
         runtime = resolve_runtime(self.runtime, self.runtime_kwargs)
         arguments = self._arguments(context)
-        bindings = bind_arguments(arguments)
+        bindings = self._bindings(arguments)
         bundle = getattr(ti, "bundle_instance", None)
         telemetry = ProgramRun(runtime.settings.name, ti)
         state = "failed"

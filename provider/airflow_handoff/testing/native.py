@@ -119,13 +119,16 @@ def _task(
         return approval_operator(approvals[task_id], task_id=task_id, **settings).output
     expanded = serialized["op_kwargs_expand_input"]["value"]["__var"] if serialized.get("_is_mapped") else {}
 
+    class Operator(RuntimeFunctionOperator):
+        def _bindings(self, arguments: Mapping[str, Any]) -> list[dict[str, Any]]:
+            """Let the program pull its arguments, as in production, so that they keep their types."""
+            return list(serialized.get("_arg_bindings", ()))
+
     def stand_in() -> None: ...
 
     names = [inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY) for name in (*given, *expanded)]
     stand_in.__signature__ = inspect.Signature(names)  # type: ignore[attr-defined]
-    task = function_decorator(
-        RuntimeFunctionOperator, runtime=program, task_id=serialized["task_id"], **settings
-    )
+    task = function_decorator(Operator, runtime=program, task_id=serialized["task_id"], **settings)
     task = task(stand_in)
     items = {
         name: made[source["__var"]["task_id"]] if isinstance(source, dict) else source

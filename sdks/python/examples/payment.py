@@ -16,12 +16,13 @@ def payment_python():
         return 4200
 
     @task
-    def pay():
-        return "paid"
+    def pay(amount: int):
+        return amount
 
-    decision = total() >> approval(
+    approved = approval(
         "approve",
-        subject="Pay {{ ti.xcom_pull(task_ids='total') }}?",
+        subject="Pay this amount?",
+        value=total(),
         assigned_users=["alice", "bob", "carol"],
         required_approvals=2,
         allow_self_approval=False,
@@ -31,7 +32,7 @@ def payment_python():
         remind_after=timedelta(hours=4),
         escalation=[{"after": timedelta(hours=24), "users": ["operator"]}],
     )
-    decision >> pay()
+    pay(approved)
 
 
 payment_python()

@@ -7,9 +7,14 @@ use serde_json::{json, Value as Json};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
+#[derive(serde::Deserialize)]
+struct Payment {
+    amount: i64,
+}
+
 fn main() -> std::process::ExitCode {
     let addresses = ["alice", "bob", "carol", "operator"].map(|user| (user, format!("{user}@example.org")));
-    let policy = ApprovalPolicy::new("Pay {{ ti.xcom_pull(task_ids='total') }}?")
+    let policy = ApprovalPolicy::new("Pay this amount?")
         .assigned_users(["alice", "bob", "carol"])
         .required_approvals(2)
         .allow_self_approval(false)
@@ -20,7 +25,7 @@ fn main() -> std::process::ExitCode {
         .escalation(EscalationStep::after(24 * HOUR).users(["operator"]));
     let dag = Dag::new("payment_rust");
     let total = dag.task("total", |_: &Context| Ok(4200));
-    let approval = dag.approval_with("approve", policy).after(total);
-    dag.task("pay", |_: &Context| Ok("paid")).after(approval);
+    let approval = dag.approve_value("approve", total, policy);
+    dag.task("pay", |_: &Context, payment: Payment| Ok(payment.amount)).arg("amount", approval);
     dag.run()
 }

@@ -265,6 +265,15 @@ impl Dag {
         self.task(id, |_: &Context| Err::<(), _>(TaskError::fail(UNSUPPORTED)))
     }
 
+    /// Adds an approval that shows the result of a task, and returns exactly that value once it is approved.
+    ///
+    /// Pass the approval as an argument to the tasks that use the value.
+    #[track_caller]
+    pub fn approve_value<'a>(&'a self, id: &str, value: DagTask<'a>, policy: ApprovalPolicy) -> DagTask<'a> {
+        let source = value.step(|step| step.id.clone());
+        self.approval_with(id, policy.option("value_of", source)).after(value)
+    }
+
     /// Adds a task group.
     #[track_caller]
     pub fn group(&self, id: &str) -> Group<'_> {

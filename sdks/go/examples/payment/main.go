@@ -10,7 +10,7 @@ import (
 
 func total(*handoff.Context) (int, error) { return 4200, nil }
 
-func pay(*handoff.Context) (string, error) { return "paid", nil }
+func pay(_ *handoff.Context, args struct{ Amount int }) (int, error) { return args.Amount, nil }
 
 func main() {
 	addresses := map[string]string{}
@@ -18,8 +18,8 @@ func main() {
 		addresses[user] = user + "@example.org"
 	}
 	dag := handoff.NewDag("payment_go")
-	approval := dag.ApprovalWith("approve", handoff.ApprovalPolicy{
-		Subject:           "Pay {{ ti.xcom_pull(task_ids='total') }}?",
+	approval := dag.ApproveValue("approve", dag.Task("total", handoff.Returning(total)), handoff.ApprovalPolicy{
+		Subject:           "Pay this amount?",
 		AssignedUsers:     []string{"alice", "bob", "carol"},
 		RequiredApprovals: 2,
 		DenySelfApproval:  true,
@@ -28,7 +28,7 @@ func main() {
 		Notifiers:         []handoff.Notifier{{"type": "email", "addresses": addresses}},
 		RemindAfter:       4 * time.Hour,
 		Escalation:        []handoff.EscalationStep{{After: 24 * time.Hour, Users: []string{"operator"}}},
-	}).After(dag.Task("total", handoff.Returning(total)))
-	dag.Task("pay", handoff.Returning(pay)).After(approval)
+	})
+	dag.Task("pay", handoff.Typed(pay)).Arg("amount", approval)
 	os.Exit(dag.Run())
 }

@@ -13,10 +13,12 @@ if TYPE_CHECKING:
     from typing import Any
 
 
-def approval(task_id: str, *, subject: str, **arguments: Any) -> Node:
+def approval(task_id: str, *, subject: str, value: Node | None = None, **arguments: Any) -> Node:
     """Add an approval task to the Dag that is being defined. It requires Handoff's ``ExecutableCoordinator``.
 
     :param subject: a Jinja template.
+    :param value: a task whose result is shown to the approvers. The approval returns exactly that value once
+        it is approved, so pass the approval to the tasks that use it.
     :param arguments: task options and arguments of ``ApprovalOperator``. Groups, escalation steps and
         notifiers are dicts, such as ``{"type": "email"}``. An invalid policy is an import error in Airflow.
     """
@@ -27,6 +29,13 @@ def approval(task_id: str, *, subject: str, **arguments: Any) -> Node:
             name: each if isinstance(each, Param) else Param(each) for name, each in fields
         }
     node: Node = task(task_id=task_id, **settings)(_unsupported)()
+    if value is not None:
+        if not isinstance(value, Node):
+            raise TypeError(
+                f"the value of the approval {task_id!r} must be a task, got {type(value).__name__}"
+            )
+        arguments["value_of"] = value.task_id
+        value >> node
     node.plan.approvals[node.task_id] = check(_plain({"subject": subject, **arguments}), task_id)
     return node
 
