@@ -5,8 +5,8 @@ describes and compared with C; both are statically linked. Python is compared wi
 standard library. Round trips run on one core. Targets apply to medians; on a busy machine, use ``--judge
 best``.
 
-Rust and Go also read and write an XCom of 100,000 rows. The peer is a minimal client in the same process that
-uses rmp-serde or vmihailenco/msgpack and its own socket. These figures are CPU time.
+Rust and Go also read and write an XCom of flat rows, and one of nested orders. The peer is a minimal client
+that uses rmp-serde or vmihailenco/msgpack and its own socket. These figures are CPU time.
 
 Finally, the conformance test suite is timed with the Rust target. The results are saved in
 ``results/sdks.json``, unless ``--runs`` or ``--rounds`` is below its default.
@@ -15,6 +15,7 @@ Finally, the conformance test suite is timed with the Rust target. The results a
 from __future__ import annotations
 
 import argparse
+import itertools
 import json
 import os
 import platform
@@ -115,7 +116,7 @@ def environment(rounds: int) -> dict[str, str]:
     """Return the environment of a contestant. Python can import ``msgpack``."""
     return {
         "PATH": os.environ["PATH"],
-        "PYTHONPATH": os.environ["PYTHONPATH"],
+        "PYTHONPATH": os.environ.get("PYTHONPATH", ""),
         "HANDOFF_ROUNDS": str(rounds),
     }
 
@@ -189,22 +190,71 @@ def serve_rows(sock: socket.socket, rows: list[dict[str, Any]]) -> Any:
     return result
 
 
-def row_times(command: Command) -> dict[str, list[float]]:
-    """Return the CPU milliseconds of each step for 100,000 rows, without the warm-up round."""
+def payloads() -> dict[str, list[dict[str, Any]]]:
+    """Return 100,000 flat rows, and 20,000 orders with nested rows, a map and timestamps."""
     rows = [
         {"id": n, "customer": f"customer-{n % 5000}", "amount": n * 0.37, "quantity": n % 20,
          "paid": n % 3 != 0, "note": None if n % 4 else "gift wrap"}
         for n in range(100_000)
     ]  # fmt: skip
+    orders = [
+        {"id": n, "placed_at": f"2026-11-{1 + n % 28:02}T09:{n % 60:02}:00Z",
+         "paid_at": "2026-12-01T12:00:00Z" if n % 3 else None,
+         "labels": {"channel": "web", "region": f"region-{n % 7}"}, "lines": rows[3 * n : 3 * n + 3]}
+        for n in range(20_000)
+    ]  # fmt: skip
+    return {"rows": rows, "orders": orders}
+
+
+def transfer(command: Command, task_id: str, records: list[dict[str, Any]], side: str) -> dict[str, float]:
+    """Return the CPU milliseconds that a new process needs to read and to write the records."""
     (server, comm), (logs_server, logs) = listen(), listen()
-    command, env = [*command, f"--comm={comm}", f"--logs={logs}"], {**environment(16), "HANDOFF_PEER": comm}
+    command = [*command, f"--comm={comm}", f"--logs={logs}"]
+    env = {**environment(1), "HANDOFF_PEER": comm, "HANDOFF_SIDE": side}
     with server, logs_server, subprocess.Popen(command, env=env), ThreadPoolExecutor() as pool:
         task, _ = server.accept()
-        task.sendall(first_frame("rows"))
-        peer = pool.submit(serve_rows, server.accept()[0], rows)
-        times = serve_rows(task, rows)
+        task.sendall(first_frame(task_id))
+        peer = pool.submit(serve_rows, server.accept()[0], records)
+        times = serve_rows(task, records)
         peer.result()
-    return {step: values[1:] for step, values in times.items()}
+    return times
+
+
+def codecs(folder: Path, pairs: int = 10) -> dict[str, dict[str, Any]]:
+    """Compare the SDKs with the libraries in pairs of processes, alternating which one runs first."""
+    go = folder / "go"
+    subprocess.run(
+        ["go", "build", "-o", go], cwd=HERE / "go", check=True, env={**os.environ, "CGO_ENABLED": "0"}
+    )
+    programs = {"rust": [str(build_rust(folder, HERE / "rust") / "rows")], "go": [str(go)]}
+    figures = {}
+    for (language, command), (name, records) in itertools.product(programs.items(), payloads().items()):
+        orders = itertools.islice(itertools.cycle([("sdk", "library"), ("library", "sdk")]), pairs)
+        runs = [{side: transfer(command, name, records, side) for side in order} for order in orders]
+        for step in ("read", "write"):
+            each = [run["sdk"][step] / run["library"][step] for run in runs]
+            figures[f"{language}_{step}_{name}"] = {
+                **{side: round(statistics.median(run[side][step] for run in runs), 1) for side in runs[0]},
+                "range": [round(min(each), 2), round(max(each), 2)],
+            }
+    return figures
+
+
+def codec_targets(figures: dict[str, dict[str, Any]]) -> dict[str, bool]:
+    """Return whether each ratio of medians meets its target."""
+    return {f"{name} <= 1.3": one["sdk"] / one["library"] <= 1.3 for name, one in figures.items()}
+
+
+def update_codecs() -> int:
+    """Measure only the codecs, and replace their figures in the saved results."""
+    with tempfile.TemporaryDirectory() as folder:
+        figures = codecs(Path(folder))
+    saved = json.loads(RESULT.read_text())
+    saved["codec_cpu_ms"] = figures
+    saved["kept"] |= codec_targets(figures)
+    RESULT.write_text(json.dumps(saved, indent=2) + "\n")
+    print(json.dumps(figures))
+    return 0 if all(codec_targets(figures).values()) else 1
 
 
 def machine() -> str:
@@ -245,17 +295,9 @@ def on_one_core() -> None:
         os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
 
 
-def ratios(
-    launch_ms: dict[str, float], per_second: dict[str, float], rows: dict[str, float]
-) -> dict[str, float]:
+def ratios(launch_ms: dict[str, float], per_second: dict[str, float]) -> dict[str, float]:
     """Return the ratios that have targets."""
     return {
-        **{
-            f"{step}_to_library": round(
-                rows[f"{step}_sdk"] / (rows[f"{step}_library"] + rows[f"{step}_socket"]), 3
-            )
-            for step in ("rust_read", "rust_write", "go_read", "go_write")
-        },
         "rust_launch_to_static_c": round(launch_ms["rust"] / launch_ms["c-static"], 3),
         "python_launch_to_bare": round(launch_ms["python"] / launch_ms["bare-python"], 3),
         "rust_round_trips_to_c": round(per_second["rust"] / per_second["c-static"], 3),
@@ -273,25 +315,27 @@ def main() -> int:
     parser.add_argument("--rounds", type=int, default=20000, help="requests of one run (default: 20000)")
     parser.add_argument("--judge", choices=("median", "best"), default="median", help="(default: median)")
     parser.add_argument("--json", action="store_true", help="print one JSON object")
+    parser.add_argument("--codecs", action="store_true", help="measure and save only the codec figures")
     options = parser.parse_args()
+    if options.codecs:
+        return update_codecs()
     with tempfile.TemporaryDirectory() as folder:
         contestants = build(Path(folder))
         frame = first_frame()
         suite = conformance_seconds(Path(folder))
         wire = contestants["c-static"][0]
-        programs = {"rust": [str(build_rust(Path(folder), HERE / "rust") / "rows")], "go": contestants["go"]}
-        rows = {f"{name}_{step}": ms for name, c in programs.items() for step, ms in row_times(c).items()}
+        figures = codecs(Path(folder))
         launches = interleaved(contestants, options.runs, lambda c: launch(c, frame))
         on_one_core()
         natives = {name: contestants[name] for name in ("c-static", "rust", "go")}
         trips = interleaved(natives, 15, lambda c: round_trips(c, frame, wire, options.rounds))
         both = {name: contestants[name] for name in ("bare-python", "python", "python-alone")}
         trips |= interleaved(both, 15, lambda c: round_trips(c, frame, wire, options.rounds // 4))
-    middle = best(launches, statistics.median), best(trips, statistics.median), best(rows, statistics.median)
-    quick = best(launches, min), best(trips, max), best(rows, min)
+    middle = best(launches, statistics.median), best(trips, statistics.median)
+    quick = best(launches, min), best(trips, max)
     result: dict[str, Any] = {
         "machine": machine(),
-        "rows_cpu_ms": rounded(middle[2], 1),
+        "codec_cpu_ms": figures,
         "launch_ms": rounded(middle[0], 2),
         "launch_ms_best": rounded(quick[0], 2),
         "round_trips_per_second": rounded(middle[1], None),
@@ -302,7 +346,7 @@ def main() -> int:
     }
     judged = result[options.judge]
     kept = {
-        **{f"{name} <= 1.3": ratio <= 1.3 for name, ratio in judged.items() if name.endswith("_to_library")},
+        **codec_targets(figures),
         "rust_launch_to_static_c <= 1.2": judged["rust_launch_to_static_c"] <= 1.2,
         "python_launch_to_bare <= 1.3": judged["python_launch_to_bare"] <= 1.3,
         "rust_round_trips_to_c >= 0.8": judged["rust_round_trips_to_c"] >= 0.8,

@@ -128,14 +128,12 @@ def sdks(results: Any) -> Iterator[str]:
     launch, trips = results["launch_ms"], results["round_trips_per_second"]
     yield row("Rust launch, static", "", "ms", launch["rust"], ("static C", launch["c-static"]), "<= 1.2")
     yield row("Rust round trips per second", "", "", trips["rust"], ("C", trips["c-static"]), ">= 0.8")
-    times = results["rows_cpu_ms"]
-    for language, library in (("Rust", "rmp-serde"), ("Go", "vmihailenco/msgpack")):
-        for action in ("read", "write"):
-            step = f"{language.lower()}_{action}"
-            peer = (library, times[f"{step}_library"] + times[f"{step}_socket"])
-            yield row(
-                f"{language}: {action} 100,000 rows, CPU", "", "ms", times[f"{step}_sdk"], peer, "<= 1.3"
-            )
+    libraries = {"rust": "rmp-serde", "go": "vmihailenco/msgpack"}
+    payloads = {"rows": "100,000 flat rows", "orders": "20,000 nested orders"}
+    for key, times in results["codec_cpu_ms"].items():
+        (language, action, payload), (low, high) = key.split("_"), times["range"]
+        name = f"{language.title()}: {action} {payloads[payload]}, CPU (ratios {low:.2f} to {high:.2f})"
+        yield row(name, "", "ms", times["sdk"], (libraries[language], times["library"]), "<= 1.3")
     yield row("Python launch", "", "ms", launch["python"], ("no SDK", launch["bare-python"]), "<= 1.3")
     name, peer = "Python round trips per second", ("no SDK", trips["bare-python"])
     yield row(name, "", "", trips["python"], peer, ">= 0.7")

@@ -6,9 +6,11 @@ import (
 	"io"
 	"net"
 	"os"
+	"reflect"
 	"runtime"
 	"strconv"
 	"syscall"
+	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
 
@@ -24,11 +26,41 @@ type row struct {
 	Note     *string `json:"note" msgpack:"note"`
 }
 
-type frame struct {
+type order struct {
+	ID       int64             `json:"id" msgpack:"id"`
+	PlacedAt time.Time         `json:"placed_at" msgpack:"placed_at"`
+	PaidAt   *time.Time        `json:"paid_at" msgpack:"paid_at"`
+	Labels   map[string]string `json:"labels" msgpack:"labels"`
+	Lines    []row             `json:"lines" msgpack:"lines"`
+}
+
+// The library's own time format is an extension that Airflow does not store, so it must use RFC 3339 too.
+func init() {
+	msgpack.Register(time.Time{}, func(to *msgpack.Encoder, v reflect.Value) error {
+		return to.EncodeString(v.Interface().(time.Time).Format(time.RFC3339Nano))
+	}, func(from *msgpack.Decoder, v reflect.Value) error {
+		return v.Addr().Interface().(*time.Time).UnmarshalText(must(from.DecodeBytes()))
+	})
+	msgpack.Register((*time.Time)(nil), func(to *msgpack.Encoder, v reflect.Value) error {
+		if v.IsNil() {
+			return to.EncodeNil()
+		}
+		return to.EncodeValue(v.Elem())
+	}, func(from *msgpack.Decoder, v reflect.Value) error {
+		text := must(from.DecodeBytes())
+		if text == nil {
+			return nil
+		}
+		v.Set(reflect.ValueOf(new(time.Time)))
+		return v.Interface().(*time.Time).UnmarshalText(text)
+	})
+}
+
+type frame[T any] struct {
 	_msgpack struct{} `msgpack:",as_array"`
 	ID       int
 	Body     struct {
-		Value []row `msgpack:"value"`
+		Value []T `msgpack:"value"`
 	}
 }
 
@@ -57,28 +89,26 @@ func exchange(peer net.Conn, request []byte) []byte {
 	return reply
 }
 
-// rows reads and writes rows through the SDK and through the library, and returns the CPU time of each step.
-func rows(ctx *handoff.Context) (any, error) {
-	peer, times := must(net.Dial("tcp", os.Getenv("HANDOFF_PEER"))), map[string][]float64{}
+// transfer reads and writes records once, through the SDK or the library, and returns the CPU time of each step.
+func transfer[T any](ctx *handoff.Context) (any, error) {
+	peer, times := must(net.Dial("tcp", os.Getenv("HANDOFF_PEER"))), map[string]float64{}
 	timed := func(name string, step func()) {
 		runtime.GC()
 		start := cpuMs()
 		step()
-		times[name] = append(times[name], cpuMs()-start)
+		times[name] = cpuMs() - start
 	}
-	for range rounds() {
-		var rows []row
-		timed("read_sdk", func() { must(ctx.XComInto("rows", &rows)) })
-		timed("write_sdk", func() { must(0, ctx.Push("rows", rows)) })
-		rows = nil
-		var data []byte
-		var message frame
-		timed("read_socket", func() { data = exchange(peer, must(msgpack.Marshal([]any{1, "GetXCom"}))) })
-		timed("read_library", func() { must(0, msgpack.Unmarshal(data, &message)) })
-		data = nil
-		timed("write_library", func() { data = must(msgpack.Marshal(&message)) })
-		timed("write_socket", func() { exchange(peer, data) })
+	if os.Getenv("HANDOFF_SIDE") == "sdk" {
+		var records []T
+		timed("read", func() { must(ctx.XComInto("records", &records)) })
+		timed("write", func() { must(0, ctx.Push("records", records)) })
+		return times, nil
 	}
+	var message frame[T]
+	timed("read", func() {
+		must(0, msgpack.Unmarshal(exchange(peer, must(msgpack.Marshal([]any{1, "GetXCom"}))), &message))
+	})
+	timed("write", func() { exchange(peer, must(msgpack.Marshal(&message))) })
 	return times, nil
 }
 
@@ -90,5 +120,6 @@ func roundTrips(ctx *handoff.Context) (any, error) {
 }
 
 func main() {
-	os.Exit(handoff.New().Task("dag", "rows", rows).Task("dag", "round_trips", roundTrips).Run())
+	os.Exit(handoff.New().Task("dag", "rows", transfer[row]).Task("dag", "orders", transfer[order]).
+		Task("dag", "round_trips", roundTrips).Run())
 }

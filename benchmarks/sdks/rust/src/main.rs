@@ -1,9 +1,12 @@
-//! Reads and writes rows through the SDK and through rmp-serde, and returns the CPU time of each step.
+//! Reads and writes records once, through the SDK or rmp-serde, and returns the CPU time of each step.
 
+use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use airflow_handoff_sdk::{Context, TaskResult, Tasks};
+use chrono::{DateTime, Utc};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 #[derive(PartialEq, Serialize, Deserialize)]
@@ -17,11 +20,20 @@ struct Row {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Body {
-    value: Vec<Row>,
+struct Order {
+    id: i64,
+    placed_at: DateTime<Utc>,
+    paid_at: Option<DateTime<Utc>>,
+    labels: BTreeMap<String, String>,
+    lines: Vec<Row>,
 }
 
-type Times = std::collections::BTreeMap<&'static str, Vec<f64>>;
+#[derive(Serialize, Deserialize)]
+struct Body<T> {
+    value: Vec<T>,
+}
+
+type Times = BTreeMap<&'static str, f64>;
 
 fn cpu_ms() -> f64 {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
@@ -33,7 +45,7 @@ fn cpu_ms() -> f64 {
 fn timed<T>(times: &mut Times, name: &'static str, step: impl FnOnce() -> T) -> T {
     let start = cpu_ms();
     let result = step();
-    times.entry(name).or_default().push(cpu_ms() - start);
+    times.insert(name, cpu_ms() - start);
     result
 }
 
@@ -48,23 +60,22 @@ fn exchange(mut peer: &TcpStream, request: &[u8]) -> std::io::Result<Vec<u8>> {
     Ok(reply)
 }
 
-fn rows(ctx: &Context) -> TaskResult<Times> {
+fn transfer<T: Serialize + DeserializeOwned>(ctx: &Context) -> TaskResult<Times> {
     let peer = TcpStream::connect(std::env::var("HANDOFF_PEER")?)?;
     peer.set_nodelay(true)?;
     let (mut times, get) = (Times::new(), rmp_serde::to_vec(&(1, "GetXCom"))?);
-    for _ in 0..std::env::var("HANDOFF_ROUNDS")?.parse::<u32>()? {
-        {
-            let rows: Vec<Row> = timed(&mut times, "read_sdk", || ctx.xcom("rows").get())?.ok_or("no rows")?;
-            timed(&mut times, "write_sdk", || ctx.push("rows", &rows))?;
-        }
-        let reply = timed(&mut times, "read_socket", || exchange(&peer, &get))?;
-        let frame: (i64, Body) = timed(&mut times, "read_library", move || rmp_serde::from_slice(&reply))?;
-        let request = timed(&mut times, "write_library", || rmp_serde::to_vec_named(&frame))?;
-        timed(&mut times, "write_socket", || exchange(&peer, &{ request }))?;
+    if std::env::var("HANDOFF_SIDE")? == "sdk" {
+        let records: Vec<T> = timed(&mut times, "read", || ctx.xcom("records").get())?.ok_or("no records")?;
+        timed(&mut times, "write", || ctx.push("records", &records))?;
+        return Ok(times);
     }
+    let read = || -> TaskResult<(i64, Body<T>)> { Ok(rmp_serde::from_slice(&exchange(&peer, &get)?)?) };
+    let frame = timed(&mut times, "read", read)?;
+    let write = || -> TaskResult<_> { Ok(exchange(&peer, &rmp_serde::to_vec_named(&frame)?)?) };
+    timed(&mut times, "write", write)?;
     Ok(times)
 }
 
 fn main() -> std::process::ExitCode {
-    Tasks::new().task("dag", "rows", rows).run()
+    Tasks::new().task("dag", "rows", transfer::<Row>).task("dag", "orders", transfer::<Order>).run()
 }
