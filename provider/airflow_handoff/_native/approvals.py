@@ -35,7 +35,7 @@ def approval_operator(description: Mapping[str, Any], **options: Any) -> Approva
     from airflow_handoff.operators.taskflow import ApprovalFunctionOperator
 
     def value() -> Any:
-        context = get_current_context()
+        context: Any = get_current_context()
         task = context["task"].dag.get_task(source)
         result = task.output.resolve(context)
         return list(result) if task.is_mapped else result
