@@ -29,7 +29,8 @@ def test_registry_lists_modules_that_patch_airflow() -> None:
     registered = {module for group in PATCHES.values() for patch in group for module in patch.modules}
     assert registered <= set(sources)
     # The Slack relay handles signals in its own process, which does not run Airflow.
-    assert patching - registered <= {"client.slack_relay"}
+    # coordinators.base replaces the constructor of its own attrs subclasses, not an Airflow class.
+    assert patching - registered <= {"client.slack_relay", "coordinators.base"}
 
 
 def test_doctor_reports_only_missing_members(monkeypatch: pytest.MonkeyPatch) -> None:
