@@ -102,6 +102,9 @@ model: $(call ready,$(NEWEST)-fab) ## Run the short model-based test and its reg
 model-long: $(call ready,$(NEWEST)-fab) ## Run generated histories with a new seed for an hour (ARGS="--help")
 	@.venv-$(NEWEST)-fab/bin/python -m tests.model.generated $(ARGS)
 
+model-mutations: $(call ready,$(NEWEST)-fab) ## Report which deliberate bugs the generated histories find (ARGS="--help")
+	@.venv-$(NEWEST)-fab/bin/python scripts/mutations.py $(ARGS)
+
 chaos: $(call ready,$(NEWEST)) tools ## Kill components at random while requests run (ARGS="--help")
 	@$(BIN)/python -m tests.chaos $(ARGS)
 

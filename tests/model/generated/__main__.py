@@ -32,8 +32,10 @@ def search(arguments, airflow, output):
     """Run the histories, print the progress, and return the failures by rule."""
     from tests.model.generated.search import plans_for, run
 
+    import airflow_handoff
+
     start, failures, totals = time.monotonic(), Counter(), Counter()
-    print(f"Seed {arguments.seed}", file=output)
+    print(f"Seed {arguments.seed}, testing {Path(airflow_handoff.__file__).parent}", file=output)
     for plan in plans_for(arguments.seed, arguments.short):
         if time.monotonic() - start > arguments.minutes * 60 or totals["histories"] == arguments.histories:
             break

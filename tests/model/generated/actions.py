@@ -89,7 +89,9 @@ def _run(history):
 
 def _instance(history, *kinds):
     """Return any task instance, preferably of one of these kinds of task."""
-    found = list(history.instances().values())
+    if not (found := list(history.instances().values())):
+        history.trigger("rita", f"R{next(history.days)}")
+        found = list(history.instances().values())
     preferred = [
         ti for ti in found if ti.task_id in history.nodes and history.nodes[ti.task_id].kind in kinds
     ]
@@ -339,7 +341,13 @@ def _asset_id(history):
 @action(9, interferes=True)
 def mark_task(history):
     """Set the state of any task instance."""
-    ti = _instance(history)
+    # Airflow refuses to set the state that a task already has, so unfinished tasks get half of the attempts.
+    unfinished = [ti for ti in history.instances().values() if ti.state != "success"]
+    ti = (
+        history.random.choice(unfinished)
+        if unfinished and history.random.random() < 0.5
+        else _instance(history)
+    )
     body = {"new_state": history.random.choice(_STATES)} | channels.region(ti)
     body |= _flags(history, "include_upstream", "include_downstream", "include_future", chance=0.12)
     if channels.map_index(ti) >= 0 and history.random.random() < 0.7:

@@ -148,7 +148,7 @@ class _Builder:
                 "expand": lambda: items,
                 "literal": lambda: rules.items(1),
                 "expand_kwargs": lambda: items.map(lambda item: {"item": item}),
-                "map": lambda: items.map(str),
+                "map": lambda: items.map(lambda item: item),
                 "zip": lambda: items.zip(items),
                 "concat": lambda: items.concat(items),
             }[mapping]()
@@ -283,6 +283,8 @@ def _arguments(node):
         ),
     ]
     arguments["notifiers"] = notifiers if given["notifies"] else Silent()
+    if rules.has_defaults(node):
+        arguments["defaults"] = rules.default(node)
     if node.kind == "task.asking":
         return arguments
     arguments |= {"edit": ["quantity"]} if node.kind == "task.approval" else {"params": _form()}
@@ -290,8 +292,6 @@ def _arguments(node):
         arguments["options"] = list(rules.options(node))
     if node.kind in BRANCHES:
         arguments["options_mapping"] = dict(zip(rules.options(node), ("prepare", "archive"), strict=True))
-    if rules.has_defaults(node):
-        arguments["defaults"] = rules.default(node)
     return arguments
 
 

@@ -313,6 +313,7 @@ class History:
         request, context = self.request(ti), self.context(model, node, ti)
         if status < 400:
             self.reached[answer.channel] += 1
+            self.reached["update_hitl_detail"] += answer.channel == "airflow"
             self._check_accepted(model, request, answer, notification, shown[0], context)
         elif request and self._must_accept(ti, request, answer, notification, tuple(shown), context):
             raise rules.Violation("valid answer refused", f"{answer} for {request.states}: {text}")

@@ -212,7 +212,8 @@ def _resolve_conflicts(kind, arguments):
         arguments["assigned"] = True
     if arguments.keys() & {"revise", "max_rounds"}:
         arguments |= {"revise": True, "max_rounds": 2}
-    if kind not in APPROVALS and arguments.get("on_timeout") in ("reject", "auto_approve", "default"):
+    timeout = arguments.get("on_timeout")
+    if kind not in APPROVALS and timeout and (timeout not in ("fail", "skip") or "approve_if" in arguments):
         arguments["on_timeout"] = "skip" if kind == CALLBACK else "default"
     if kind not in APPROVALS and arguments.get("comment") == "required_on_reject":
         arguments["comment"] = "required"
@@ -357,7 +358,8 @@ SHAPES = {
     "reject_branch": _reject_branch,
     "bypass": _bypass,
     "mapped": _mapped,
-    "mapped_form": lambda make: _mapped(make, (*FORMS, CALLBACK)),
+    "mapped_form": lambda make: _mapped(make, FORMS),
+    "mapped_callback": lambda make: _mapped(make, (CALLBACK,)),
     "mapped_result": _mapped_result,
     "unmatched": _unmatched,
     "fan_out": _fan_out,
@@ -368,7 +370,7 @@ SHAPES = {
     "setup": _setup,
 }
 #: These have more variants than the others.
-_TWICE = ("joins", "mapped", "unmatched", "form")
+_TWICE = ("joins", "mapped", "unmatched", "form", "sequence_form")
 #: The number of plans after which every shape has occurred.
 ROUND = len(SHAPES) + len(_TWICE)
 
@@ -377,7 +379,7 @@ def plans(seed, actions, *, short=False, loops=True) -> Iterator[Plan]:
     """Yield the endless sequence of plans for a seed.
 
     :param actions: maps each action's name to its weight and to whether it interferes with the run.
-    :param short: whether each history has only three actions, so that CI can run one of each shape.
+    :param short: whether each history has about three actions, so that CI can run one of each shape.
     :param loops: whether Airflow supports loops.
     """
     make = Generator(seed)
@@ -393,6 +395,11 @@ def plans(seed, actions, *, short=False, loops=True) -> Iterator[Plan]:
         if short:
             names = [make.draw(dict.fromkeys(decks[kind])) for kind in (False, True)]
             names.insert(1, make.draw(("mark_task", "clear_tasks")))
+            # These two apply only to some Dags.
+            if any(node.group for node in nodes.values()):
+                names.insert(1, "mark_group")
+            if any(node.arguments.get("notifies") and node.kind in APPROVALS for node in nodes.values()):
+                names.insert(0, "answer_while_counting")
         else:
             names = [make.draw(decks[False]) for _ in range(make.draw((2, 3)))]
             names += [make.draw(decks[kind]) for kind in make.random.sample([True] * 7 + [False], 8)]

@@ -61,7 +61,7 @@ def options(node):
 def has_defaults(node):
     """Return whether the request has ``defaults``."""
     by_rule = "approve_if" in node.arguments and node.kind not in APPROVALS
-    return by_rule or node.arguments.get("on_timeout") == "default" or options(node) == ("OK",)
+    return by_rule or node.arguments.get("on_timeout") == "default"
 
 
 def default(node):
@@ -230,6 +230,8 @@ class Request:
         elif self._is_rejected(state, context):
             is_last = state.round >= arguments.get("max_rounds", 1)
             yield self._rejected(state) if is_last else self._next_round(state, context.now)
+            if not self._has_enough_rejections(state):  # Whether this starts another round is not documented.
+                yield self._rejected(state)
         else:
             yield state
 
@@ -242,8 +244,11 @@ class Request:
             len(set(assignees(self.node)) - context.excluded) if needed == "all" else needed
         )
 
+    def _has_enough_rejections(self, state):
+        return sum(not vote.yes for vote in state.votes) >= self.node.arguments.get("required_rejections", 1)
+
     def _is_rejected(self, state, context):
-        if sum(not vote.yes for vote in state.votes) >= self.node.arguments.get("required_rejections", 1):
+        if self._has_enough_rejections(state):
             return True
         voters = self._assignees(state, context) | set(
             ESCALATION if "escalation" in self.node.arguments else ()

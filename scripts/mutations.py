@@ -1,0 +1,108 @@
+"""Break one line of a copy of the provider at a time, and report whether the generated histories notice.
+
+Other options, such as --minutes and --seed, are passed to ``python -m tests.model.generated``. The unchanged
+provider must pass with the same options.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[1]
+PACKAGE = ROOT / "provider" / "airflow_handoff"
+
+#: Each mutation replaces a string that occurs exactly once in the provider.
+MUTATIONS = {
+    # The rules
+    "quorum-of-one": ("if not counting.missing(rules, votes):", "if vote.approved:"),
+    "rejection-needs-one-more": (
+        '"rejected") >= rules.required_rejections',
+        '"rejected") > rules.required_rejections',
+    ),
+    "correction-keeps-votes": ("(_agree(vote, other) if other.approved", "(True if other.approved"),
+    "groups-ignored": ("slots = unfilled(rules.groups, approved)", "slots = {}"),
+    "exclusions-ignored": ("return bool(theirs & own)", "return False"),
+    "escalation-starts-at-once": ("return max(state.level, due)", "return len(state.policy.levels)"),
+    "exclusive-step-keeps-assignees": ("if step.exclusive and step.people:", "if False:"),
+    "one-round-too-many": ("state.round < rules.max_rounds", "state.round <= rules.max_rounds"),
+    "comment-not-required": ('if rules.comment == "required":', "if False:"),
+    "delegate-votes-twice": ("on_behalf_of=delegator))", "on_behalf_of=None))"),
+    "changed-result-released": ("if state.held is not None and _bound(result) != state.held:", "if False:"),
+    # The guards
+    "user-may-mark-success": (
+        "if user is not None and apiserver.may_edit_variable(user, keys.Variable.DELEGATIONS):",
+        "if user is not None:",
+    ),
+    "retry-taken-for-clear": ("if attempt.max_tries != previous.max_tries or", "if attempt.max_tries or"),
+    "answer-refused-while-counting": ("if counting or request.status is RequestStatus.BUSY:", "if False:"),
+    # Skipping
+    "majority-is-one": ("else total // 2 + 1\n", "else 1\n"),
+    "only-direct-tasks-skipped": ("all_levels = self.ignore_downstream_trigger_rules", "all_levels = False"),
+    "chosen-branch-skipped": ("if one.task_id not in followed]", "if one.task_id not in chosen[1:]]"),
+    "summary-needs-one": ("approved >= self._needed(total)", "approved >= 1"),
+}
+
+
+def locate(pattern: str, package: Path = PACKAGE) -> Path:
+    """Return the file that contains a pattern.
+
+    :raises LookupError: Unless the pattern occurs exactly once.
+    """
+    files = sorted(package.rglob("*.py"))
+    found = [file for file in files for _ in range(file.read_text().count(pattern))]
+    if len(found) != 1:
+        raise LookupError(f"Expected {pattern!r} once in {package}, found it {len(found)} times.")
+    return found[0]
+
+
+def mutate(name: str, directory: Path) -> Path:
+    """Copy the provider into a directory, apply a mutation to the copy, and return the changed file."""
+    pattern, replacement = MUTATIONS[name]
+    package = directory / PACKAGE.name
+    shutil.copytree(PACKAGE, package, ignore=shutil.ignore_patterns("__pycache__"))
+    file = locate(pattern, package)
+    file.write_text(file.read_text().replace(pattern, replacement))
+    return file
+
+
+def search(name: str | None, options: list[str]) -> str | None:
+    """Run the histories against a mutation, or the unchanged provider, and return the first failure."""
+    with tempfile.TemporaryDirectory(prefix="handoff-mutation-") as directory:
+        if name:
+            mutate(name, Path(directory))
+        command = [sys.executable, "-m", "tests.model.generated", *options]
+        environment = os.environ | {"PYTHONPATH": directory}
+        done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
+    failure = re.search(r"history \d+ .*FAILED.*", done.stdout)
+    if done.returncode and not failure:
+        raise RuntimeError(f"The search did not finish:\n{done.stderr}")
+    return failure and failure[0]
+
+
+def main() -> int:
+    """Print one line per mutation. The exit status is 1 if one was missed."""
+    parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
+    parser.add_argument("--mutations", nargs="+", choices=MUTATIONS, default=MUTATIONS, metavar="NAME")
+    parser.add_argument("--no-baseline", action="store_true", help="do not test the unchanged provider first")
+    arguments, options = parser.parse_known_args()
+    options = ["--seed", "0", "--histories", "50", *options]
+    if not arguments.no_baseline and (failure := search(None, options)):
+        sys.exit(f"The unchanged provider fails: {failure}")
+    missed = 0
+    for name in arguments.mutations:
+        failure = search(name, options)
+        missed += failure is None
+        print(f"{name}: {failure or 'MISSED'}", flush=True)
+    print(f"{len(arguments.mutations) - missed} of {len(arguments.mutations)} mutations were noticed.")
+    return int(missed > 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
