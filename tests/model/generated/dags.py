@@ -216,8 +216,6 @@ def _function(node):
 
     def conversation(item):
         item, common = once("item", lambda: _plain(item)), {"options": rules.options(node)}
-        if rules.has_defaults(node):
-            common["defaults"] = rules.default(node)
         if (last := node.arguments.get("questions", 1)) > 1:
             ask(subject(item), form=_form(), assigned_users=list(rules.FIRST_QUESTION), **common)
         return {"item": item, **ask(subject(item, last), form=_form(last), **common).form}

@@ -66,6 +66,8 @@ def policy_of(operator):
     """Return the policy arguments that an operator accepts, with their values."""
     if operator == CALLBACK:
         return {name: POLICY[name] for name in CALLBACK_POLICY}
+    if operator == "task.asking":  # It takes no ``defaults``, which ``approve_if`` requires.
+        return {name: values for name, values in POLICY.items() if name != "approve_if"}
     return POLICY | APPROVAL_POLICY if operator in APPROVALS else POLICY
 
 
@@ -214,7 +216,7 @@ def _resolve_conflicts(kind, arguments):
         arguments |= {"revise": True, "max_rounds": 2}
     timeout = arguments.get("on_timeout")
     if kind not in APPROVALS and timeout and (timeout not in ("fail", "skip") or "approve_if" in arguments):
-        arguments["on_timeout"] = "skip" if kind == CALLBACK else "default"
+        arguments["on_timeout"] = "skip" if kind in (CALLBACK, "task.asking") else "default"
     if kind not in APPROVALS and arguments.get("comment") == "required_on_reject":
         arguments["comment"] = "required"
 

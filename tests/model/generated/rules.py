@@ -139,9 +139,6 @@ class Request:
             request.states = {
                 replace(State(now), outcome="yes" if node.kind in APPROVALS else request._default)
             }
-            if node.kind == "task.asking":
-                last = node.arguments.get("questions", 1)
-                request.states = {State(now, last, proposed(last), outcome="yes")}
         return request
 
     @property
