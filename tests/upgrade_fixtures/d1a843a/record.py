@@ -2,24 +2,20 @@
 
 from __future__ import annotations
 
-import base64
 import importlib
-import json
-import socket
-import sqlite3
 import sys
 import tempfile
 from pathlib import Path
 
 # At d1a843a, the Airflow launcher was in tests/system.
 sys.modules["dev.stack"] = importlib.import_module("tests.system.stack")
+sys.path.append(str(Path(__file__).parents[1]))
 
 from deployment import HERE, build_dags, deployment  # noqa: E402
 from dev.stack import ROOT, Stack  # noqa: E402
+from dump import dump  # noqa: E402
 
 RUN = "/handoff/v1/dags/upgrade/runs/may"
-#: Filled by ``airflow db migrate``.
-SEEDED = {"alembic_version", "slot_pool", "log_template", "sqlite_sequence"}
 ANSWERS = [
     ("ada", "corrected", "Approve", {}),
     ("ada", "charged", "post", {}),
@@ -63,36 +59,11 @@ def prepare(stack: Stack) -> None:
         stack.wait_tasks("release", run_id, {"approve": "awaiting_input"})
 
 
-def dump(file: Path) -> str:
-    """Return the database as JSON with one row per line, omitting null columns."""
-    database = sqlite3.connect(file)
-    database.row_factory = sqlite3.Row
-    tables = []
-    for (name,) in database.execute("SELECT name FROM sqlite_master WHERE type = 'table'"):
-        rows = [
-            json.dumps(
-                {column: value for column, value in dict(row).items() if value is not None},
-                default=lambda binary: {"base64": base64.b64encode(binary).decode()},
-            )
-            for row in database.execute(f'SELECT * FROM "{name}"')
-        ]
-        if rows and name not in SEEDED:
-            tables.append(f'"{name}": [\n' + ",\n".join(rows) + "\n]")
-    (revision,) = database.execute("SELECT version_num FROM alembic_version").fetchone()
-    head = json.dumps({"airflow": "3.4.0", "database": "sqlite", "revision": revision, "handoff": "d1a843a"})
-    return head[:-1] + ', "tables": {\n' + ",\n".join(tables) + "\n}}\n"
-
-
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as temporary:
         folder = Path(temporary)
         build_dags(folder)
         with deployment(folder, f"sqlite:///{folder}/airflow.db?timeout=120", PARKING="1") as stack:
             prepare(stack)
-        text = dump(folder / "airflow.db").replace(stack.url, "http://airflow.example.org")
-        for local in (folder, stack.home, HERE, ROOT):
-            text = text.replace(str(local), "/opt/airflow")
-        for host in (socket.getfqdn(), socket.gethostname()):
-            for quote in ('"', '\\"'):
-                text = text.replace(f"{quote}{host}{quote}", f"{quote}worker.example.org{quote}")
+        text = dump(folder / "airflow.db", "d1a843a", stack.url, (folder, stack.home, HERE, ROOT))
         (HERE.parent / "3.4.json").write_text(text)
