@@ -190,6 +190,27 @@ def get_provider_info() -> dict[str, Any]:
                         "example": "True",
                         "default": "",
                     },
+                    "guard_partial_clears": {
+                        "description": (
+                            "Whether a user who clears an upstream task of an open or decided approval must "
+                            "also clear the approval and the tasks between them. Users with permission to "
+                            "edit Variables are exempt."
+                        ),
+                        "version_added": "0.3.0",
+                        "type": "boolean",
+                        "example": None,
+                        "default": "True",
+                    },
+                    "start_check": {
+                        "description": (
+                            "Whether the API server stops a task that is about to start while an approval "
+                            "that it depends on is pending, missing or rejected."
+                        ),
+                        "version_added": "0.3.0",
+                        "type": "boolean",
+                        "example": None,
+                        "default": "True",
+                    },
                     "audit_snapshots": {
                         "description": (
                             "Whether audit log entries include the subject, body and form values of a "

@@ -71,6 +71,26 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             requires=("airflow.models.taskinstance:TaskInstance.state",),
         ),
         Patch(
+            "partial-clears",
+            ("server.middleware.marks", "_store.clears"),
+            "Adds SQLAlchemy listeners for cleared and deleted task instances in Dags with Handoff tasks.",
+            "Refuses to run an upstream task of an approval again unless the approval is cleared too.",
+            setting="guard_partial_clears",
+            requires=("airflow.models.taskinstance:TaskInstance.state",),
+        ),
+        Patch(
+            "start-check",
+            ("server.middleware.start_check", "_store.starts"),
+            "Checks `PATCH /execution/task-instances/.../run` for tasks downstream of Handoff tasks.",
+            "Stops a task whose approval is pending, missing or rejected.",
+            setting="start_check",
+            requires=(
+                "airflow.api_fastapi.execution_api.routes.task_instances:ti_run",
+                "airflow.models.taskinstance:TaskInstance.set_state(state, session)",
+                "airflow.callbacks.callback_requests:TaskCallbackRequest",
+            ),
+        ),
+        Patch(
             "ui-details",
             ("server.middleware.airflow_ui",),
             "Extends the response of `GET .../hitlDetails` for browsers.",
@@ -226,7 +246,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "mapping-checks",
             ("compat.structure",),
             "Wraps `expand()` and `resolve_template_files()` on mapped Handoff tasks.",
-            "Reports invalid arguments at parse time.",
+            "Reports invalid arguments at parse time, and lets a mapped `@task.approval` skip.",
             requires=("airflow.sdk.definitions.mappedoperator:MappedOperator.resolve_template_files",),
         ),
         Patch(

@@ -118,7 +118,7 @@ def _candidates(task: Operator, name: str) -> list[str]:
     return candidates
 
 
-def downstream_of(task: BaseOperator, *, all_levels: bool) -> list[Operator]:
+def downstream_of(task: Operator, *, all_levels: bool) -> list[Operator]:
     """Return the downstream tasks that a decision may skip, which excludes teardown tasks.
 
     :param all_levels: Whether to include indirect downstream tasks.

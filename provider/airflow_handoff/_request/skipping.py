@@ -8,17 +8,22 @@ from __future__ import annotations
 import logging
 import time
 from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
+from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._request.dagchecks import downstream_of
+from airflow_handoff._request.expansion import mapping_of
 from airflow_handoff._request.outcomes import SkipImpossible
 from airflow_handoff._store import keys
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.comms import count_instances, pull_of_all_indexes
 from airflow_handoff.compat.errors import DownstreamTasksSkipped
-from airflow_handoff.compat.structure import MappedOperator
+from airflow_handoff.compat.versions import HAS_GROUP_SKIP_BY_INDEX
+from airflow_handoff.hitl import indexes, text
+from airflow_handoff.hitl.indexes import Relation
+from airflow_handoff.hitl.routing import Routing
 
 if TYPE_CHECKING:
     from airflow.sdk import BaseOperator, Context
@@ -28,8 +33,6 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 RejectPolicy = Literal["any", "majority", "all"]
-#: The XCom that the scheduler reads to skip tasks again after they are cleared.
-SKIP_KEY = "skipmixin_key"
 EXPANSION_WAIT = 120.0
 EXPANSION_POLL = 0.25
 _UNTOUCHABLE = ("running", "success", "failed")
@@ -40,39 +43,66 @@ class Reach:
     """The tasks to skip, grouped by their relation to the deciding task instance.
 
     :param own_index: Tasks in the same mapped group. Only this map index is skipped.
-    :param index_wise: Mapped tasks downstream of a mapped task. The same map index is skipped.
+    :param index_wise: Other mapped tasks whose indexes match. The same map index is skipped.
     :param shared: Tasks shared by all map indexes. All instances are skipped if the reject policy is met.
-    :param expanded: The tasks in *shared* that are mapped.
+    :param unmatched: Mapped tasks whose indexes cannot be matched. All instances are skipped.
+    :param expanded: The tasks in *shared* and *unmatched* that are mapped.
     """
 
     own_index: tuple[str, ...] = ()
     index_wise: tuple[str, ...] = ()
     shared: tuple[str, ...] = ()
+    unmatched: tuple[str, ...] = ()
     expanded: frozenset[str] = frozenset()
 
 
-def reach(task: BaseOperator, targets: Iterable[Operator]) -> Reach:
-    """Group *targets* by their relation to *task*."""
-    group = task.get_closest_mapped_task_group()
-    mapped = isinstance(task.get_dag().task_dict.get(task.task_id), MappedOperator)  # type: ignore[union-attr]
-    own_index, index_wise, shared = [], [], []
-    for target in targets:
-        if group is not None and target.get_closest_mapped_task_group() is group:
-            own_index.append(target.task_id)
-        elif mapped and _is_mapped(target):
-            index_wise.append(target.task_id)
-        else:
-            shared.append(target)
-    return Reach(
-        own_index=tuple(own_index),
-        index_wise=tuple(index_wise),
-        shared=tuple(target.task_id for target in shared),
-        expanded=frozenset(target.task_id for target in shared if _is_mapped(target)),
-    )
+def reach(task: Operator, targets: Sequence[Operator], *, withholds: bool) -> Reach:
+    """Group *targets* by their relation to *task*.
+
+    :param withholds: Whether *task* has no return value for this item.
+    """
+    own, mappings = mapping_of(task), {target.task_id: mapping_of(target) for target in targets}
+    own_index, index_wise, shared, unmatched = [], [], [], []
+    for name, target in mappings.items():
+        found = indexes.relation(
+            own, target, withholds=withholds, excluded=mappings, mapping_of=mappings.__getitem__
+        )
+        if found is Relation.SHARED:
+            shared.append(name)
+        elif found is Relation.SAME_INDEX and own.groups and own.groups == target.groups:
+            own_index.append(name)
+        elif found is Relation.SAME_INDEX and (HAS_GROUP_SKIP_BY_INDEX or not own.groups):
+            index_wise.append(name)
+        elif found is not Relation.FILTERED:
+            unmatched.append(name)
+    expanded = frozenset(name for name in (*shared, *unmatched) if mappings[name].axes)
+    return Reach(tuple(own_index), tuple(index_wise), tuple(shared), tuple(unmatched), expanded)
 
 
-def _is_mapped(target: Operator) -> bool:
-    return isinstance(target, MappedOperator) or target.get_closest_mapped_task_group() is not None
+def exclude(
+    task: BaseOperator,
+    context: Context,
+    value: Any,
+    targets: Sequence[Operator],
+    policy: RejectPolicy = "all",
+    *,
+    later_tasks: bool = True,
+    all_levels: bool = False,
+) -> None:
+    """Record for the start check that *targets* must not run, and :func:`skip` them.
+
+    :param all_levels: Whether *targets* stands for all downstream tasks.
+    """
+    if comms.is_running(context):
+        names = frozenset(target.task_id for target in targets)
+        followed = frozenset(task.downstream_task_ids - names) if later_tasks else None
+        routing = Routing(names, followed, all_levels, policy, _withholds(task, value))
+        comms.push_plainly(context["ti"], keys.XCom.ROUTING, routing.serialize())
+    skip(task, context, value, targets, policy, later_tasks=later_tasks)
+
+
+def _withholds(task: BaseOperator, value: Any) -> bool:
+    return value is None or not task.do_xcom_push
 
 
 def skip(
@@ -97,7 +127,8 @@ def skip(
     elif comms.is_running(context):
         comms.push_result(context["ti"], value, task.log)
         children = task.downstream_task_ids if later_tasks else None
-        skip_instances(context["ti"], reach(task, targets), policy=policy, children=children)
+        where = reach(task, targets, withholds=_withholds(task, value))
+        skip_instances(context["ti"], where, policy=policy, children=children)
     else:  # Called outside a running task.
         index = getattr(context.get("ti"), "map_index", -1)
         index = index if isinstance(index, int) else -1
@@ -122,7 +153,7 @@ def _record(ti: RuntimeTaskInstanceProtocol, skipped: list[str], children: Colle
     """Store the decision. The scheduler skips every direct downstream task that is not ``followed``."""
     followed = {} if children is None else {"followed": sorted(set(children) - set(skipped))}
     # The scheduler cannot read a value that a custom XCom backend stores.
-    comms.push_plainly(ti, SKIP_KEY, {"skipped": skipped, **followed})
+    comms.push_plainly(ti, keys.XCom.SKIPPED, {"skipped": skipped, **followed})
 
 
 def skip_instances(
@@ -139,17 +170,28 @@ def skip_instances(
     """
     index = -1 if ti.map_index is None else ti.map_index
     shared = list(where.shared) if index < 0 or policy == "any" else _agreed(ti, where.shared, policy)
-    names = sorted({*where.own_index, *where.index_wise, *shared})
+    names = sorted({*where.own_index, *where.index_wise, *where.unmatched, *shared})
     if not names:
         return
     _record(ti, names, children)
     instances = [(name, index) for name in (*where.own_index, *where.index_wise)]
-    for name in shared:
+    if where.unmatched:
+        _report_unmatched(ti, where.unmatched)
+    for name in (*shared, *where.unmatched):
         instances += _instances(ti, name, expanded=name in where.expanded, shared=index >= 0)
     if where.own_index:
         _wait_for_expansion(ti, where.own_index, index)
     log.info("Skipping %s", instances)
     raise DownstreamTasksSkipped(tasks=instances)  # type: ignore[no-untyped-call]
+
+
+def _report_unmatched(ti: RuntimeTaskInstanceProtocol, names: Sequence[str]) -> None:
+    message = (
+        f"{ti.task_id} {ti.map_index}: skipped all items of {', '.join(names)}, because their map indexes "
+        "cannot be matched with this decision. Expand both tasks over the same input."
+    )
+    log.warning("%s", message)
+    plugin_calls.add_run_note(ti, text.escaped(message))
 
 
 def _instances(
@@ -176,7 +218,7 @@ def _agreed(ti: RuntimeTaskInstanceProtocol, names: Sequence[str], policy: Rejec
     votes: Counter[str] = Counter()
     for vote in pull_of_all_indexes(ti, keys.XCom.SKIP_VOTES):
         votes.update(set(vote.get("tasks", ())))
-    needed = total if policy == "all" else total // 2 + 1
+    needed = indexes.votes_needed(policy, total)
     return [name for name in names if votes[name] >= needed]
 
 

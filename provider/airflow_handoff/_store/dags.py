@@ -10,16 +10,17 @@ from typing import Any
 from airflow_handoff._store.records import (
     native,
 )
-from airflow_handoff._store.sql import fetch
+from airflow_handoff._store.sql import equals, fetch
 
 
 def read_dag(dag_id: str, dag_version_id: str | None = None) -> dict[str, dict[str, Any]]:
     """Return a Dag's serialized tasks by ID, without running Dag code. Defaults to the latest version."""
-    tasks = [task.get("__var", task) for task in _serialized(dag_id, dag_version_id).get("tasks") or ()]
+    tasks = [task.get("__var", task) for task in read_serialized(dag_id, dag_version_id).get("tasks") or ()]
     return {task["task_id"]: task for task in tasks if "task_id" in task}
 
 
-def _serialized(dag_id: str, dag_version_id: str | None) -> dict[str, Any]:
+def read_serialized(dag_id: str, dag_version_id: str | None) -> dict[str, Any]:
+    """Return the ``dag`` object of a serialized Dag, or an empty one if there is none."""
     from airflow.models.serialized_dag import SerializedDagModel
     from airflow.utils.session import create_session
     from sqlalchemy import select
@@ -47,7 +48,7 @@ def read_retries(dag_id: str, dag_version_id: str, task_id: str) -> int:
 @functools.lru_cache(maxsize=512)
 def read_run_timeout(dag_id: str, dag_version_id: str) -> timedelta | None:
     """Return ``dagrun_timeout`` in one Dag version."""
-    seconds = _serialized(dag_id, dag_version_id).get("dagrun_timeout")
+    seconds = read_serialized(dag_id, dag_version_id).get("dagrun_timeout")
     return timedelta(seconds=seconds) if isinstance(seconds, (int, float)) else None
 
 
@@ -103,6 +104,19 @@ def any_instance(dag_id: str, run_id: str, task_id: str, matches: Callable[[Any]
     query = select(TI).where(TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id)
     with create_session(scoped=False) as session:
         return any(map(matches, session.scalars(query).unique()))
+
+
+def first_of_instances(
+    dag_id: str, run_id: str, states: Collection[str], read: Callable[[Any], str | None]
+) -> str | None:
+    """Return the first text that *read* gives for the task instances of a run that are in these states."""
+    from airflow.models.taskinstance import TaskInstance as TI
+    from airflow.utils.session import create_session
+    from sqlalchemy import select
+
+    query = select(TI).where(equals(TI.dag_id, dag_id), equals(TI.run_id, run_id), TI.state.in_(states))
+    with create_session(scoped=False) as session:
+        return next(filter(None, map(read, session.scalars(query).unique())), None)
 
 
 def read_teams(dag_ids: Collection[str]) -> dict[str, str | None]:

@@ -24,6 +24,7 @@ class Event:
     INVALID_ANSWER = "handoff_refused"
     UNKNOWN_ASSIGNEE = "handoff_unknown_assignee"
     ONCE = "handoff_once"
+    START_DENIED = "handoff_start_denied"
 
 
 class Variable:
@@ -46,6 +47,10 @@ class XCom:
     INVALID_ANSWERS = "handoff_refused"
     #: The shared downstream tasks that one map index votes to skip.
     SKIP_VOTES = "handoff_skip"
+    #: The downstream tasks that a decision excludes, for the start check.
+    ROUTING = "handoff_routing"
+    #: Airflow's own record, from which the scheduler skips tasks again after they are cleared.
+    SKIPPED = "skipmixin_key"
     #: The plugin appends this to the note of the Dag run.
     RUN_NOTE = "handoff_note"
     #: The plugin copies this to the audit log.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from airflow.sdk.definitions.mappedoperator import MappedOperator, OperatorPartial
@@ -19,6 +19,8 @@ __all__ = [
     "ParamsDict",
     "RuntimeTaskInstanceProtocol",
     "checked_partial",
+    "expand_inputs",
+    "skipping_if",
 ]
 
 #: Validates the mapped arguments, and returns a second check to run when the Dag is complete.
@@ -69,3 +71,26 @@ def _when_dag_is_complete(task: MappedOperator, check: Callable[[MappedOperator]
 
     task.resolve_template_files = check_and_resolve  # type: ignore[method-assign]
     return task
+
+
+def expand_inputs(node: Any) -> list[Any]:
+    """Return the lists and ``XComArg`` objects that a mapped task or task group expands over, in order."""
+    found = node._get_specified_expand_input() if isinstance(node, MappedOperator) else node._expand_input
+    return list(found.value.values()) if isinstance(found.value, Mapping) else [found.value]
+
+
+def skipping_if(decorator: Any, needed: Callable[[MappedOperator], bool]) -> Any:
+    """Let the scheduler read the skip decisions of a decorator's mapped tasks only if that is *needed*."""
+
+    def set_flag(task: MappedOperator) -> None:
+        task._can_skip_downstream = needed(task)
+
+    def _expand(self: Any, *args: Any, **kwargs: Any) -> Any:
+        result = base._expand(self, *args, **kwargs)
+        _when_dag_is_complete(result.operator, set_flag)
+        return result
+
+    # A subclass survives partial() and override(), which copy the decorator.
+    base = type(decorator)
+    decorator.__class__ = type(base.__name__, (base,), {"_expand": _expand})
+    return decorator

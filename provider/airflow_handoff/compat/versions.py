@@ -59,6 +59,8 @@ HAS_PARAM_SCHEMAS = _installed_release() >= (3, 1, 3)
 HITL_READ_NEEDS_TASK_ACCESS = _installed_release() >= (3, 4, 1)
 #: Airflow suspends a waiting task in the scheduler-owned state ``awaiting_input`` (3.3 and later).
 HAS_AWAITING_INPUT = _VERSION >= (3, 3)
+#: The scheduler reads the skip decision of a task in a mapped task group by map index (not 3.2 and 3.3).
+HAS_GROUP_SKIP_BY_INDEX = _VERSION not in ((3, 2), (3, 3))
 #: Task groups can loop, and regions distinguish their iterations (3.4 and later).
 HAS_REGIONS = _VERSION >= (3, 4)
 #: A task can resume before the scheduler has handled the exit of its previous process (3.4 and later).

@@ -12,13 +12,24 @@ from airflow_handoff._airflow.supervisor.probe import incompatibilities
 from airflow_handoff.compat.settings import switch
 from airflow_handoff.doctor.finding import Finding
 
+#: What is possible while each setting is off.
+_PROTECTIONS = {
+    "start_check": "a user can get past an approval by marking the next task as successful",
+    "guard_partial_clears": "a user can change the input of an approval and keep its votes",
+}
+
 
 def check_patches() -> Iterator[Finding]:
     """Report each patch that applies here, and whether Airflow still has the members that it needs."""
     for patch in chain.from_iterable(PATCHES.values()):
         if not patch.applies():
             continue
-        if patch.setting and not switch(patch.setting):
+        if patch.setting in _PROTECTIONS and not switch(patch.setting):
+            message = f"disabled by [handoff] {patch.setting}, so {_PROTECTIONS[patch.setting]}"
+            yield Finding(
+                "guard-off", "warning", patch.name, message, f"set [handoff] {patch.setting} = True"
+            )
+        elif patch.setting and not switch(patch.setting):
             yield Finding("airflow-change", "ok", patch.name, f"disabled by [handoff] {patch.setting}")
         elif problems := incompatibilities(patch.requires):
             advice = "upgrade Handoff, or use a supported Airflow version"

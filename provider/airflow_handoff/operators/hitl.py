@@ -579,7 +579,7 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
     """
 
     kind: ClassVar[Kind] = "approval"
-    inherits_from_skipmixin = True
+    inherits_from_skipmixin = _can_skip_downstream = True
     FIXED_ARGS: ClassVar[list[str]] = ["options", "multiple"]
     APPROVE = "Approve"
     REJECT = "Reject"
@@ -639,19 +639,19 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         )
         if approved:
             if branch:
-                skipping.skip(self, context, value, skipping.next_tasks(self, branch), later_tasks=False)
+                skipping.exclude(self, context, value, skipping.next_tasks(self, branch), later_tasks=False)
             return
         if self._fails_on_reject:
             if comms.is_running(context):
                 comms.push_result(context["ti"], value, self.log)
             raise HumanRejected(state.approval_key, answer.respondent.name if answer.respondent else None)
+        all_levels = self.ignore_downstream_trigger_rules and not branch
         if branch:
             self.log.info("Following %s.", branch)
             targets = skipping.alternatives(self, branch)
         else:
-            all_levels = self.ignore_downstream_trigger_rules
             targets = self._left_to_decide(dagchecks.downstream_of(self, all_levels=all_levels))
-        skipping.skip(self, context, value, targets, self.reject_policy)
+        skipping.exclude(self, context, value, targets, self.reject_policy, all_levels=all_levels)
 
 
 class HITLBranchOperator(HITLOperator, standard.SkipMixin):
@@ -662,7 +662,7 @@ class HITLBranchOperator(HITLOperator, standard.SkipMixin):
     """
 
     kind: ClassVar[Kind] = "branch"
-    inherits_from_skipmixin = True
+    inherits_from_skipmixin = _can_skip_downstream = True
 
     def __init__(self, *, options_mapping: dict[str, str] | None = None, **kwargs: Any) -> None:
         super().__init__(**kwargs)
@@ -711,7 +711,7 @@ class HITLBranchOperator(HITLOperator, standard.SkipMixin):
         chosen = [name for names in self._targets(answer.chosen_options).values() for name in names]
         self.hitl_summary_extra["branches_to_execute"] = chosen
         self.log.info("Following %s.", chosen)
-        skipping.skip(self, context, value, skipping.alternatives(self, chosen))
+        skipping.exclude(self, context, value, skipping.alternatives(self, chosen))
 
 
 def _check_options_mapping(options: Any, renamed: Any) -> None:

@@ -33,7 +33,15 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
     :returns: The counts ``approved``, ``rejected``, ``undecided`` and ``total``, and the ``outcome``.
     """
 
-    inherits_from_skipmixin = True
+    inherits_from_skipmixin = _can_skip_downstream = True
+    #: A template field by which the API server identifies subclasses.
+    _approval_summary = True
+
+    def __init_subclass__(cls, **kwargs: Any) -> None:
+        """Add the identifying template field."""
+        super().__init_subclass__(**kwargs)
+        if "_approval_summary" not in cls.template_fields:
+            cls.template_fields = (*cls.template_fields, "_approval_summary")
 
     def __init__(
         self,
@@ -84,7 +92,7 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         if self.on_reject == "fail":
             comms.push_result(ti, result, self.log)
             raise HumanRejected(self.task_id, f"A count of {approved} of {total}")
-        skipping.skip(self, context, result, dagchecks.downstream_of(self, all_levels=False), "any")
+        skipping.exclude(self, context, result, dagchecks.downstream_of(self, all_levels=False), "any")
         return result
 
     def _needed(self, total: int) -> int:

@@ -15,8 +15,9 @@ from airflow.sdk import Param
 from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
 
-from airflow_handoff._request import arguments
+from airflow_handoff._request import arguments, dagchecks, skipping
 from airflow_handoff.compat import comms
+from airflow_handoff.compat.structure import MappedOperator, skipping_if
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import digest, text
@@ -358,9 +359,24 @@ def decorator(operator_class: Any, function: Callable[..., Any] | None, argument
     twice = arguments.get("form") is not None and arguments.get("params")
     if twice and issubclass(operator_class, FunctionOperator):
         raise InvalidQuestion(_FORM_TWICE)
-    return task_decorator_factory(
+    made: Any = task_decorator_factory(
         python_callable=function, decorated_operator_class=operator_class, **arguments
     )
+    if not issubclass(operator_class, ApprovalFunctionOperator):
+        return made
+    if function is None:
+        return lambda later: skipping_if(made(later), _skips_by_index)
+    return skipping_if(made, _skips_by_index)
+
+
+def _skips_by_index(task: MappedOperator) -> bool:
+    """Return whether the scheduler must read the decisions of a mapped ``@task.approval``.
+
+    Before 0.3, a rejection also listed tasks that expand over the approved results. In a run that was started
+    then, the scheduler would skip the item that moves to the rejected index.
+    """
+    where = skipping.reach(task, dagchecks.downstream_of(task, all_levels=False), withholds=True)
+    return bool(where.index_wise or where.unmatched)
 
 
 def call(operator: Any, context: Context) -> Any:

@@ -28,6 +28,8 @@ log = logging.getLogger(__name__)
 _ANSWER = re.compile(r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)/taskInstances/([^/]+)/([^/]+)/hitlDetails$")
 _UPSERT = re.compile(r"/execution/hitlDetails/[^/]*\Z")
 _NEW_RUN = re.compile(r"/api/v2/(dags/[^/]+/dagRuns|backfills|assets/[^/]+/materialize)$")
+_START = re.compile(r"/execution/task-instances/[^/]+/run$")
+_CHANGES_TASKS = re.compile(r"/api/v2/(dags/[^/]+/|backfills)")
 _PUSHES = (XCom.RUN_NOTE, XCom.ONCE, XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
 
 
@@ -36,7 +38,8 @@ class HandoffMiddleware:
 
     * ``PATCH /api/v2/.../hitlDetails`` for a Handoff task goes to the answer service.
     * ``GET /api/v2/.../hitlDetails`` from a browser is extended; see :mod:`.airflow_ui`.
-    * ``PATCH /api/v2/.../dagRuns/...`` is checked for Mark Success; see :mod:`.marks`.
+    * Requests that mark, clear or delete task instances are guarded; see :mod:`.marks`.
+    * ``PATCH /execution/task-instances/{ti_id}/run`` checks approvals; see :mod:`.start_check`.
     * ``POST /execution/hitlDetails/{ti_id}`` updates the stored question.
     * ``GET /execution/xcoms/...`` serves virtual XComs; see :mod:`.worker_calls`.
     * A ``POST`` that creates Dag runs records the requester's account.
@@ -77,16 +80,20 @@ class HandoffMiddleware:
             from airflow_handoff.server.middleware.airflow_ui import fill
 
             await self._change(fill, {200}, scope, receive, send)
-        elif method == "PATCH" and "/dagRuns" in path and self._is_on("guard_mark_success"):
-            from airflow_handoff.server.middleware.marks import authorize_marks
-
-            await authorize_marks(self.app, scope, receive, send)
         elif method == "POST" and _NEW_RUN.match(path):
             from airflow_handoff.server.middleware.requester import record_requester
 
-            await record_requester(self.app, scope, receive, send)
+            await record_requester(self._guarded, scope, receive, send)
+        elif method not in ("GET", "HEAD", "OPTIONS") and _CHANGES_TASKS.match(path):
+            await self._guarded(scope, receive, send)
         else:
             await self.app(scope, receive, send)
+
+    async def _guarded(self, scope: Scope, receive: Receive, send: Send) -> None:
+        from airflow_handoff.server.middleware.marks import guard_state_changes
+
+        marks, clears = self._is_on("guard_mark_success"), self._is_on("guard_partial_clears")
+        await guard_state_changes(self.app, scope, receive, send, marks=marks, partial_clears=clears)
 
     async def _execution_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
         method = scope["method"]
@@ -95,6 +102,10 @@ class HandoffMiddleware:
             from airflow_handoff.server.middleware.refresh import refresh
 
             await self._change(refresh, {201}, scope, receive, send)
+        elif method == "PATCH" and _START.match(path) and self._is_on("start_check"):
+            from airflow_handoff.server.middleware.start_check import check_start
+
+            await self._change(check_start, {200}, scope, receive, send)
         elif method == "GET" and xcom.startswith(CALLS):
             from airflow_handoff.server.middleware.worker_calls import serve_read
 

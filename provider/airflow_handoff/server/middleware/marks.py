@@ -1,34 +1,153 @@
-"""Require the permission to edit Variables for marking a HITL task as successful.
+"""Require the permission to edit Variables for state changes that would bypass an approval.
 
-Airflow allows this to any user who can edit task instances, which would bypass the approval. This module
-wraps unrelated requests too, so it loads as little as possible.
+Airflow lets any user who can edit task instances mark an approval as successful, or run its upstream tasks
+again. A user who can edit Variables could delegate the request to themselves anyway. This module wraps
+unrelated requests too, so it loads as little as possible.
 """
 
 from __future__ import annotations
 
+import contextlib
+import functools
+import json
+import re
+from collections.abc import Sequence
 from typing import Any
 
-from starlette.types import ASGIApp, Receive, Scope, Send
+from fastapi import HTTPException
+from starlette.concurrency import run_in_threadpool
+from starlette.requests import Request
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff._airflow import apiserver, mark_success
-from airflow_handoff._store import keys
+from airflow_handoff._store import clears, dags, keys
+from airflow_handoff.hitl import clearing
+from airflow_handoff.server.exchanges import BufferedResponse, hold
 from airflow_handoff.server.services import approval_keys
 
+_BULK_RUNS = re.compile(r"/api/v2/dags/([^/]+)/dagRuns$")
+#: Marking a run sets the state of these task instances, and skips the ones that have not started.
+_ACTIVE = ("running", "deferred", "awaiting_input", "up_for_reschedule")
 
-async def authorize_marks(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
-    """Run *app*, denying any unauthorized attempt to mark a Handoff task as successful."""
-    user = await apiserver.authenticated_user(scope)
-    with mark_success.checked_by(lambda ti: _reason(user, ti)):
+
+async def guard_state_changes(
+    app: ASGIApp, scope: Scope, receive: Receive, send: Send, *, marks: bool, partial_clears: bool
+) -> None:
+    """Run *app* with the guards that are enabled."""
+    guard = _Guard(await apiserver.authenticated_user(scope))
+    with contextlib.ExitStack() as guards:
+        if partial_clears:
+            guards.enter_context(clears.observing(guard.restricts, _check_clears))
+        if marks and scope["method"] == "PATCH":
+            is_bulk = _BULK_RUNS.search(scope["path"])
+            guards.enter_context(mark_success.checked_by(guard.mark_denial, atomic=bool(is_bulk)))
+            if is_bulk:
+                receive, send = await _without_denied_runs(guard, is_bulk[1], Request(scope, receive), send)
         await app(scope, receive, send)
 
 
-def _reason(user: Any, ti: Any) -> str | None:
-    if not approval_keys.is_handoff_task(ti):
-        return None
-    # A user who can edit Variables could delegate the request to themselves anyway.
-    if user is not None and apiserver.may_edit_variable(user, keys.Variable.DELEGATIONS):
-        return None
-    return (
-        f"Marking {ti.task_id} as successful would run its downstream tasks without an answer. "
-        "Answer the request, or ask a user with permission to edit Variables to mark it."
-    )
+class _Guard:
+    """The checks for one HTTP request."""
+
+    def __init__(self, user: Any) -> None:
+        self.user = user
+
+    @functools.cached_property
+    def is_exempt(self) -> bool:
+        """Whether the user may edit Variables."""
+        return self.user is not None and apiserver.may_edit_variable(self.user, keys.Variable.DELEGATIONS)
+
+    def restricts(self, dag_id: str, dag_version_id: Any) -> bool:
+        """Return whether the user's clears in this Dag version are checked."""
+        return approval_keys.graph_of(dag_id, dag_version_id) is not None and not self.is_exempt
+
+    def mark_denial(self, ti: Any) -> str | None:
+        """Return why the user may not mark a task instance as successful, or ``None``."""
+        if not (approval_keys.is_handoff_task(ti) or _has_decided(ti)) or self.is_exempt:
+            return None
+        return (
+            f"Marking {ti.task_id} as successful would run its downstream tasks without an answer. "
+            "Answer the request, or ask a user with permission to edit Variables to mark it."
+        )
+
+    def run_denial(self, dag_id: str, run_id: str) -> str | None:
+        """Return why the user may not mark a run. Airflow itself reports a missing permission."""
+        reason = dags.first_of_instances(dag_id, run_id, _ACTIVE, self.mark_denial)
+        return (
+            reason if reason and self.user and apiserver.may_access(self.user, "PUT", "RUN", dag_id) else None
+        )
+
+
+def _has_decided(ti: Any) -> bool:
+    """Return whether this is a summary or loop gate that has started. The start check detects other marks."""
+    graph = approval_keys.graph_of(ti.dag_id, ti.dag_version_id) if ti.pid is not None else None
+    node = graph.nodes.get(ti.task_id) if graph else None
+    return node is not None and node.role is not None
+
+
+async def _without_denied_runs(
+    guard: _Guard, dag_id: str, request: Request, send: Send
+) -> tuple[Receive, Send]:
+    """Remove the runs that the user may not mark from a bulk request, and report them as errors.
+
+    Airflow would stop at the first error, and commit what it has done to that run so far.
+    """
+    body, errors = await request.body(), list[dict[str, Any]]()
+
+    def is_allowed(run: Any) -> bool:
+        if not isinstance(run, dict) or run.get("state") != "success":
+            return True
+        reason = guard.run_denial(str(run.get("dag_id") or dag_id), str(run.get("dag_run_id")))
+        if reason:
+            errors.append({"error": f"Run {run['dag_run_id']}: {reason}", "status_code": 403})
+        return reason is None
+
+    def filtered() -> bytes:
+        try:
+            content = json.loads(body)
+            for action in content["actions"]:
+                if action["action"] == "update":
+                    action["entities"] = list(filter(is_allowed, action["entities"]))
+        except (ValueError, LookupError, TypeError, RecursionError):  # Airflow reports an invalid body.
+            errors.clear()
+        return json.dumps(content).encode() if errors else body
+
+    messages: list[Message] = [{"type": "http.request", "body": await run_in_threadpool(filtered)}]
+
+    async def receive() -> Message:
+        return messages.pop() if messages else await request.receive()
+
+    async def add_errors(reply: BufferedResponse) -> None:
+        content = reply.json()
+        content["update"]["errors"] += errors
+        reply = reply.with_json(content)
+        await send({"type": "http.response.start", "status": reply.status, "headers": list(reply.headers)})
+        await send({"type": "http.response.body", "body": reply.body})
+
+    return receive, hold(add_errors, {200}, send) if errors else send
+
+
+def _check_clears(runs: Sequence[clears.ChangedRun]) -> None:
+    """Raise 409 if an approval would be applied to an input that its approvers have not seen."""
+    for run in runs:
+        graph, changed = approval_keys.graph_of(run.dag_id, run.dag_version_id), run.cleared | run.deleted
+        if graph is None:
+            continue
+        instances = {key: clearing.Instance(*fields) for key, fields in run.before.items()}
+        kept = [one for key, one in instances.items() if key not in changed]
+        cleared = [one for key, one in instances.items() if key in changed]
+        # The remaining instances of a mapped approval would count as all of them.
+        remaining = {one.task_id for key, one in instances.items() if key not in run.deleted}
+        shortened = {instances[key].task_id for key in run.deleted & instances.keys()} & remaining
+        if names := sorted(name for name in shortened if name in graph.nodes and graph.nodes[name].role):
+            raise HTTPException(
+                409,
+                f"Deleting only some instances of {', '.join(names)} in run {run.run_id} would let "
+                "downstream tasks run without their answers. Clear them or mark them as failed instead.",
+            )
+        if names := sorted(clearing.also_needed(graph, cleared, kept)):
+            raise HTTPException(
+                409,
+                f"Also clear {', '.join(names)} in run {run.run_id}, for example by selecting Downstream. "
+                "Otherwise an approval would apply to a result that its approvers have not seen.",
+            )

@@ -1,4 +1,4 @@
-"""Read the approval keys of HITL tasks from the serialized Dag."""
+"""Find the HITL tasks of a serialized Dag, with their approval keys."""
 
 from __future__ import annotations
 
@@ -7,10 +7,13 @@ from functools import lru_cache
 from typing import Any
 
 from airflow_handoff._store import dags, keys, records
+from airflow_handoff.hitl import graph
 from airflow_handoff.hitl.state import unwrapped
 
-#: A template field of all Handoff operators, including subclasses and decorated functions.
+#: The template field that holds the key.
 MARK = "approval_key"
+#: The Dags in which this process has seen a Handoff HITL task.
+KNOWN_DAGS: set[str] = set()
 
 
 def of_dag(dag_id: str, dag_version_id: str | None) -> Mapping[str, str]:
@@ -29,11 +32,27 @@ def _of_version(dag_id: str, dag_version_id: str) -> Mapping[str, str]:
 def _read(tasks: Mapping[str, dict[str, Any]]) -> Mapping[str, str]:
     found = {}
     for task_id, task in tasks.items():
-        if MARK in (task.get("template_fields") or ()):
+        if graph.is_request(task):
             of_all = unwrapped(task.get("partial_kwargs")) or {}  # Set for mapped tasks.
             key = unwrapped(task.get(MARK) or of_all.get(MARK))
             found[task_id] = key if key and isinstance(key, str) else task_id
     return found
+
+
+def graph_of(dag_id: str, dag_version_id: Any) -> graph.Graph | None:
+    """Return the structure of a Dag version, or ``None`` if it has no Handoff HITL task."""
+    return _graph_of_version(dag_id, str(dag_version_id)) if dag_version_id else _graph(dag_id, None)
+
+
+def _graph(dag_id: str, dag_version_id: str | None) -> graph.Graph | None:
+    serialized = dags.read_serialized(dag_id, dag_version_id)
+    if not any(map(graph.is_request, graph.tasks_of(serialized))):
+        return None
+    KNOWN_DAGS.add(dag_id)
+    return graph.Graph(serialized)
+
+
+_graph_of_version = lru_cache(maxsize=4096)(_graph)
 
 
 def is_handoff_task(ti: Any) -> bool:

@@ -1,0 +1,137 @@
+"""Observe the task instances that a transaction clears or deletes, whichever endpoint does it."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator, Sequence
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from typing import Any
+
+from sqlalchemy import Text, cast, event, select
+from sqlalchemy.orm import Session, object_session
+
+from airflow_handoff._store.records import iteration_column, map_index_column
+from airflow_handoff._store.sql import parse_json
+from airflow_handoff.compat.versions import HAS_REGIONS
+
+
+@dataclass
+class ChangedRun:
+    """A Dag run in which a transaction has cleared or deleted task instances.
+
+    :param before: By key, the task ID, map index, iteration, state, start date, time of the last update and
+        number of options of each instance, before the first change.
+    """
+
+    dag_id: str
+    run_id: str
+    dag_version_id: Any
+    before: dict[Any, tuple[Any, ...]]
+    cleared: set[Any] = field(default_factory=set)
+    deleted: set[Any] = field(default_factory=set)
+
+
+@dataclass
+class _Observer:
+    is_relevant: Callable[[str, Any], bool]
+    check: Callable[[Sequence[ChangedRun]], None]
+    runs: dict[tuple[Session, str, str], ChangedRun] = field(default_factory=dict)
+
+
+_OBSERVER: ContextVar[_Observer | None] = ContextVar("airflow_handoff_clears", default=None)
+
+
+@contextlib.contextmanager
+def observing(
+    is_relevant: Callable[[str, Any], bool], check: Callable[[Sequence[ChangedRun]], None]
+) -> Iterator[None]:
+    """Call *check* before each commit in this context. If it raises, the transaction is rolled back.
+
+    :param is_relevant: Takes a Dag ID and a Dag version, and returns whether to observe its runs.
+    """
+    from airflow.models.taskinstance import TaskInstance
+
+    model: Any = TaskInstance
+    listeners: list[tuple[Any, str, Any]] = [
+        (model.state, "set", _on_state),
+        (Session, "before_flush", _on_flush),
+        (Session, "do_orm_execute", _on_statement),
+        (Session, "before_commit", _on_commit),
+    ]
+    listeners += [(model.working_set, "set", _on_archive)] if HAS_REGIONS else []
+    for listener in listeners:
+        if not event.contains(*listener):
+            event.listen(*listener)
+    token = _OBSERVER.set(_Observer(is_relevant, check))
+    try:
+        yield
+    finally:
+        _OBSERVER.reset(token)
+
+
+def _on_state(ti: Any, state: Any, _old: Any, _initiator: Any) -> None:
+    if state in (None, "restarting"):
+        _note(object_session(ti), ti)
+
+
+def _on_archive(ti: Any, working_set: Any, _old: Any, _initiator: Any) -> None:
+    """Airflow 3.4 keeps the state of a cleared attempt, and inserts a new one."""
+    if not working_set:
+        _note(object_session(ti), ti)
+
+
+def _on_flush(session: Session, *_: Any) -> None:
+    from airflow.models.taskinstance import TaskInstance
+
+    for one in session.deleted if _OBSERVER.get() else ():
+        if isinstance(one, TaskInstance):
+            _note(session, one, deleted=True)
+
+
+def _on_statement(execution: Any) -> None:
+    from airflow.models.taskinstance import TaskInstance as TI
+
+    if _OBSERVER.get() and execution.is_delete and execution.statement.table.name == TI.__tablename__:
+        columns = [getattr(TI, name) for name in ("dag_id", "run_id", "dag_version_id", *_key_columns())]
+        query = select(*columns).where(execution.statement.whereclause)
+        for row in execution.session.execute(query).all():
+            _note(execution.session, row, deleted=True)
+
+
+def _note(session: Session | None, ti: Any, *, deleted: bool = False) -> None:
+    if (observer := _OBSERVER.get()) is None or session is None:
+        return
+    key = (session, ti.dag_id, ti.run_id)
+    if key not in observer.runs:
+        if not observer.is_relevant(ti.dag_id, ti.dag_version_id):
+            return
+        observer.runs[key] = ChangedRun(ti.dag_id, ti.run_id, ti.dag_version_id, _read_run(*key))
+    run = observer.runs[key]
+    (run.deleted if deleted else run.cleared).add(tuple(getattr(ti, name) for name in _key_columns()))
+
+
+def _key_columns() -> list[str]:
+    """Name the columns that identify an instance in its run. Before Airflow 3.4, a clear changes the ID."""
+    return ["task_id", *(["region_id", "region_index"] if HAS_REGIONS else ["map_index"])]
+
+
+def _read_run(session: Session, dag_id: str, run_id: str) -> dict[Any, tuple[Any, ...]]:
+    from airflow.models.hitl import HITLDetail
+    from airflow.models.taskinstance import TaskInstance as TI
+
+    columns = (TI.task_id, map_index_column(), iteration_column(), TI.state, TI.start_date, TI.updated_at)
+    key = [getattr(TI, name).label(f"key_{name}") for name in _key_columns()]
+    query = select(*key, *columns, cast(HITLDetail.options, Text)).select_from(TI)
+    query = query.outerjoin(HITLDetail, HITLDetail.ti_id == TI.id)
+    with session.no_autoflush:
+        rows = session.execute(query.where(TI.dag_id == dag_id, TI.run_id == run_id))
+        return {tuple(row[: len(key)]): (*row[len(key) : -1], len(parse_json(row[-1]) or ())) for row in rows}
+
+
+def _on_commit(session: Session) -> None:
+    if (observer := _OBSERVER.get()) is None or session.in_nested_transaction():
+        return
+    session.flush()
+    if runs := [observer.runs.pop(key) for key in list(observer.runs) if key[0] is session]:
+        observer.check(runs)

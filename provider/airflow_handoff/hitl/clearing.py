@@ -1,0 +1,104 @@
+"""Find the tasks that must be cleared too, so that an approval is not applied to a new input."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from datetime import datetime
+from typing import NamedTuple
+
+from airflow_handoff.hitl.graph import Graph, Node
+
+#: A task in one of these states has not read its inputs, or cannot release anything until it is cleared.
+_NOT_OPEN = (None, "failed", "skipped", "upstream_failed", "removed", "restarting")
+_FAILED = ("failed", "upstream_failed")
+
+
+class Instance(NamedTuple):
+    """A task instance before the clear.
+
+    :param options: The number of options of its request, or 0 if it has none.
+    """
+
+    task_id: str
+    map_index: int
+    iteration: int | None
+    state: str | None
+    started_at: datetime | None
+    updated_at: datetime | None
+    options: int = 0
+
+
+def also_needed(graph: Graph, cleared: Collection[Instance], kept: Collection[Instance]) -> set[str]:
+    """Return the IDs of the open requests downstream of *cleared*, and of the tasks between them.
+
+    :param kept: The instances of the run that are not cleared.
+    """
+    by_task: dict[str, list[Instance]] = {}
+    for one in (*cleared, *kept):
+        by_task.setdefault(one.task_id, []).append(one)
+    is_cleared, needed = set(cleared), set[str]()
+    for name in {one.task_id for one in cleared} & graph.nodes.keys():
+        source = graph.nodes[name]
+        below = graph.relatives(name, upstream=False)
+        reruns = [one for one in by_task[name] if one in is_cleared and one.state is not None]
+        if source.arguments.get("is_setup") or not reruns:
+            continue
+        for decider in (graph.nodes[one] for one in below if graph.nodes[one].role):
+            between = below & graph.relatives(decider.task_id, upstream=True)
+            # Instances that share a map index and iteration affect the same requests.
+            for rerun in {_scope(source, one): one for one in reruns}.values():
+                requests = [*_affected(source, rerun, decider, by_task)]
+                if not any(_is_open(decider, one, rerun) for one in requests):
+                    continue
+                for task_id in (decider.task_id, *between):
+                    affected = [*_affected(source, rerun, graph.nodes[task_id], by_task)]
+                    if not _is_renewed(source, graph.nodes[task_id], affected, is_cleared):
+                        needed.add(task_id)
+    return needed
+
+
+def _scope(source: Node, rerun: Instance) -> tuple[int, int | None, bool]:
+    index = rerun.map_index if source.mapping.groups else -1
+    return index, rerun.iteration, rerun.state in _FAILED
+
+
+def _affected(
+    source: Node, rerun: Instance, node: Node, by_task: dict[str, list[Instance]]
+) -> Iterator[Instance]:
+    """Yield the instances of a downstream task that can read the result of *rerun*."""
+    same_group = source.mapping.groups and source.mapping.groups == node.mapping.groups
+    same_loop = source.loop is not None and source.loop == node.loop
+    for one in by_task.get(node.task_id, ()):
+        if same_group and min(one.map_index, rerun.map_index) >= 0 and one.map_index != rerun.map_index:
+            continue
+        if not same_loop or one.iteration == rerun.iteration:
+            yield one
+
+
+def _is_open(decider: Node, request: Instance, rerun: Instance) -> bool:
+    if request.state in _NOT_OPEN or not approves_something(decider, request):
+        return False
+    failed_at, opened_at = rerun.updated_at if rerun.state in _FAILED else None, request.started_at
+    return not (failed_at and opened_at and failed_at < opened_at)
+
+
+def _is_renewed(source: Node, node: Node, affected: list[Instance], cleared: Collection[Instance]) -> bool:
+    renewed = [one in cleared or one.state in (None, "removed") for one in affected]
+    # In nested mapped task groups, Airflow clears only a range of the instances.
+    is_nested = (
+        source.mapping.shares_group_with(node.mapping) and source.mapping.groups != node.mapping.groups
+    )
+    return any(renewed) if is_nested and renewed else all(renewed)
+
+
+def approves_something(node: Node, instance: Instance) -> bool:
+    """Return whether a task makes a decision, as opposed to collecting input with a form or a callback."""
+    options = node.arguments.get("options")
+    return bool(
+        node.role != "request"
+        or node.arguments.get("_can_skip_downstream")
+        or node.arguments.get("task_type") == "ApprovalFunctionOperator"
+        or max(instance.options, len(options) if isinstance(options, list) else 0) > 1
+        or node.policy_field("distinct_from")
+        or node.policy_field("allow_self_approval") is False
+    )

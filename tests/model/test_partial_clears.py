@@ -1,0 +1,121 @@
+"""A User cannot run an upstream task of a request again without clearing the request."""
+
+from __future__ import annotations
+
+import itertools
+
+import pytest
+from airflow.sdk import task, task_group
+from tests.model.payments import Payments, invoices, pay, review, step
+
+from airflow_handoff.compat.versions import HAS_REGIONS
+from airflow_handoff.operators.callback import ExternalCallbackOperator
+from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator
+
+
+def quoting(operator=ApprovalOperator, **arguments):
+    """Return a builder of ``total >> describe >> approve >> pay(total)``. The total grows with each run."""
+    amounts = itertools.accumulate(itertools.repeat(100), int.__mul__, initial=42)
+
+    def build():
+        total = task(task_id="total")(lambda: next(amounts))()
+        subject = task(task_id="describe")(lambda amount: f"Pay {amount}?")(total)
+        operator(task_id="approve", subject=subject, **arguments) >> pay(total)
+
+    return build
+
+
+@pytest.mark.parametrize("votes", [(), ("ada",), ("ada", "cleo")], ids=len)
+def test_clear_must_include_the_request_and_the_tasks_between(airflow, votes):
+    run = Payments(airflow, quoting(required_approvals=2))
+    for user in votes:
+        run.answer("approve", "Approve", user=user)
+    for cleared, missing in ((["total"], "approve, describe"), (["total", "approve"], "describe")):
+        response = run.clear(*cleared)
+        assert (response.status_code, f"Also clear {missing} " in response.text) == (409, True)
+    assert airflow.task_instance(run.dag_id, "total").try_number == 1
+    run.paid.clear()
+    assert run.clear("total", include_downstream=True).status_code == 200
+    run.answer("approve", "Approve", user="cleo")
+    assert run.paid == []
+    run.answer("approve", "Approve")
+    assert run.paid == [4200]
+
+
+def test_other_ways_to_run_the_task_again(airflow):
+    run = Payments(airflow, quoting())
+    assert run.call("bob", "DELETE", f"{run.path}/taskInstances/total").status_code in (405, 409)
+    assert run.mark("total", "failed").status_code == 200
+    assert run.call("bob", "POST", f"{run.path}/clear", dry_run=False, only_failed=True).status_code == 409
+    assert run.call("bob", "POST", f"{run.path}/clear", dry_run=False).status_code == 200
+
+
+def test_automatic_approval_is_protected(airflow):
+    run = Payments(airflow, quoting(approve_if=True))
+    assert (run.clear("total", "pay").status_code, run.paid) == (409, [42])
+
+
+def test_op_is_exempt(airflow):
+    assert Payments(airflow, quoting()).clear("total", user="olaf").status_code == 200
+
+
+@pytest.mark.parametrize("operator", [HITLEntryOperator, ExternalCallbackOperator])
+def test_tasks_that_approve_nothing_do_not_restrict_clearing(airflow, operator):
+    assert Payments(airflow, quoting(operator)).clear("total").status_code == 200
+
+
+def test_clearing_a_payment_with_its_setup_task_is_allowed(airflow):
+    def build():
+        login = step("login").as_setup()
+        (
+            login
+            >> ApprovalOperator(task_id="approve", subject="Pay?")
+            >> pay("A")
+            >> step("logout").as_teardown(setups=login)
+        )
+
+    run = Payments(airflow, build)
+    run.answer("approve", "Approve")
+    assert (run.clear("login", "pay").status_code, run.paid) == (200, ["A", "A"])
+
+
+def test_one_item_of_a_mapped_group_can_be_cleared(airflow):
+    def build():
+        @task_group(prefix_group_id=False)
+        def each(item):
+            pay(review(task(task_id="load")(lambda value: value)(item)))
+
+        each.expand(item=invoices())
+
+    run = Payments(airflow, build)
+    assert run.clear(["load", 1], ["review", 0]).status_code == 409
+    assert run.clear(["load", 1], ["review", 1]).status_code == 200
+
+
+def test_deleting_one_instance_of_a_mapped_approval_is_refused(airflow):
+    run = Payments(airflow, lambda: review.expand(invoice=invoices()) >> pay("all"))
+    for index in (0, 1):
+        run.answer("review", "Approve", index=index)
+    response = run.call("bob", "DELETE", f"{run.path}/taskInstances/review?map_index=2")
+    assert (response.status_code in (405, 409), run.paid) == (True, [])
+
+
+def test_run_can_be_deleted(airflow):
+    run = Payments(airflow, quoting())
+    run.answer("approve", "Approve")
+    assert airflow.call("bob", "DELETE", run.path).status_code == 204
+
+
+@pytest.mark.skipif(not HAS_REGIONS, reason="requires the bulk endpoint for runs")
+def test_denied_bulk_mark_changes_only_the_other_runs(airflow):
+    pending, other = Payments(airflow, quoting()), Payments(airflow, lambda: step("work"))
+    other.call("bob", "PATCH", other.path, state="failed")
+    runs = [{"dag_id": run.dag_id, "dag_run_id": "R", "state": "success"} for run in (pending, other)]
+    body = {"actions": [{"action": "update", "entities": runs}]}
+    result = airflow.call("bob", "PATCH", "/api/v2/dags/~/dagRuns", json=body).json()["update"]
+    assert (result["success"], [one["status_code"] for one in result["errors"]]) == (
+        [f"{other.dag_id}.R"],
+        [403],
+    )
+    pending.answer("approve", "Approve")
+    assert pending.paid == [42]

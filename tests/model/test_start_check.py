@@ -1,0 +1,234 @@
+"""A task does not start while an approval that it depends on is pending, missing or rejected."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+
+import pytest
+from airflow.models import Log
+from airflow.models.db_callback_request import DbCallbackRequest
+from airflow.models.hitl import HITLDetail
+from airflow.models.xcom import XComModel
+from airflow.sdk import task, task_group
+from airflow.utils.session import create_session
+from sqlalchemy import delete, func, select, table
+from tests.model.payments import Payments, invoices, pay, review, step
+
+from airflow_handoff._request import skipping
+from airflow_handoff._store import starts
+from airflow_handoff.compat.versions import HAS_GROUP_SKIP_BY_INDEX, HAS_REGIONS
+from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator, HITLOperator
+
+
+def ask(**arguments):
+    return ApprovalOperator(task_id="ask", subject="Pay?", **arguments)
+
+
+def chain(**arguments):
+    ask(**arguments) >> step("prepare") >> pay("A")
+
+
+def summarized():
+    ask() >> ApprovalSummaryOperator(task_id="summary") >> pay("A")
+
+
+def looped():
+    @task_group
+    def rounds():
+        HITLOperator(task_id="ask", subject="Publish?", options=["Accept", "Revise"])
+
+    def accepted(*, loop):
+        return loop.result["chosen_options"] == ["Accept"]
+
+    rounds.loop(max_iterations=2, until=accepted) >> pay("A")
+
+
+@pytest.fixture(params=[True, False], ids=["skipping", "start check alone"])
+def skips(request, monkeypatch):
+    if not request.param:
+        monkeypatch.setattr(skipping, "skip", lambda *args, **kwargs: None)
+    return request.param
+
+
+@pytest.mark.parametrize(
+    ("build", "marked"),
+    [
+        (chain, "prepare"),
+        (summarized, "summary"),
+        pytest.param(looped, "rounds.accepted", marks=pytest.mark.skipif(not HAS_REGIONS, reason="no loops")),
+    ],
+)
+def test_marking_the_next_task_does_not_start_the_payment(airflow, build, marked):
+    run = Payments(airflow, build)
+    assert run.mark(marked).status_code == 200
+    assert (run.paid, run.state("pay")) == ([], "failed")
+    assert "ask is still pending" in run.note("pay") or "has not run" in run.note("pay")
+    with create_session() as session:
+        query = select(Log.extra).filter_by(dag_id=run.dag_id, task_id="pay", event="handoff_start_denied")
+        assert json.loads(session.scalar(query))["detail"] == run.note("pay")
+
+
+def test_denied_task_runs_after_the_approval_and_a_clear(airflow):
+    run = Payments(airflow, chain)
+    run.mark("prepare")
+    run.answer("ask", "Approve")
+    run.clear("pay")
+    assert run.paid == ["A"]
+
+
+def test_marked_summary_does_not_count_after_a_rejection(airflow):
+    run = Payments(airflow, summarized)
+    run.mark("summary")
+    run.answer("ask", "Reject")
+    run.clear("pay")
+    assert run.paid == []
+
+
+def test_user_cannot_mark_a_summary_that_has_failed(airflow):
+    run = Payments(
+        airflow, lambda: ask() >> ApprovalSummaryOperator(task_id="all", on_reject="fail") >> pay("A")
+    )
+    run.answer("ask", "Reject")
+    assert (run.mark("all").status_code, run.paid) == (403, [])
+    assert (run.mark("all", user="olaf").status_code, run.paid) == (200, ["A"])
+
+
+@pytest.mark.parametrize(
+    "lost", [(), ("routing",), ("xcoms",), ("xcoms", "audit"), ("xcoms", "row")], ids=str
+)
+def test_rejection_is_a_veto_while_any_record_of_it_exists(airflow, lost):
+    run = Payments(airflow, chain)
+    run.answer("ask", "Reject")
+    ti_id = airflow.task_instance(run.dag_id, "ask").id
+    stored = XComModel
+    if HAS_REGIONS:
+        from airflow.models.xcom import XComModelV2 as stored
+    statements = {
+        "routing": delete(stored).filter_by(key="handoff_routing"),
+        "xcoms": delete(stored),
+        "audit": delete(Log),
+        "row": delete(HITLDetail).filter_by(ti_id=ti_id),
+    }
+    with create_session() as session:
+        for name in lost:
+            session.execute(statements[name])
+    run.mark("prepare")
+    run.clear("pay")
+    assert (run.paid, run.state("pay")) == ([], "skipped")
+
+
+@pytest.mark.parametrize("rejected", [False, True])
+def test_op_can_override_with_mark_success(airflow, rejected):
+    run = Payments(airflow, lambda: chain(fail_on_reject=True))
+    if rejected:
+        run.answer("ask", "Reject")
+    assert run.mark("ask", user="olaf").status_code == 200
+    assert run.paid == ["A"]
+
+
+def test_branch_around_the_approval_is_not_denied(airflow):
+    def build():
+        choose = task.branch(task_id="choose")(lambda: "direct")()
+        paths = [ask(), step("direct")]
+        choose >> paths >> pay.override(trigger_rule="none_failed_min_one_success")("A")
+
+    assert Payments(airflow, build).paid == ["A"]
+
+
+def test_join_of_two_pending_approvals_is_denied(airflow):
+    def build():
+        other = ApprovalOperator(task_id="other", subject="Pay?")
+        [ask() >> step("first"), other >> step("second")] >> pay.override(trigger_rule="one_success")("A")
+
+    run = Payments(airflow, build)
+    run.mark("first")
+    assert (run.paid, run.state("pay")) == ([], "failed")
+
+
+def test_denial_queues_the_failure_callback_and_uses_no_retry(airflow):
+    def build():
+        ask() >> step("prepare") >> pay.override(retries=3, on_failure_callback=print)("A")
+
+    def queued():
+        with create_session() as session:
+            return session.scalar(select(func.count()).select_from(table(DbCallbackRequest.__tablename__)))
+
+    run, before = Payments(airflow, build), queued()
+    run.mark("prepare")
+    assert (run.state("pay"), queued()) == ("failed", before + 1)
+
+
+def test_error_in_the_check_stops_only_dags_that_use_handoff(airflow, monkeypatch):
+    def fail(ti_id):
+        raise ConnectionError
+
+    run = Payments(airflow, lambda: ask() >> pay("A"))
+    monkeypatch.setattr(starts, "dag_version_of", fail)
+    monkeypatch.setattr("airflow_handoff.server.services.starts.UNCHECKED", Counter())
+    run.answer("ask", "Approve")
+    assert (run.state("ask"), run.paid) == ("success", [])
+    assert Payments(airflow, lambda: pay("B")).paid == ["B"]
+    findings = airflow.call("admin", "GET", "/handoff/v1/health").json()["findings"]
+    assert "start-unchecked" in [finding["check"] for finding in findings]
+
+
+def classic(found):
+    return ApprovalOperator.partial(task_id="review").expand(subject=found)
+
+
+def in_group(found):
+    @task_group(prefix_group_id=False)
+    def each(item):
+        return review(item)
+
+    return each.expand(item=found)
+
+
+def paying_group(found):
+    @task_group(prefix_group_id=False)
+    def payments(item):
+        pay(item)
+
+    return payments.expand(item=found)
+
+
+def decorated(found):
+    return review.expand(invoice=found)
+
+
+#: What is paid if only B of the items A, B and C is rejected. Nothing is if the indexes cannot be matched.
+MAPPINGS = {
+    "same input": (lambda found: decorated(found) >> pay.expand(value=found), "AC"),
+    "operator": (lambda found: classic(found) >> pay.expand(value=found), "AC"),
+    "map": (lambda found: decorated(found) >> pay.expand(value=found.map(lambda one: one.lower())), "ac"),
+    "zip": (lambda found: decorated(found.zip(found)) >> pay.expand(value=found), "AC"),
+    "literal": (lambda _: classic(["Pay A", "Pay B", "Pay C"]) >> pay.expand(value=[*"ABC"]), "AC"),
+    "group downstream": (lambda found: decorated(found) >> paying_group(found), "AC"),
+    "approved results": (lambda found: pay.expand(value=decorated(found)), "AC"),
+    "approved results of a group": (lambda found: pay.expand(value=in_group(found)), "AC"),
+    "majority": (
+        lambda found: review.override(reject_policy="majority").expand(invoice=found) >> pay("X"),
+        "X",
+    ),
+    "other input": (lambda found: decorated(found) >> pay.expand(value=invoices()), ""),
+    "reordered literal": (lambda _: decorated([*"ABC"]) >> pay.expand(value=[*"BCA"]), ""),
+    "results zipped with the input": (lambda found: pay.expand(value=decorated(found).zip(found)), ""),
+    "cross product": (lambda found: decorated(found) >> pay.expand(value=found, copy=[1, 2]), ""),
+    "group upstream": (
+        lambda found: in_group(found) >> pay.expand(value=found),
+        "AC" if HAS_GROUP_SKIP_BY_INDEX else "",
+    ),
+}
+
+
+@pytest.mark.parametrize("shape", MAPPINGS)
+def test_exactly_the_rejected_item_is_skipped(airflow, skips, shape):
+    build, expected = MAPPINGS[shape]
+    run = Payments(airflow, lambda: build(invoices()))
+    for index, option in enumerate(("Approve", "Reject", "Approve")):
+        run.answer("review", option, index=index)
+    if shape == "group upstream" and not skips:
+        expected = "AC"
+    assert sorted(run.paid) == [*expected]
+    assert ("cannot be matched" in (run.run_note() or "")) == (skips and not expected)
