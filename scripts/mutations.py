@@ -37,13 +37,24 @@ MUTATIONS = {
     "changed-result-released": ("if state.held is not None and _bound(result) != state.held:", "if False:"),
     # The guards
     "user-may-mark-success": (
-        "if user is not None and apiserver.may_edit_variable(user, keys.Variable.DELEGATIONS):",
-        "if user is not None:",
+        "return self.user is not None and apiserver.may_edit_variable(self.user, keys.Variable.DELEGATIONS)",
+        "return self.user is not None and True",
     ),
+    "partial-clear-allowed": ("needed.add(task_id)", "pass"),
+    "start-ignores-pending": ("if others and not (states[", "if False and not (states["),
+    "start-ignores-indirect-approvals": ("denied[parent.task_id, wanted] or self._unmet", "self._unmet"),
+    "start-needs-every-parent": ('if node.trigger_rule == "all_success" else all(parents)', ""),
     "retry-taken-for-clear": ("if attempt.max_tries != previous.max_tries or", "if attempt.max_tries or"),
     "answer-refused-while-counting": ("if counting or request.status is RequestStatus.BUSY:", "if False:"),
     # Skipping
-    "majority-is-one": ("else total // 2 + 1\n", "else 1\n"),
+    "majority-is-one": (
+        'return {"majority": instances // 2 + 1, "all": instances}.get(reject_policy, 1)',
+        'return {"majority": instances // 2 + 1, "all": instances}.get(reject_policy, 1)',
+    ),
+    "rejection-skips-first-index": (
+        "instances = [(name, index) for name in",
+        "instances = [(name, 0) for name in",
+    ),
     "only-direct-tasks-skipped": ("all_levels = self.ignore_downstream_trigger_rules", "all_levels = False"),
     "chosen-branch-skipped": ("if one.task_id not in followed]", "if one.task_id not in chosen[1:]]"),
     "summary-needs-one": ("approved >= self._needed(total)", "approved >= 1"),

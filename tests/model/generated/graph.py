@@ -68,7 +68,10 @@ class RunModel:
         needed = {"all": 3, "majority": 2, "any": 1, 2: 2}[node.arguments["require"]]
         found = [self.outcomes(approval.name, index) for index in self.indexes(approval)]
         no = "no" if node.arguments["on_reject"] == "skip" else "failed"
-        counts = sum(one == {"yes"} for one in found), sum(bool(one & {"yes", "marked"}) for one in found)
+        counts = (
+            sum(one == {"yes"} for one in found),
+            sum(bool(one & {"yes", "marked", "overruled"}) for one in found),
+        )
         self.verdicts[node.name, -1] = {"yes" if count >= needed else no for count in counts}
 
     # -- a task runs only with its approval, and with the value that was shown

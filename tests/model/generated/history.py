@@ -135,8 +135,12 @@ class History:
                 self.log.append(f"    {key}: {old and old.state} -> {state}")
             if node.asks and state == "success":
                 require(user == "olaf", "marked as successful", f"{user} marked {key}")
+            was_approved = model.outcomes(node.name, key[2]) & {"yes", "overruled"}
             model.requests.pop((node.name, key[2]), None)
             model.verdicts.pop((node.name, key[2]), None)
+            if was_approved and state in ("failed", "skipped", "upstream_failed"):
+                # A summary's trigger rule lets it run, and it may still count the approval that was given.
+                model.verdicts[node.name, key[2]] = {"overruled"}
             if state == "success" and user == "olaf":
                 for index in model.indexes(node) if key[2] == -1 else [key[2]]:
                     model.verdicts[node.name, index] = {"marked"}
@@ -179,6 +183,7 @@ class History:
         )
         if node is None:
             return True
+        self.reached["denied start"] += node.kind == "work" and not self.journal.calls
         if node.group == "revise":
             model.iteration = max(model.iteration, ti.map_index)
         if node.asks:

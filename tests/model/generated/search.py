@@ -5,6 +5,7 @@ from __future__ import annotations
 import traceback
 from collections import Counter
 from typing import NamedTuple
+from unittest import mock
 
 from airflow.sdk import task_group
 from tests.model.generated.actions import ACTIONS, play
@@ -28,6 +29,11 @@ class Result(NamedTuple):
 def plans_for(seed, short=False):
     """Yield the plans of a seed."""
     return plans(seed, ACTIONS, short=short, loops=HAS_LOOPS)
+
+
+def without_skipping():
+    """Return a context in which decisions skip nothing, so that only the start check stops a task."""
+    return mock.patch("airflow_handoff._request.skipping.skip", return_value=None)
 
 
 def run(airflow, plan):
