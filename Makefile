@@ -114,7 +114,6 @@ SDK_TESTS := conformance/test_sdks.py sdks/test_go.py sdks/test_python.py sdks/t
 full-unit: $(FULL_UNIT)
 $(FULL_UNIT): UNIT = tests/unit $(SDK_TESTS:%=--ignore=tests/unit/%)
 full-unit-$(NEWEST): UNIT = tests/unit tests/integration
-full-unit-$(NEWEST): export HANDOFF_MODEL_EXAMPLES ?= 10
 
 # Run every part even if an earlier one fails.
 $(FULL_UNIT): full-unit-%: $(ALL) $(FAB)

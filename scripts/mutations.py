@@ -47,10 +47,7 @@ MUTATIONS = {
     "retry-taken-for-clear": ("if attempt.max_tries != previous.max_tries or", "if attempt.max_tries or"),
     "answer-refused-while-counting": ("if counting or request.status is RequestStatus.BUSY:", "if False:"),
     # Skipping
-    "majority-is-one": (
-        'return {"majority": instances // 2 + 1, "all": instances}.get(reject_policy, 1)',
-        'return {"majority": instances // 2 + 1, "all": instances}.get(reject_policy, 1)',
-    ),
+    "majority-is-one": ("instances // 2 + 1", "1"),
     "rejection-skips-first-index": (
         "instances = [(name, index) for name in",
         "instances = [(name, 0) for name in",

@@ -403,9 +403,12 @@ def mark_group(history):
     """Set the state of a task group, or of a task if the Dag has none."""
     groups = [node.group for node in history.plan.nodes.values() if node.group]
     if not groups:
-        return mark_task(history)
-    body, path = {"new_state": history.random.choice(_STATES)}, {"group_id": groups[0]}
-    return history.api(_user(history), "patch_task_group_instances", body, dag_run_id=_run(history), **path)
+        mark_task(history)
+        return
+    path = {"dag_run_id": _run(history), "group_id": groups[0]}
+    for state in (history.random.choice(_STATES), "skipped", "failed"):
+        if history.api(_user(history), "patch_task_group_instances", {"new_state": state}, **path).is_success:
+            break
 
 
 @action(2, interferes=True)

@@ -1,0 +1,93 @@
+"""A seeded selection of generated histories. ``make model-long`` runs longer ones with a new seed."""
+
+from __future__ import annotations
+
+import functools
+import itertools
+import re
+from collections import Counter
+
+import pytest
+from tests.model.generated import endpoints, plans, search
+from tests.model.generated.actions import ACTIONS
+from tests.model.generated.channels import CHANNELS
+
+SEED = 0
+SELECTION = list(itertools.islice(search.plans_for(SEED, short=True), plans.ROUND))
+
+
+@pytest.fixture(scope="module")
+def result(airflow):
+    """Returns the result of a history, which runs only once."""
+    return functools.cache(lambda number: search.run(airflow, SELECTION[number]))
+
+
+@pytest.fixture(scope="module")
+def reached(result):
+    return sum((result(plan.number).reached for plan in SELECTION), Counter())
+
+
+@pytest.mark.parametrize("plan", SELECTION, ids=lambda plan: f"{plan.number}-{plan.shape}")
+def test_tasks_run_if_and_only_if_they_are_approved(result, plan):
+    revises = any(node.kind == "task.approval" and "revise" in node.arguments for node in plan.nodes.values())
+    if revises and result(plan.number).failure == "task crashed":
+        pytest.xfail("revise cannot replace the result of @task.approval")
+    if result(plan.number).failure:
+        pytest.fail(result(plan.number).report, pytrace=False)
+
+
+def test_the_start_check_alone_stops_unapproved_tasks(airflow):
+    shapes = ("chain", "branch", "reject_branch", "summary", "mapped_group", "fan_out")
+    with search.without_skipping():
+        results = [search.run(airflow, plan) for plan in SELECTION if plan.shape in shapes]
+    assert not any(one.failure for one in results), "\n".join(one.report for one in results)
+    assert sum(one.reached["denied start"] for one in results) > 0
+
+
+def test_the_selection_has_every_shape_operator_and_policy_argument():
+    nodes = [node for plan in SELECTION for node in plan.nodes.values()]
+    assert {plan.shape for plan in SELECTION} == set(plans.SHAPES) - (set() if search.HAS_LOOPS else {"loop"})
+    assert {node.kind for node in nodes} >= set(plans.OPERATORS)
+    assert {node.rule for node in nodes} >= set(plans.TRIGGER_RULES)
+    assert {node.mapping for node in nodes} >= {*plans.ALIGNED, *plans.UNMATCHED, "group", "result"}
+    assert {name for node in nodes for name in node.arguments} >= {*plans.POLICY, *plans.APPROVAL_POLICY}
+
+
+def test_the_selection_reaches_every_action_and_channel(airflow, reached):
+    offered = endpoints.operations(airflow).keys()
+    actions = {name for name, action in ACTIONS.items() if offered >= set(action.needs)}
+    assert {*actions, *CHANNELS, "delayed answer", "undisturbed run"} - reached.keys() == set()
+
+
+def test_the_selection_reaches_every_endpoint_with_which_a_user_changes_state(airflow, reached):
+    assert endpoints.offered_to_users(airflow) - reached.keys() == set()
+
+
+def test_a_user_cannot_call_the_endpoints_that_are_left_out(airflow):
+    entity = {"key": "k", "value": "v", "name": "n", "slots": 1, "connection_id": "c", "conn_type": "http"}
+    fields = {
+        "variable": ("key", "value"),
+        "pool": ("name", "slots"),
+        "connection": ("connection_id", "conn_type"),
+    }
+    statuses = {}
+    for name, (method, path) in endpoints.operations(airflow).items():
+        if found := endpoints.DENIED.search(name):
+            body = {field: entity[field] for field in fields.get(found[0], ())}
+            body = {"actions": [{"action": "create", "entities": [body]}]} if "bulk" in name else body
+            statuses[name] = airflow.call(
+                "rita", method, re.sub(r"\{.*?\}", "1", path), json=body
+            ).status_code
+    assert set(statuses.values()) == {403}, statuses
+
+
+def test_a_long_run_combines_every_operator_with_every_policy_argument():
+    nodes = [node for plan in itertools.islice(search.plans_for(SEED), 500) for node in plan.nodes.values()]
+    expected = {(kind, name) for kind in plans.OPERATORS for name in plans.policy_of(kind)}
+    assert expected - {(node.kind, name) for node in nodes for name in node.arguments} == set()
+
+
+def test_the_generator_knows_every_policy_argument():
+    from airflow_handoff.hitl.policy import FIELDS
+
+    assert {*plans.POLICY, *plans.APPROVAL_POLICY} == set(FIELDS)
