@@ -43,6 +43,11 @@ def attempts(ti: Any) -> AttemptsInfo | None:
     return found
 
 
+def checks_starts(ti: Any) -> bool:
+    """Return whether the API server runs the start check."""
+    return comms.pull_plainly(ti, Call.CHECKS_STARTS) is True
+
+
 def requester(ti: Any) -> RequesterInfo | None:
     """Identify the requester, or return ``None`` without the plugin."""
     found: RequesterInfo | None = comms.pull_plainly(ti, Call.REQUESTER)

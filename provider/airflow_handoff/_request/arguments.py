@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from airflow.sdk import Param, timezone
 from pydantic import TypeAdapter, ValidationError
@@ -32,10 +32,8 @@ from airflow_handoff.hitl.question import (
 )
 
 if TYPE_CHECKING:
-    from airflow.sdk import DAG, Context
+    from airflow.sdk import DAG, BaseOperator, Context
 
-    from airflow_handoff._request.policy import Written
-    from airflow_handoff.operators.hitl import HITLOperator
 
 _TIMEDELTA: TypeAdapter[timedelta] = TypeAdapter(timedelta)
 _PLAIN = (str, int, float, timedelta, type(None))
@@ -44,6 +42,17 @@ CHECKED = ("options", "defaults", "multiple", "assigned_users", "response_timeou
 _MAX_KEY = 250
 #: Headroom against datetime overflow, because the actual deadline is later than the one checked here.
 _SPARE = timedelta(days=36_500)
+
+
+class CheckedPolicy(Protocol):
+    """The part of a policy that :func:`check_literals` needs."""
+
+    @property
+    def has_resolver(self) -> bool:
+        """Whether groups can be resolved."""
+
+    def problems(self, kind: str, given: Mapping[str, Any]) -> list[str]:
+        """Return the errors that can be detected at parse time."""
 
 
 def is_template(value: Any) -> bool:
@@ -66,7 +75,7 @@ def check_literals(
     kind: str,
     given: Mapping[str, Any],
     form: Mapping[str, FormField],
-    policy: Written | None,
+    policy: CheckedPolicy | None,
     *,
     final: bool = True,
 ) -> None:
@@ -210,17 +219,6 @@ def duration(value: Any) -> timedelta | None:
     return None if due_date(value) else timeout(value)
 
 
-def deadline(task: HITLOperator, start: datetime | None = None) -> datetime | None:
-    """Return the deadline for an answer, from the rendered ``response_timeout``.
-
-    :param start: The start of the wait. Defaults to now.
-    """
-    if (length := duration(task.response_timeout)) is None:
-        return due_date(task.response_timeout)
-    start, hours = start or timezone.utcnow(), task._policy.business_hours if task._policy else None
-    return hours.add(start, length) if hours else start + length
-
-
 def key(value: Any) -> str:
     """Validate an approval key.
 
@@ -282,17 +280,13 @@ def form_fields(
     }
 
 
-def put_form(
-    task: HITLOperator, params: Mapping[str, Any] | None, given: Collection[str] | None = None
-) -> None:
-    """Set the task's form, and expose its defaults as ``params`` for templates.
+def default_params(form: Mapping[str, FormField]) -> ParamsDict:
+    """Return a form's defaults as ``params`` for templates.
 
-    The schemas are omitted from ``params``, because Airflow validates those before the task starts and would
-    fail on a required field.
+    The schemas are omitted, because Airflow validates those before the task starts and would fail on a
+    required field.
     """
-    task.form = form_fields(params, given=given, dag=task.get_dag())
-    fields = task.form.values()
-    task.params = ParamsDict({field.name: Param(field.value) for field in fields if field.has_default})
+    return ParamsDict({field.name: Param(field.value) for field in form.values() if field.has_default})
 
 
 class PartialTemplate(str):
@@ -315,14 +309,15 @@ def marked(params: Mapping[str, Any]) -> dict[str, Any]:
     return found
 
 
-def rendered(task: HITLOperator, names: Sequence[str], context: Context) -> Iterator[tuple[str, FormField]]:
-    """Yield the named fields with their defaults rendered and converted to the schema's type."""
-    for name in names:
-        field = task.form[name]
+def rendered(
+    task: BaseOperator, fields: Iterable[FormField], context: Context
+) -> Iterator[tuple[str, FormField]]:
+    """Yield the fields with their defaults rendered and converted to the schema's type."""
+    for field in fields:
         value = task.render_template(field.value, context)
         if isinstance(value, str) and "type" in field.schema:
             value = value_of(value, field.schema)
-        yield name, replace(field, value=value)
+        yield field.name, replace(field, value=value)
 
 
 def comment_field(mode: str | None) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import importlib
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from pydantic import ValidationError
@@ -98,6 +98,42 @@ def resolved(found: Iterable[Respondent | Named], resolver: Resolver | None) -> 
         for user in (one,) if isinstance(one, Respondent) else _asked(one, resolver):
             result.setdefault(user.id, user)
     return tuple(result.values())
+
+
+def one_per_account(users: Sequence[Respondent]) -> Callable[[Respondent], Respondent]:
+    """Return a function that gives all references to one account the same form.
+
+    An account can be listed by ID, username and email address, and through roles and groups.
+    """
+    forms = {"@" in user.id or (user.id.isdecimal() and "ID") for user in users}
+    emails = _email_addresses(users) if len(forms) > 1 else {}
+    by_id = {user.id: user for user in users if user.id != user.name}
+    chosen: dict[str, Respondent] = {}
+
+    def keys(user: Respondent) -> list[str]:
+        email = emails.get(user.id) or (user.id if "@" in user.id else "")
+        named = [one.id for one in by_id.values() if user.id == user.name and user.id in one.known_by]
+        # A name that several accounts share identifies none of them.
+        return [
+            f"id:{named[0] if len(named) == 1 else user.id}",
+            *([f"email:{email.lower()}"] if email else []),
+        ]
+
+    def representative(user: Respondent) -> Respondent:
+        return next((chosen[key] for key in keys(user) if key in chosen), user)
+
+    # Prefer the form that has both an ID and a name, and then usernames, by which notifiers list addresses.
+    for user in sorted(users, key=lambda one: (one.id == one.name, "@" in one.id, one.id.isdecimal())):
+        chosen.update(dict.fromkeys(keys(user), representative(user)))
+    return representative
+
+
+def _email_addresses(users: Sequence[Respondent]) -> Mapping[str, str]:
+    from airflow.sdk import get_current_context
+
+    from airflow_handoff._airflow import plugin_calls
+
+    return plugin_calls.email_addresses(get_current_context()["ti"], users)
 
 
 def _asked(reference: Named, resolver: Resolver | None) -> tuple[Respondent, ...]:

@@ -6,12 +6,14 @@ import dataclasses
 import json
 import logging
 from collections.abc import Mapping
+from datetime import datetime
 from typing import Any
 
 from airflow.sdk.timezone import utcnow
 
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._store import variables
+from airflow_handoff._store.attempts import created_at
 from airflow_handoff.hitl import callback
 
 log = logging.getLogger(__name__)
@@ -20,8 +22,8 @@ log = logging.getLogger(__name__)
 class EarlyCallbacks:
     """A task instance's queue, which stays in its Variable until the task has finished."""
 
-    def __init__(self, ti: Any, address: callback.Address) -> None:
-        self.ti, self.address = ti, address
+    def __init__(self, ti: Any, address: callback.Address, run: Any) -> None:
+        self.ti, self.address, self._run = ti, address, run
         # A callback to a loop may omit the iteration.
         self._names = {address.variable, dataclasses.replace(address, iteration=None).variable}
         self._seen: list[Mapping[str, Any]] = []
@@ -37,8 +39,17 @@ class EarlyCallbacks:
         if attempts is None:
             # A later attempt could not tell a retry from a clear, so it must not find these.
             self.discard()
-            return [post for post in new if post.get("attempt") in (None, str(self.ti.id))]
+            own = [post for post in new if post.get("attempt") in (None, str(self.ti.id))]
+            return [post for post in own if datetime.fromisoformat(post["at"]) >= self._run_created_at()]
         return [post for post in new if _is_valid(post, attempts)]
+
+    def _run_created_at(self) -> datetime:
+        """Estimate when the Dag run was created. Earlier callbacks were for a deleted run with its ID."""
+        times: list[datetime | None] = [created_at([self.ti.id])]
+        # These task instances are younger than their run.
+        if self.ti.try_number > 1 or self.address.map_index >= 0 or self.address.iteration is not None:
+            times += [self._run.start_date, self._run.run_after if self._run.run_type == "manual" else None]
+        return min(filter(None, times))
 
     def keep_fatal(self, post: callback.Post) -> None:
         """Queue an escalated callback again, or a retried task would wait for it forever."""

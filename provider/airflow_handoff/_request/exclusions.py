@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
+import logging
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import accounts, plugin_calls
-from airflow_handoff._request.policy import earlier_approvals
+from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff._store.keys import XCom
 from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
@@ -17,22 +19,46 @@ from airflow_handoff.hitl.state import RequestState
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
-    from airflow_handoff.operators.hitl import HITLOperator
+log = logging.getLogger(__name__)
 
+_UNFINISHED = ("null", "scheduled", "queued", "running", "deferred", "awaiting_input", "up_for_retry")
 _DECIDED_BY_USERS = ("answered", "approved", "rejected", "branched")
 
 
-def excluded(task: HITLOperator, context: Context) -> Iterator[Excluded]:
+def excluded(given: RequestArguments, context: Context) -> Iterator[Excluded]:
     """Yield the excluded users.
 
     :raises InvalidQuestion: If one of them cannot be identified.
     """
-    if task.policy.get("allow_self_approval") is False:
-        yield from _requesters(task, context)
-    for task_id in earlier_approvals(task):
-        for user in _respondents(task, context["ti"], task_id):
-            reason = f"{user.name} has decided {task_id}, so another user must decide this request."
-            yield Excluded(person=user, reason=reason)
+    if given.written.fields.get("allow_self_approval") is False:
+        yield from _requesters(context)
+    for task_id, same_index in given.distinct_from.items():
+        yield from _earlier_approvers(context["ti"], task_id, same_index)
+
+
+def excluded_since(given: RequestArguments, context: Context) -> list[Excluded]:
+    """Read ``distinct_from`` again, because those tasks can be cleared while this request is pending."""
+    found = list[Excluded]()
+    for task_id, same_index in given.distinct_from.items():
+        # If the XComs have been deleted, the exclusions from the start of the request remain.
+        with contextlib.suppress(InvalidQuestion):
+            found += _earlier_approvers(context["ti"], task_id, same_index)
+    return found
+
+
+def undecided(given: RequestArguments, ti: Any) -> str | None:
+    """Return an error if the respondent could still go on to decide a task in ``distinct_from``."""
+    for task_id, same_index in given.distinct_from.items():
+        index = ti.map_index if same_index else None
+        if comms.count_instances(ti, [task_id], map_index=index, states=_UNFINISHED):
+            return f"{task_id} must be decided first, because its approvers may not answer this request."
+    return None
+
+
+def _earlier_approvers(ti: Any, task_id: str, same_index: bool) -> Iterator[Excluded]:
+    for user in _respondents(ti, task_id, ti.map_index if same_index else None):
+        reason = f"{user.name} has decided {task_id}, so another user must decide this request."
+        yield Excluded(person=user, reason=reason)
 
 
 def unverifiable(state: RequestState, answer: Answer, context: Context) -> str | None:
@@ -59,14 +85,14 @@ def _requester_name(context: Context) -> str | None:
     return found["name"] if found else None
 
 
-def _requesters(task: HITLOperator, context: Context) -> Iterator[Excluded]:
+def _requesters(context: Context) -> Iterator[Excluded]:
     if not comms.has_triggering_user() and plugin_calls.requester(context["ti"]) is None:
         raise InvalidQuestion(
             "allow_self_approval=False requires the Handoff plugin on the API server, because this Airflow "
             "version does not identify the triggering user to tasks."
         )
     if not (name := _requester_name(context)):
-        task.log.info("This Dag run has no triggering user, so allow_self_approval has no effect.")
+        log.info("This Dag run has no triggering user, so allow_self_approval has no effect.")
         return
     found = plugin_calls.requester(context["ti"])
     if found and found["unknown"]:
@@ -80,14 +106,14 @@ def _requesters(task: HITLOperator, context: Context) -> Iterator[Excluded]:
         yield Excluded(person=user, reason=f"{name} has triggered this run, so another user must decide.")
 
 
-def _respondents(task: HITLOperator, ti: Any, task_id: str) -> tuple[Respondent, ...]:
+def _respondents(ti: Any, task_id: str, index: int | None) -> tuple[Respondent, ...]:
     """Return the users who answered another HITL task, of any provider."""
-    records = comms.pull_of_all_indexes(ti, XCom.OUTCOME, task_id) or [
+    records = comms.pull_of_all_indexes(ti, XCom.OUTCOME, task_id, index) or [
         {**result, "answer": {"respondent": result["responded_by_user"]}}
-        for result in comms.pull_of_all_indexes(ti, "return_value", task_id)
+        for result in comms.pull_of_all_indexes(ti, "return_value", task_id, index)
         if "responded_by_user" in result
     ]
-    succeeded = comms.count_instances(ti, [task_id], states=["success"])
+    succeeded = comms.count_instances(ti, [task_id], map_index=index, states=["success"])
     # In a loop, the XComs are those of one iteration, but the count may cover all of them.
     expected = succeeded if comms.iteration(ti) is None else min(succeeded, 1)
     anonymous = any(
@@ -101,7 +127,7 @@ def _respondents(task: HITLOperator, ti: Any, task_id: str) -> tuple[Respondent,
         )
     users = unique_users(user for record in records for user in _users_in(record))
     if not users:
-        task.log.info("No user answered %s, so distinct_from has no effect for it.", task_id)
+        log.info("No user answered %s, so distinct_from has no effect for it.", task_id)
     return users
 
 

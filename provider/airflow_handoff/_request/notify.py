@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from airflow.sdk.timezone import utcnow
 
 from airflow_handoff._airflow import metrics
-from airflow_handoff._request import outcomes, policy, suspend, telemetry
+from airflow_handoff._request import outcomes, telemetry
+from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff.compat import standard
 from airflow_handoff.compat.suspension import (
     TookTooLong,
@@ -28,8 +29,6 @@ from airflow_handoff.hitl.state import (
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
-    from airflow_handoff.operators.hitl import HITLOperator
-
 #: The context key under which notifiers receive the event.
 EVENT = "handoff"
 
@@ -43,10 +42,16 @@ _NOTIFIERS = {
 
 
 class Notifications:
-    """Sends the notifications of one request."""
+    """Sends the notifications of one request.
 
-    def __init__(self, task: HITLOperator, context: Context, written: policy.Written) -> None:
-        self.task, self.context, self.log, self.policy = task, context, task.log, written
+    :param show: Makes a question visible to notifiers, as attributes of the task.
+    """
+
+    def __init__(
+        self, given: RequestArguments, context: Context, log: Any, show: Callable[[RequestState], object]
+    ) -> None:
+        self.notifiers, self.policy = given.notifiers, given.written
+        self.context, self.log, self._show = context, log, show
         #: The note of the reassignment that resumed the task, if any.
         self.note = ""
         self._earlier_threads: dict[str, str] = {}
@@ -58,10 +63,10 @@ class Notifications:
     def update(self, state: RequestState, **event: Any) -> None:
         """Let notifiers edit their earlier messages to show the current progress or the outcome."""
         threads = dict(state.threads.items() & self._earlier_threads.items())
-        known = (*self.task.notifiers, *self.for_reminders(), *self.for_steps(range(state.level)))
+        known = (*self.notifiers, *self.for_reminders(), *self.for_steps(range(state.level)))
         editors = {id(one): one for one in known if getattr(one, "updates_messages", False)}
         if threads and editors:
-            suspend.show(self.task, state)
+            self._show(state)
             context: Any = {**self.context, THREADS: threads, EVENT: {"event": "asked", **event}}
             list(self._call_notifiers(context, editors.values(), update=True))
 
@@ -83,25 +88,23 @@ class Notifications:
             from airflow_handoff.notifications.base import RequestNotifier
 
             # Other notifiers do not know about events, and would repeat the question.
-            notifiers = [
-                one for one in self.task.notifiers if state.notified and isinstance(one, RequestNotifier)
-            ]
+            notifiers = [one for one in self.notifiers if state.notified and isinstance(one, RequestNotifier)]
             self.send(state, event, notifiers, **facts)
         elif outcome != "refused":
             self.send(state, event, **facts)
 
     def for_reminders(self) -> Sequence[Any]:
         """Return the notifiers for reminders."""
-        return self.policy.called.get("reminder_notifiers") or self.task.notifiers
+        return self.policy.called.get("reminder_notifiers") or self.notifiers
 
     def for_steps(self, steps: Sequence[int]) -> Sequence[Any]:
         """Return the notifiers for these escalation steps, or the request's if *steps* is empty."""
         if not steps:
-            return self.task.notifiers
+            return self.notifiers
         own, found = self.policy.step_notifiers, list(self.policy.called.get("escalated_notifiers", ()))
         for step in steps:
             written = own[step] if step < len(own) else None
-            found += self.task.notifiers if written is None else written
+            found += self.notifiers if written is None else written
         # Compare by equality, because each access to a bound method creates a new object.
         return [one for number, one in enumerate(found) if one not in found[:number]]
 
@@ -120,7 +123,7 @@ class Notifications:
             return state
         from airflow_handoff.notifications.base import HEARD, SLACK_MEMBERS, NotSent, RequestNotifier, reason
 
-        suspend.show(self.task, state)
+        self._show(state)
         able, heard, failed = turns(state, utcnow()), dict[str, str | None](), False
         threads, members = dict(state.threads), set(state.slack_members)
         context: Any = {

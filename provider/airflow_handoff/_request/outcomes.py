@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any
 
@@ -12,7 +11,7 @@ import msgspec
 from airflow_handoff.compat.errors import AirflowException, AirflowFailException
 from airflow_handoff.compat.standard import HITLRejectException, HITLTimeoutError, HITLTriggerEventError
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl.question import SEEN, Answer, Vote
+from airflow_handoff.hitl.question import Answer, Vote
 
 if TYPE_CHECKING:
     from airflow_handoff.hitl.state import InvalidAnswer, RequestState
@@ -89,26 +88,6 @@ class SkipImpossible(HandoffError, AirflowException):
             "decide again."
         )
         self.names, self.found, self.index = tuple(names), found, index
-
-
-def answer_from(event: Mapping[str, Any]) -> Answer:
-    """Extract the answer from a resume event.
-
-    :param event: Its ``params_input`` may be a JSON string, because Airflow's serialization alters some
-        values.
-    """
-    params = event.get("params_input") or {}
-    fields = json.loads(params) if isinstance(params, str) else params
-    # Convert via a string, because Airflow 3.1 passes a datetime subclass that would be stored as such.
-    text = str(event.get("responded_at") or "").replace("Z", "+00:00")
-    at = datetime.fromisoformat(text) if text else None
-    return Answer(
-        chosen_options=tuple(event.get("chosen_options") or ()),
-        # The marker is still present if the answer went to an API server without Handoff's middleware.
-        params_input={name: value for name, value in fields.items() if name != SEEN},
-        respondent=event.get("responded_by_user"),
-        responded_at=at.replace(tzinfo=at.tzinfo or timezone.utc) if at else None,
-    )
 
 
 def result(answer: Answer, *, timedout: bool) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from airflow_handoff._request import arguments, assignees, dagchecks
+from airflow_handoff._request import arguments, assignees
 from airflow_handoff._request.assignees import Resolver
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.business_hours import BusinessHours
@@ -35,8 +35,6 @@ from airflow_handoff.hitl.question import APPROVE, Respondent
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
-
-    from airflow_handoff.operators.hitl import HITLOperator
 
 #: Fields that contain callables, which Airflow must not render.
 _CALLED = tuple(name for name in FIELDS if name.endswith("_notifiers") or name == "revise")
@@ -306,42 +304,31 @@ def _rules(policy: Written, assigned_users: Any, resolver: Resolver | None) -> R
     )
 
 
-def read(task: HITLOperator, written: Written, assigned_users: Any, excluded: Iterable[Excluded]) -> Rules:
+def read(policy: Written, given: Mapping[str, Any], excluded: Iterable[Excluded]) -> Rules:
     """Resolve and validate the rendered policy of a running task.
 
-    :param assigned_users: The original argument. The task's attribute may have been overwritten since.
+    :param given: The other arguments by name, and the ``kind`` of the request.
     :raises InvalidQuestion: If the policy is contradictory.
     :raises ResolverFailed: If its users cannot be resolved.
     """
-    policy = msgspec.structs.replace(written, fields=dict(task.policy))
-    if problems := [*_combinations(policy, task.kind, vars(task))]:
+    if problems := [*_combinations(policy, given["kind"], given)]:
         raise InvalidQuestion(" ".join(problems))
     resolver = assignees.resolver_of(policy.called.get("resolver") or policy.fields.get("resolver"))
-    found = _rules(policy, assigned_users, resolver)
-    found = found.model_copy(update={"excluded": tuple(excluded), "comment": task.comment_mode})
+    found = _rules(policy, given["assigned_users"], resolver)
+    found = found.with_users(assignees.one_per_account(found.named))
     hours = policy.business_hours and policy.business_hours.resolved(datetime.now(timezone.utc))
-    found = found.model_copy(
-        update={"business_hours": hours, "supersede": bool(policy.fields.get("supersede"))}
-    )
+    settings = {"comment": given["comment_mode"], "supersede": bool(policy.fields.get("supersede"))}
+    found = found.model_copy(update={**settings, "excluded": tuple(excluded), "business_hours": hours})
     found = _with_all(found, policy.fields)
-    if problems := _contradictions(found, task.kind, vars(task)):
+    if problems := _contradictions(found, given["kind"], given):
         raise InvalidQuestion(" ".join(problems))
     return found
 
 
-def approves(task: HITLOperator, written: Written, context: Context) -> bool:
+def approves(policy: Written, context: Context) -> bool:
     """Evaluate ``approve_if``."""
-    called = written.called.get("approve_if")
-    return truth(called(context) if callable(called) else task.policy.get("approve_if"))
-
-
-def earlier_approvals(task: HITLOperator) -> list[str]:
-    """Resolve ``distinct_from`` to task IDs.
-
-    :raises InvalidQuestion: If one is not an upstream task.
-    """
-    names = task.policy.get("distinct_from") or ()
-    return [dagchecks.upstream_task(task, name) for name in arguments.texts(names)]
+    called = policy.called.get("approve_if")
+    return truth(called(context) if callable(called) else policy.fields.get("approve_if"))
 
 
 def whole(value: Any, name: str) -> int:

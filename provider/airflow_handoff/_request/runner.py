@@ -6,52 +6,57 @@ request kind is in its operator.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol, runtime_checkable
 
 from airflow.sdk.timezone import utcnow
 from msgspec.structs import replace
 
-from airflow_handoff._airflow import metrics, plugin_calls, traces
+from airflow_handoff._airflow import plugin_calls, traces
 from airflow_handoff._request import (
     arguments,
     exclusions,
+    opening,
     outcomes,
     policy,
+    recording,
     recovery,
     superseding,
     suspend,
     telemetry,
     timers,
 )
+from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff._request.notify import Notifications
 from airflow_handoff._request.outcomes import (
     Decided,
+    HumanTimeout,
     RequestLost,
     RequestWithdrawn,
     TooManyRefused,
 )
+from airflow_handoff._request.recovery import RecoveredAnswer
 from airflow_handoff._store import keys, variables
-from airflow_handoff.compat import comms
+from airflow_handoff.compat.errors import AirflowSkipException
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl import delegation, text, transitions
-from airflow_handoff.hitl.policy import Rules
-from airflow_handoff.hitl.question import APPROVE, REJECT, Answer, Question, Respondent
-from airflow_handoff.hitl.state import (
-    MAX_INVALID_ANSWERS,
-    WITHDRAWN,
-    Delegation,
-    InvalidAnswer,
-    RequestState,
-)
+from airflow_handoff.hitl import delegation, events, transitions
+from airflow_handoff.hitl.question import APPROVE, APPROVED, REJECT, Answer, Question
+from airflow_handoff.hitl.state import MAX_INVALID_ANSWERS, Delegation, InvalidAnswer, RequestState
 from airflow_handoff.hitl.verdict import (
     Accepted,
     Approved,
     Corrected,
     Counted,
+    Decision,
+    Escalate,
     Refused,
     Rejected,
+    Remind,
+    RetryNotifications,
     Revised,
+    TimedOut,
     after,
     decide,
     validate_defaults,
@@ -60,12 +65,6 @@ from airflow_handoff.hitl.votes import progress
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
-
-    from airflow_handoff._request.recovery import RecoveredAnswer
-    from airflow_handoff.operators.hitl import HITLOperator
-
-#: Sentinel that replaces the policy if ``approve_if`` is true.
-BY_RULE = Rules.model_construct()
 
 
 @runtime_checkable
@@ -76,34 +75,77 @@ class QuestionChange(Protocol):
         """Apply the change to *asked*."""
 
 
+@dataclass(frozen=True, kw_only=True)
+class Hooks:
+    """Everything that a runner needs from its operator, apart from the arguments.
+
+    :param new_state: Builds the first request.
+    :param revision: Takes what ``revise`` returned, and returns the next question with its result's digest.
+    :param answer_errors: Runs the checks that need Dag code.
+    :param outcome: Returns the outcome of an answer, and the error name if it fails the task.
+    :param value: Computes the task's return value from the standard result.
+    :param follow: Acts on the answer, for example by skipping tasks.
+    :param show: Copies the current question to the task's attributes, and returns Airflow's form for it.
+    :param replay: Resumes the task with a recovered answer, so that a subclass sees it too.
+    :param on_error: Lets a subclass raise its own exception for an error event.
+    :param summary: Receives the details that listeners read from ``hitl_summary``.
+    """
+
+    new_state: Callable[[RequestRunner], RequestState]
+    revision: Callable[[RequestRunner, RequestState, Any], tuple[Question, str | None]]
+    answer_errors: Callable[[RequestRunner, Answer], Sequence[str]]
+    outcome: Callable[[RequestState, Answer], tuple[str, str | None]]
+    value: Callable[[RequestRunner, RequestState, Answer, dict[str, Any]], Any]
+    follow: Callable[[Context, RequestState, Answer, Any], None]
+    show: Callable[[RequestState], Mapping[str, Any]]
+    replay: Callable[[RequestRunner, RequestState, dict[str, Any]], Any]
+    on_error: Callable[[Mapping[str, Any]], None]
+    summary: MutableMapping[str, Any]
+    log: Any
+
+
 class RequestRunner:
     """Runs a request for the lifetime of one task process.
 
-    :param task: The operator, with rendered arguments.
-    :param kept: Additional resume kwargs to pass to ``execute_complete`` in the next process.
+    :param resumed: The state from the resume kwargs, if there is one.
+    :param extra_kwargs: Additional resume kwargs to pass to ``execute_complete`` in the next process.
     """
 
-    def __init__(self, task: HITLOperator, context: Context, extra_kwargs: Mapping[str, Any]) -> None:
-        self.task, self.context, self.log, self.extra_kwargs = task, context, task.log, dict(extra_kwargs)
-        self.policy = task._policy or policy.Written({}, {})
-        self.notifications = Notifications(task, context, self.policy)
-        #: The original arguments, which :func:`.suspend.show` overwrites on the task.
-        self.written = {name: getattr(task, name) for name in ("subject", "body", "assigned_users")}
+    def __init__(
+        self,
+        given: RequestArguments,
+        hooks: Hooks,
+        context: Context,
+        resumed: RequestState | None,
+        extra_kwargs: Mapping[str, Any],
+    ) -> None:
+        self.arguments, self.policy, self.hooks, self.log = given, given.written, hooks, hooks.log
+        self.context, self.resumed, self.extra_kwargs = context, resumed, dict(extra_kwargs)
+        self.notifications = Notifications(given, context, self.log, hooks.show)
+        self._may_approve = False
+        self._is_due_date = arguments.due_date(given.response_timeout) is not None
 
     # -- Start
 
+    def state_for(self, given: RequestArguments) -> RequestState:
+        """Build a request from the task's arguments, of which a decorated function may have replaced some."""
+        self._is_due_date = arguments.due_date(given.response_timeout) is not None
+        may_approve, self._may_approve = self._may_approve, False
+        return opening.new_state(given, self.context, may_approve=may_approve)
+
     def begin(self) -> Any:
         """Open the request, unless ``approve_if`` or recovered answers already decide it."""
-        state = self.task._new_state(self, self._rules_unless_approved)
-        if (self.task.notifiers or self.policy.called) and self._began_before:
+        self._may_approve = True
+        state = self.hooks.new_state(self)
+        if (self.arguments.notifiers or self.policy.called) and self._began_before:
             state = state.model_copy(update={"threads": plugin_calls.threads(self.context["ti"])})
         self.notifications.remember(state)
-        superseding.skip_if_superseded(self, state)
+        self._skip_if_superseded(state)
         if state.policy is None:
             return self.ask_unless_answered(state)
         if self.context["ti"].try_number > 1:
             self.notifications.send(state, "cancelled")
-        if state.policy is BY_RULE:
+        if state.policy is opening.BY_RULE:
             return self.finish(self._approved_by_rule(state))
         if state.kind != "approval":
             return self.ask_unless_answered(state)
@@ -127,14 +169,13 @@ class RequestRunner:
             self._push_votes(state)
         self.ask(state)
 
-    def _rules_unless_approved(self) -> Rules:
-        """Resolve the policy, skipping the user lookup if ``approve_if`` is true."""
-        return BY_RULE if policy.approves(self.task, self.policy, self.context) else self.rules()
-
-    def rules(self) -> Rules:
-        """Resolve the rendered policy and its users."""
-        excluded = exclusions.excluded(self.task, self.context)
-        return policy.read(self.task, self.policy, self.task.assigned_users, excluded)
+    def _skip_if_superseded(self, state: RequestState) -> None:
+        """Skip the task if a newer run was approved. Each start and resume checks, so no race is lost."""
+        if not self.policy.fields.get("supersede"):
+            return
+        if (run_id := superseding.newer_run(self.context["ti"], state.approval_key)) is not None:
+            self.end(state, "superseded", None)
+            raise AirflowSkipException(f"Request {state.approval_key!r} was superseded by run {run_id}.")
 
     def _approved_by_rule(self, state: RequestState) -> Decided:
         self.log.info("Approved by rule (approve_if). No request was created.")
@@ -151,9 +192,9 @@ class RequestRunner:
 
         Empty after a resume, because a subclass may ask again while the row still has the previous answer.
         """
-        if self.task._resumed_state is not None or not self._began_before:
+        if self.resumed is not None or not self._began_before:
             return ()
-        return [recovery.read(item) for item in plugin_calls.answers(self.context, self.task.retries)]
+        return [recovery.read(item) for item in plugin_calls.answers(self.context, self.arguments.retries)]
 
     @property
     def _began_before(self) -> bool:
@@ -162,8 +203,8 @@ class RequestRunner:
 
     def _reassignments(self) -> tuple[Delegation, ...]:
         """Return the reassignments made on this task's earlier requests."""
-        if self.task._resumed_state is not None:
-            return self.task._resumed_state.reassignments
+        if self.resumed is not None:
+            return self.resumed.reassignments
         return delegation.read_reassignments(
             plugin_calls.reassignments(self.context["ti"]) if self._began_before else ()
         )
@@ -176,7 +217,8 @@ class RequestRunner:
     def _answer_errors(self, state: RequestState, answer: Answer) -> Sequence[str]:
         """Run the checks that only the task can make."""
         unverifiable = exclusions.unverifiable(state, answer, self.context)
-        return [unverifiable] if unverifiable else self.task._answer_errors(self, answer)
+        reason = unverifiable or exclusions.undecided(self.arguments, self.context["ti"])
+        return [reason] if reason else self.hooks.answer_errors(self, answer)
 
     def ask_unless_answered(self, state: RequestState) -> Any:
         """Resume with a recovered answer if there is one, and otherwise open the request."""
@@ -184,8 +226,7 @@ class RequestRunner:
             if one.stands and one.is_about(state):
                 who = one.answer.respondent
                 self.log.info("Recovered an earlier answer from %s.", who.name if who else "an unknown user")
-                self.task._resumed_state = one.restore_state(state)
-                return self.task.execute_complete(self.context, one.event, **self.extra_kwargs)
+                return self.hooks.replay(self, one.restore_state(state), one.event)
             if one.stands:
                 self.log.warning("The question has changed since it was answered. Asking again.")
         self.ask(state)
@@ -209,26 +250,26 @@ class RequestRunner:
             )
             reassignments = state.reassignments or self._reassignments()
             state = state.model_copy(update={"delegations": delegations, "reassignments": reassignments})
-        suspend.show(self.task, state)
+        self.hooks.show(state)
         before = utcnow()
-        selected = self.task.notifiers if notifiers is None else list(notifiers)
+        selected = self.arguments.notifiers if notifiers is None else list(notifiers)
         if selected:
             state = telemetry.noted(
                 self.notifications.send(state, "asked", selected), "notified", len(selected)
             )
         self.notifications.update(state)
-        if not arguments.due_date(self.task.response_timeout):
+        if not self._is_due_date:
             state = transitions.extended(state, utcnow() - before)
         resumes = False
-        suspend.show(self.task, state)
+        params = self.hooks.show(state)
         if write:
-            state, resumes = self._write_row(state)
+            state, resumes = self._write_row(state, params)
             if traces.recording():
                 state = telemetry.asked(self.context, state)
-        suspend.wait(self.task, self.context, state, self.extra_kwargs, reopened=write, resumes=resumes)
+        suspend.wait(self.context, state, params, self.extra_kwargs, reopened=write, resumes=resumes)
 
-    def _write_row(self, state: RequestState) -> tuple[RequestState, bool]:
-        return suspend.write_row(self.task, self.context, state)
+    def _write_row(self, state: RequestState, params: Mapping[str, Any]) -> tuple[RequestState, bool]:
+        return suspend.write_row(self.context, state, params, self.log)
 
     # -- Resuming
 
@@ -237,36 +278,100 @@ class RequestRunner:
 
         :param event: The resume event from the scheduler, API server or trigger.
         """
-        state = self.task._resumed_state
-        if state is None:  # The standard provider's operator suspended the task with the same question.
-            state = self.task._new_state(self, self.rules)
-            ends = arguments.deadline(self.task, self.context["ti"].start_date)
+        if (
+            state := self.resumed
+        ) is None:  # The standard operator suspended the task with the same question.
+            state = self.hooks.new_state(self)
+            ends = self.arguments.deadline(self.context["ti"].start_date)
             state = state.model_copy(update={"row_people": state.question.assigned_users, "deadline": ends})
-        suspend.show(self.task, state)
+        self.hooks.show(state)
         self.notifications.remember(state)
-        superseding.skip_if_superseded(self, state)
+        self._skip_if_superseded(state)
+        state = transitions.with_exclusions(state, exclusions.excluded_since(self.arguments, self.context))
+        parsed = events.parse(event, state)
+        now = events.time_of(parsed, state, utcnow())
+        answer = parsed if isinstance(parsed, Answer) else None
+        match decided := decide(state, parsed, now):
+            case Refused():
+                self.discard_answer(state, replace(decided, answer=answer))
+            case Accepted() | Counted():
+                if reasons := self._answer_errors(state, decided.answer):
+                    self.discard_answer(state, Refused(tuple(reasons), answer=answer))
+                return (
+                    self._voted(state, decided)
+                    if isinstance(decided, Counted)
+                    else Decided(state, decided.answer)
+                )
+            case TimedOut():
+                return self._timed_out(after(state, decided, utcnow()), event)
+            case events.Withdrawn(by=who, note=note):
+                self.hooks.summary["error_type"] = event["error_type"]
+                withdrawal = Answer(chosen_options=(), respondent=who, comment=note)
+                self.end(state, "withdrawn", RequestWithdrawn.__name__, withdrawal)
+                raise RequestWithdrawn(state.approval_key, who.name)
+            case events.Lost(error=error):
+                self.hooks.summary["error_type"] = event.get("error_type")
+                self.hooks.on_error(event)
+                raise RequestLost(f"Failed while waiting for an answer to {state.approval_key!r}: {error}")
+        self._keep_waiting(state, decided, now)
+
+    def _keep_waiting(self, state: RequestState, decided: Decision, now: datetime) -> NoReturn:
+        """Act on a timer or a change of assignees, without overwriting an answer that has just arrived."""
+        self.log_progress(state)
+        known, state = state.policy, self.refresh_assignees(state.model_copy(update={"progress": ()}))
+        notifiers: Sequence[Any] = ()
+        match decided:
+            case Escalate():
+                state = timers.escalate(self.notifications, state, decided)
+            case Remind():
+                state = timers.remind(self.notifications, state, decided, now)
+            case RetryNotifications() | events.AssigneesChanged():
+                self.notifications.note = getattr(decided, "note", "")
+                notifiers = self.notifications.for_steps(range(state.level))
+        # The user who caused the lookup is waiting for the row to list them.
+        write = isinstance(decided, events.RefreshAssignees) and state.policy != known
+        self.ask(state, notifiers=notifiers, write=write)
+
+    def _timed_out(self, state: RequestState, event: Mapping[str, Any]) -> Decided:
+        """Apply ``on_timeout`` or the defaults."""
+        action = state.policy and state.policy.on_timeout
         if "error" in event:
-            return self._without_answer(state, event)
-        if event.get("timedout"):
-            return timers.take_defaults(self, state, event)
-        answer = outcomes.answer_from(event).model_copy(update={"channel": state.channel})
-        decided = decide(state, answer, answer.responded_at or utcnow())
-        if isinstance(decided, Refused):
-            self.discard_answer(state, replace(decided, answer=answer))
-        assert isinstance(decided, (Accepted, Counted))  # noqa: S101 - there was an answer
-        if reasons := self._answer_errors(state, decided.answer):
-            self.discard_answer(state, Refused(tuple(reasons), answer=answer))
-        return self._voted(state, decided) if isinstance(decided, Counted) else Decided(state, decided.answer)
+            self.hooks.summary["error_type"] = "timeout"
+        if action in ("reject", "auto_approve"):
+            self.log.info("The request timed out. Applying on_timeout=%r.", action)
+            option, outcome = (REJECT, None) if action == "reject" else (APPROVE, "auto_approved")
+            return Decided(state, outcomes.automatic_answer(state, option), timedout=True, outcome=outcome)
+        reasons: Sequence[str] = ("no decision was made.",)
+        if uses_defaults := action in (None, "default"):
+            verdict = validate_defaults(state)
+            reasons = (
+                verdict.reasons
+                if isinstance(verdict, Refused)
+                else self.hooks.answer_errors(self, verdict.answer)
+            )
+            if isinstance(verdict, Accepted) and not reasons:
+                at = events.answer_from(event).responded_at or utcnow()
+                self.log.info(
+                    "The request timed out. Using the defaults %s.", list(verdict.answer.chosen_options)
+                )
+                return Decided(state, verdict.answer.model_copy(update={"responded_at": at}), timedout=True)
+        self.hooks.summary["error_type"] = "timeout"
+        self.end(state, "timed_out", None if action == "skip" else HumanTimeout.__name__, timedout=True)
+        if action == "skip":
+            raise AirflowSkipException(f"Request {state.approval_key!r} timed out.")
+        if uses_defaults and "error" in event:
+            self.hooks.on_error(event)
+        raise HumanTimeout(state.approval_key, " ".join(reasons))
 
     def resume_without_kwargs(self, reason: str) -> NoReturn:
         """Reopen the request after an answer that Airflow could not deliver."""
-        state, ti = self.task._new_state(self, self.rules), self.context["ti"]
+        state, ti = self.hooks.new_state(self), self.context["ti"]
         # Without the index Airflow returns what all instances of a mapped task have pushed.
         known = ti.xcom_pull(
-            key=keys.XCom.INVALID_ANSWERS, task_ids=self.task.task_id, map_indexes=map_index(ti)
+            key=keys.XCom.INVALID_ANSWERS, task_ids=self.arguments.task_id, map_indexes=map_index(ti)
         )
         invalid_answers = tuple(InvalidAnswer.model_validate(item) for item in known or ())
-        deadline = arguments.deadline(self.task, ti.start_date)
+        deadline = self.arguments.deadline(ti.start_date)
         state = state.model_copy(update={"refused": invalid_answers, "deadline": deadline})
         self.discard_answer(state, Refused((f"the form input cannot be stored: {reason}.",)))
 
@@ -285,7 +390,7 @@ class RequestRunner:
         if len(invalid_answers) >= MAX_INVALID_ANSWERS:
             self.end(state, "refused", TooManyRefused.__name__)
             raise TooManyRefused(state.approval_key, invalid_answers)
-        self.task.hitl_summary_extra["refused"] = [str(item) for item in invalid_answers]
+        self.hooks.summary["refused"] = [str(item) for item in invalid_answers]
         self.ask(state)
 
     def finish(self, decided: Decided) -> Any:
@@ -293,18 +398,18 @@ class RequestRunner:
 
         :returns: The task's return value.
         """
-        task, state, answer, timedout = self.task, decided.state, decided.answer, decided.timedout
-        outcome, code = task._outcome(state, answer)
+        state, answer, timedout = decided.state, decided.answer, decided.timedout
+        outcome, code = self.hooks.outcome(state, answer)
         outcome = decided.outcome or outcome
         returned = outcomes.result(answer, timedout=timedout)
         if state.policy is not None:
             returned.update(outcomes.decided(state, outcome, code))
         at = answer.responded_at
         shown = {name: returned[name] for name in ("chosen_options", "params_input", "responded_by_user")}
-        task.hitl_summary_extra.update(shown, responded_at=at.isoformat() if at else None)
-        value = task._value(self, state, answer, returned)
+        self.hooks.summary.update(shown, responded_at=at.isoformat() if at else None)
+        value = self.hooks.value(self, state, answer, returned)
         self.end(state, outcome, code, answer, timedout=timedout)
-        task._follow(self.context, state, answer, value)
+        self.hooks.follow(self.context, state, answer, value)
         return value
 
     def end(
@@ -317,23 +422,11 @@ class RequestRunner:
         timedout: bool = False,
     ) -> None:
         """Record the outcome and send notifications. Must be called before raising."""
-        ti, pushed_answer = self.context["ti"], answer if self.task.do_xcom_push else None
-        record = outcomes.record(state, outcome, code, pushed_answer, timedout=timedout)
-        record["voters"] = outcomes.voters(state, answer)
-        ti.xcom_push(key=keys.XCom.OUTCOME, value=record)
-        if comms.keeps_xcoms_elsewhere():
-            names = ("approval_key", "outcome", "code", "subject", "timedout", "voters")
-            facts = {name: record[name] for name in names if name in record}
-            comms.push_plainly(ti, keys.XCom.OUTCOME_SUMMARY, facts)
-        if self.task.note_on_run:
-            ended = outcomes.sentence(state, outcome, answer, timedout=timedout)
-            index = map_index(ti)
-            label = state.approval_key if index < 0 else f"{state.approval_key} {index}"
-            plugin_calls.add_run_note(ti, text.escaped(" ".join(f"{label}: {ended}".split())))
-        metrics.incr(telemetry.ENDED, {"kind": state.kind, "outcome": outcome})
-        if state.events:
-            telemetry.ended(self.context, state, outcome, answer, timedout=timedout, error=code)
-        superseding.cancel_older(self, state, outcome)
+        recording.record_outcome(
+            self.arguments, self.context, state, outcome, code, answer, timedout=timedout
+        )
+        if self.policy.fields.get("supersede") and outcome in APPROVED:
+            superseding.cancel_older(self.context["ti"], state.approval_key)
         self.notifications.close(state, outcome, answer, timedout=timedout)
 
     # -- votes
@@ -365,11 +458,8 @@ class RequestRunner:
 
         :raises InvalidQuestion: If it returns an invalid question.
         """
-        changed = self.policy.called["revise"](self.context, verdict.vote.comment)
-        if isinstance(changed, QuestionChange):
-            changed = changed.changing(state.question)
-        if not isinstance(changed, Question):
-            raise InvalidQuestion(f'"revise" must return a Question, got {type(changed).__name__}.')
+        returned = self.policy.called["revise"](self.context, verdict.vote.comment)
+        changed, result_digest = self.hooks.revision(self, state, returned)
         options, users = state.question.options, state.question.assigned_users
         if changed.options != options or changed.multiple:
             raise InvalidQuestion(f'"revise" must not change the options {list(options)!r}.')
@@ -377,8 +467,12 @@ class RequestRunner:
         if problems := arguments.question_problems(question):
             raise InvalidQuestion(" ".join(problems))
         state = after(state, replace(verdict, question=question), utcnow())
+        if result_digest is not None:
+            state = state.asking(question, held=result_digest).model_copy(
+                update={"result_round": state.round}
+            )
         self.log.info("Changes were requested. Starting round %d.", state.round)
-        return state.model_copy(update={"deadline": arguments.deadline(self.task)})
+        return state.model_copy(update={"deadline": self.arguments.deadline()})
 
     def refresh_assignees(self, state: RequestState) -> RequestState:
         """Call the resolver again and add any new users.
@@ -390,8 +484,7 @@ class RequestRunner:
             return state
         state = state.model_copy(update={"people_at": utcnow()})
         try:
-            users = self.written["assigned_users"]
-            rules = known.joined_by(policy.read(self.task, self.policy, users, known.excluded))
+            rules = known.joined_by(policy.read(self.policy, vars(self.arguments), known.excluded))
         except Exception as error:
             self.log.warning("Keeping the current assignees because the resolver failed: %s", error)
             return state
@@ -402,25 +495,21 @@ class RequestRunner:
         self.log.info("Added assignees: %s.", ", ".join(names))
         return transitions.with_rules(state, rules)
 
-    def _without_answer(self, state: RequestState, event: Mapping[str, Any]) -> Decided:
-        extra = self.task.hitl_summary_extra
-        extra["error_type"] = event.get("error_type")
-        if event.get("error_type") == "timeout":
-            return timers.on_timer(self, state, event)
-        if event.get("error_type") == "validation":
-            self.discard_answer(state, Refused((str(event["error"]),)))
-        if event.get("error_type") == WITHDRAWN:
-            who = Respondent.of(event["by"])
-            withdrawal = Answer(chosen_options=(), respondent=who, comment=event["note"])
-            self.end(state, "withdrawn", RequestWithdrawn.__name__, withdrawal)
-            raise RequestWithdrawn(state.approval_key, who.name)
-        self.task._call_error_hook(event)
-        raise RequestLost(f"Failed while waiting for an answer to {state.approval_key!r}: {event['error']}")
-
     def log_progress(self, state: RequestState) -> None:
         """Log a callback's recent progress updates."""
         for at, message in state.progress:
             self.log.info("Progress at %s: %s", at, message or "no message")
+
+
+def revised_question(state: RequestState, returned: Any) -> Question:
+    """Convert what ``revise`` returned to a complete question.
+
+    :raises InvalidQuestion: If it is not a question.
+    """
+    changed = returned.changing(state.question) if isinstance(returned, QuestionChange) else returned
+    if not isinstance(changed, Question):
+        raise InvalidQuestion(f'"revise" must return a Question, got {type(changed).__name__}.')
+    return changed
 
 
 def map_index(ti: Any) -> int:

@@ -47,6 +47,7 @@ class Reach:
     :param shared: Tasks shared by all map indexes. All instances are skipped if the reject policy is met.
     :param unmatched: Mapped tasks whose indexes cannot be matched. All instances are skipped.
     :param expanded: The tasks in *shared* and *unmatched* that are mapped.
+    :param checked: The tasks in *index_wise* that do nothing before they start on a worker.
     """
 
     own_index: tuple[str, ...] = ()
@@ -54,6 +55,7 @@ class Reach:
     shared: tuple[str, ...] = ()
     unmatched: tuple[str, ...] = ()
     expanded: frozenset[str] = frozenset()
+    checked: frozenset[str] = frozenset()
 
 
 def reach(task: Operator, targets: Sequence[Operator], *, withholds: bool) -> Reach:
@@ -76,7 +78,10 @@ def reach(task: Operator, targets: Sequence[Operator], *, withholds: bool) -> Re
         elif found is not Relation.FILTERED:
             unmatched.append(name)
     expanded = frozenset(name for name in (*shared, *unmatched) if mappings[name].axes)
-    return Reach(tuple(own_index), tuple(index_wise), tuple(shared), tuple(unmatched), expanded)
+    checked = frozenset(index_wise) - {
+        one.task_id for one in targets if getattr(one, "start_from_trigger", False)
+    }
+    return Reach(tuple(own_index), tuple(index_wise), tuple(shared), tuple(unmatched), expanded, checked)
 
 
 def exclude(
@@ -173,7 +178,10 @@ def skip_instances(
     names = sorted({*where.own_index, *where.index_wise, *where.unmatched, *shared})
     if not names:
         return
-    _record(ti, names, children)
+    # If the scheduler skips index 0 in the pass that expands a task, it can end the run before the other
+    # indexes have started. The start check skips it later.
+    later = where.checked if index == 0 and where.checked and plugin_calls.checks_starts(ti) else ()
+    _record(ti, [name for name in names if name not in later], children)
     instances = [(name, index) for name in (*where.own_index, *where.index_wise)]
     if where.unmatched:
         _report_unmatched(ti, where.unmatched)

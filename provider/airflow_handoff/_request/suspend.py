@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import datetime
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 from airflow.sdk.timezone import utcnow
 
@@ -27,32 +26,21 @@ from airflow_handoff.hitl.verdict import (
 from airflow_handoff.hitl.votes import progress
 
 if TYPE_CHECKING:
-    from airflow.sdk import Context
-
-    from airflow_handoff.operators.hitl import HITLOperator
+    from airflow.sdk import BaseOperator, Context
 
 
-def show(task: HITLOperator, state: RequestState) -> None:
-    """Copy the current question to the task's attributes, for notifiers and listeners."""
-    asked = state.question
-    task.current_request = state
-    task.subject, task.body = asked.subject, asked.body
-    task.options = list(asked.options)
-    task.defaults = None if state.defaults is None else list(state.defaults)
-    task.assigned_users = [user.model_dump() for user in asked.assigned_users] or None
-    task.form = asked.form
-    task.hitl_summary_extra["timeout_datetime"] = state.deadline.isoformat() if state.deadline else None
-
-
-def write_row(task: HITLOperator, context: Context, state: RequestState) -> tuple[RequestState, bool]:
+def write_row(
+    context: Context, state: RequestState, params: Mapping[str, Any], log: Any
+) -> tuple[RequestState, bool]:
     """Write the HITL row, which opens the request.
 
+    :param params: The form in Airflow's format.
     :returns: The state with the row's actual assignees (Airflow may keep those of an earlier round), and
         whether the API server will resume the task when it is answered.
     """
     asked = state.question
     users = open_to(state) if asked.assigned_users else ()
-    task.log.info("Asking %s: %s", state.approval_key, asked.subject)
+    log.info("Asking %s: %s", state.approval_key, asked.subject)
     row = _upsert(
         ti_id=context["ti"].id,
         subject=asked.subject,
@@ -60,7 +48,7 @@ def write_row(task: HITLOperator, context: Context, state: RequestState) -> tupl
         options=asked.options,
         defaults=_row_defaults(state) if state.defaults else None,
         multiple=asked.multiple,
-        params=task.serialized_params,
+        params=params,
         assigned_users=[approver.model_dump() for approver in users],
     )
     subject, options = (
@@ -68,7 +56,7 @@ def write_row(task: HITLOperator, context: Context, state: RequestState) -> tupl
         list(getattr(row, "options", asked.options)),
     )
     if (subject, options) != (asked.subject, list(asked.options)):
-        task.log.warning(
+        log.warning(
             "Users will see the question of an earlier round (%r, options %s) because the API "
             "server has not loaded the airflow-provider-handoff plugin.",
             subject,
@@ -92,18 +80,16 @@ def _upsert(body: str | None, **row: Any) -> Any:
     return comms.upsert_hitl_detail(body=truncated, **row)
 
 
-def _trigger(
-    task: HITLOperator, context: Context, state: RequestState, ends: datetime | None, resumes: bool
-) -> Any:
+def _trigger(context: Context, state: RequestState, params: Mapping[str, Any], resumes: bool) -> Any:
     from airflow_handoff.triggers.hitl import HITLTrigger
 
     return HITLTrigger(
         ti_id=context["ti"].id,
         options=list(state.question.options),
-        params=task.serialized_params,
+        params=dict(params),
         defaults=list(_row_defaults(state) or ()) or None,
         multiple=state.question.multiple,
-        timeout_datetime=ends,
+        timeout_datetime=state.wakes_at,
         resumed_by_server=resumes,
     )
 
@@ -125,9 +111,9 @@ def _row_defaults(state: RequestState) -> tuple[str, ...] | None:
 
 
 def wait(
-    task: HITLOperator,
     context: Context,
     state: RequestState,
+    params: Mapping[str, Any],
     extra_kwargs: Mapping[str, Any],
     *,
     reopened: bool,
@@ -143,8 +129,8 @@ def wait(
     # wait longer, so that a delayed answer can be delivered before the next one.
     state = transitions.suspended(state, now, resume_delay() * (1 if reopened else 3))
     suspend_task(
-        task,
-        trigger=lambda: _trigger(task, context, state, state.wakes_at, resumes),
+        cast("BaseOperator", context["task"]),
+        trigger=lambda: _trigger(context, state, params, resumes),
         method_name="execute_complete",
         kwargs={**state.to_kwargs(), **extra_kwargs},
         timeout=None if state.wakes_at is None else state.wakes_at - now,

@@ -29,7 +29,8 @@ class Format(NamedTuple):
 
 
 #: Version 2 adds business hours, superseding and Slack members. Requests without them stay at version 1.
-REQUEST_STATE = Format("request state", 2)
+#: Version 3 adds ``result_round``, and is written only for a revised result.
+REQUEST_STATE = Format("request state", 3)
 #: Version 2 adds the attempt ID to every entry, and the requester and the question to answers.
 AUDIT_ENTRY = Format("audit log entry", 2)
 #: Version 1 has six claims and version 2 has seven. Later versions must be objects with a ``version``.

@@ -72,6 +72,7 @@ class Call:
     EMAIL_ADDRESSES = "handoff_email_addresses_"
     ROLE_MEMBERS = "handoff_role_members_"
     ATTEMPTS = "handoff_attempts"
+    CHECKS_STARTS = "handoff_checks_starts"
     SUPERSEDED_BY = "handoff_superseded_"
     RESUME_OLDER = "handoff_resume_older_"
 

@@ -82,13 +82,16 @@ def count_instances(
 
 
 def pull_of_all_indexes(
-    ti: RuntimeTaskInstanceProtocol, key: str, task_id: str | None = None
+    ti: RuntimeTaskInstanceProtocol, key: str, task_id: str | None = None, index: int | None = None
 ) -> list[dict[str, Any]]:
     """Return the dictionaries that all mapped instances of a task pushed under *key*.
 
     If the task is in a loop and *ti* is not, this covers all iterations. *task_id* defaults to that of *ti*.
+
+    :param index: Read only this instance.
     """
-    pulled = ti.xcom_pull(task_ids=task_id or ti.task_id, key=key)
+    only: dict[str, Any] = {} if index is None else {"map_indexes": index}
+    pulled = ti.xcom_pull(task_ids=task_id or ti.task_id, key=key, **only)
     values = pulled if isinstance(pulled, Sequence) else [pulled]
     return [value for value in values if isinstance(value, dict)]
 

@@ -9,7 +9,7 @@ from typing import Literal
 import msgspec
 
 from airflow_handoff.hitl import CALLBACK_ID
-from airflow_handoff.hitl.policy import Rules, unique_users
+from airflow_handoff.hitl.policy import Rules, unfilled, unique_users
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import Delegation, RequestState
 
@@ -63,7 +63,8 @@ def eligibility(
         manager is unavailable, as it is in a task.
     """
     users = state.question.assigned_users
-    if state.policy is None and not users:
+    is_callback = state.callback is not None and user.id == CALLBACK_ID  # No policy restricts the sender.
+    if is_callback or (state.policy is None and not users):
         return MayAnswer()
     if state.policy is not None and (reason := state.policy.excludes(user)):
         return MayNot(reason, "excluded")
@@ -84,9 +85,23 @@ def eligibility(
     # A delegate updates their existing vote, or else votes for a delegator who has not voted.
     own = state.vote_of(user)
     again = [delegator for delegator in able if own is not None and own.on_behalf_of == delegator]
-    return MayAnswer(
-        [*again, *(delegator for delegator in able if state.vote_of(delegator) is None), *able][0]
-    )
+    free = [delegator for delegator in able if state.vote_of(delegator) is None]
+    return MayAnswer([*again, *_most_needed_first(state, free), *able][0])
+
+
+def _most_needed_first(state: RequestState, delegators: Sequence[Respondent]) -> list[Respondent]:
+    """Sort a delegate's delegators by how many group slots would stay empty after a vote for them."""
+    groups = state.policy.groups if state.policy else ()
+    approved = [vote.counts_for for vote in state.votes if vote.approved]
+    others = [
+        one for one in state.question.assigned_users if one not in delegators and not state.vote_of(one)
+    ]
+
+    def empty_slots(delegator: Respondent) -> list[int]:
+        # First in the best case, in which all other assignees approve, and then right now.
+        return [sum(unfilled(groups, (*approved, delegator, *more)).values()) for more in (others, ())]
+
+    return sorted(delegators, key=empty_slots)
 
 
 def turns(state: RequestState, now: datetime) -> dict[Respondent, Respondent | None]:

@@ -64,7 +64,7 @@ class Mapping:
 
     def is_aligned_with(self, other: Mapping) -> bool:
         """Return whether each map index refers to the same item in both tasks."""
-        if self.groups and self.groups == other.groups:
+        if _in_same_group(self, other):
             return True
         return bool(self.axes) and _all_match(_varying(self.axes), _varying(other.axes)) and bool(other.axes)
 
@@ -110,21 +110,20 @@ def relation(
     def of(task: Mapping) -> Relation:
         if not decider.axes or not task.axes:
             return Relation.SHARED
-        if task.groups and task.groups == decider.groups:
-            return Relation.SAME_INDEX
-        zipped = {name for axis in task.axes if len(axis.sources) > 1 for name, _ in axis.sources}
-        if any(withholds if name == decider.task_id else name in excluded for name in zipped):
+        if not _in_same_group(task, decider) and _zips(
+            task, lambda name: withholds if name == decider.task_id else name in excluded
+        ):
             return Relation.UNMATCHED  # One of the zipped lists lacks an item, so the others have moved.
         if task.is_aligned_with(decider):
             return Relation.SAME_INDEX
         if any(map(is_filtered, task.axes)):
             return Relation.FILTERED
-        return Relation.SAME_INDEX if expands_over(task, decider) else Relation.UNMATCHED
+        return Relation.SAME_INDEX if _expands_over(task, decider) else Relation.UNMATCHED
 
     return of(target)
 
 
-def expands_over(task: Mapping, producer: Mapping) -> bool:
+def _expands_over(task: Mapping, producer: Mapping) -> bool:
     """Return whether *task* has one instance for each return value of *producer*."""
     return [axis.producer for axis in _varying(task.axes)] == [producer.task_id]
 
@@ -132,6 +131,15 @@ def expands_over(task: Mapping, producer: Mapping) -> bool:
 def votes_needed(reject_policy: str, instances: int) -> int:
     """Return how many instances of a mapped task must agree to exclude a shared task."""
     return {"majority": instances // 2 + 1, "all": instances}.get(reject_policy, 1)
+
+
+def _in_same_group(task: Mapping, other: Mapping) -> bool:
+    return bool(task.groups) and task.groups == other.groups
+
+
+def _zips(task: Mapping, matches: Callable[[str], bool]) -> bool:
+    """Return whether *task* expands over a ``zip`` with the result of a matching task."""
+    return any(matches(name) for axis in task.axes if len(axis.sources) > 1 for name, _ in axis.sources)
 
 
 def _varying(axes: Sequence[Axis]) -> list[Axis]:

@@ -222,6 +222,19 @@ class Rules(_Rule):
         groups, levels = joined(self.groups, later.groups), joined(self.levels, later.levels)
         return self.model_copy(update={"groups": groups, "levels": levels, "first": first})
 
+    def with_users(self, replacement: Callable[[Respondent], Respondent]) -> Rules:
+        """Replace each assignee, and remove the duplicates that result."""
+
+        def replaced(parts: Sequence[Any]) -> tuple[Any, ...]:
+            return tuple(
+                one.model_copy(update={"people": unique_users(map(replacement, one.people))}) for one in parts
+            )
+
+        first = unique_users(map(replacement, self.first))
+        return self.model_copy(
+            update={"first": first, "groups": replaced(self.groups), "levels": replaced(self.levels)}
+        )
+
     def excludes(self, user: Respondent) -> str | None:
         """Return why *user* is excluded, or ``None`` if they are not."""
         return next((item.reason for item in self.excluded if item.matches(user)), None)

@@ -152,6 +152,7 @@ class RequestState(_Part):
     :param earlier: Votes on earlier versions of the question.
     :param reassignments: Reassignments, which apply only to this task's requests.
     :param held: The digest of the result pending approval, if that is stored elsewhere.
+    :param result_round: The round in which that result was stored. Before 0.3, no revision replaced it.
     :param ti_id: The task instance ID, which changes with each attempt.
     :param row_people: The assignees in Airflow's HITL row, which Airflow's endpoint uses for authorization.
         They differ from the question's assignees if Airflow kept the row of an earlier question.
@@ -191,6 +192,7 @@ class RequestState(_Part):
     deadline: datetime | None = None
     digest: str = ""
     held: str | None = None
+    result_round: int = 1
     try_number: int = 1
     ti_id: Annotated[str, BeforeValidator(str)] | None = None
     row_people: tuple[Respondent, ...] = ()
@@ -213,11 +215,12 @@ class RequestState(_Part):
         rules = self.policy
         # Write the oldest version that fits. Earlier releases can read it, and reject what they would ignore.
         version = 2 if self.slack_members or (rules and (rules.business_hours or rules.supersede)) else 1
+        is_revised = self.result_round > 1
         # PostgreSQL does not keep the order of a mapping.
         return {
             HANDOFF_KEY: {
-                **self.model_dump(mode="json"),
-                "version": version,
+                **self.model_dump(mode="json", exclude=None if is_revised else {"result_round"}),
+                "version": 3 if is_revised else version,
                 "fields": list(self.question.form),
             }
         }

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 
 from airflow_handoff.hitl.approvers import turns
-from airflow_handoff.hitl.policy import Rules
+from airflow_handoff.hitl.policy import Excluded, Rules, unique_users
 from airflow_handoff.hitl.state import RequestState, Undelivered
 from airflow_handoff.hitl.verdict import Counted, after, next_timer
 
@@ -37,8 +37,25 @@ def with_recovered_vote(state: RequestState, counted: Counted, now: datetime) ->
 
 def with_rules(state: RequestState, rules: Rules) -> RequestState:
     """Replace the resolved policy and the assignees that follow from it."""
-    question = state.question.model_copy(update={"assigned_users": rules.everyone})
+    users = rules.everyone
+    if state.callback is not None:  # Users can answer only a manual callback, and its sender always can.
+        known = state.question.assigned_users
+        users = unique_users((*users, *known)) if state.callback.manual and known else known
+    question = state.question.model_copy(update={"assigned_users": users})
     return state.model_copy(update={"policy": rules, "question": question})
+
+
+def with_exclusions(state: RequestState, excluded: Sequence[Excluded]) -> RequestState:
+    """Exclude more users, and discard their votes."""
+    if state.policy is None or not (new := [one for one in excluded if one not in state.policy.excluded]):
+        return state
+    rules = state.policy.model_copy(update={"excluded": (*state.policy.excluded, *new)})
+    votes = tuple(
+        vote
+        for vote in state.votes
+        if not any(map(rules.excludes, filter(None, (vote.respondent, vote.on_behalf_of))))
+    )
+    return state.model_copy(update={"policy": rules, "votes": votes})
 
 
 def notified(

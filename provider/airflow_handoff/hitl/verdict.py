@@ -1,6 +1,6 @@
 """The request state machine, shared by the task and all answer channels.
 
-:func:`decide` evaluates an answer or the timers, and :func:`after` applies the decision to the state.
+:func:`decide` evaluates an answer or any other resume event, and :func:`after` applies the decision.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any, Literal
 import msgspec
 from pydantic_core import to_jsonable_python
 
-from airflow_handoff.hitl import approvers
+from airflow_handoff.hitl import CALLBACK_ID, approvers, events
 from airflow_handoff.hitl import votes as counting
 from airflow_handoff.hitl.policy import MAX_REMINDERS, Rules
 from airflow_handoff.hitl.question import (
@@ -24,6 +24,7 @@ from airflow_handoff.hitl.question import (
     Answer,
     FormField,
     Question,
+    Respondent,
     Vote,
     json_problems,
 )
@@ -114,19 +115,38 @@ class TimedOut(msgspec.Struct, frozen=True):
 
 
 Verdict = Accepted | Refused
-Decision = Accepted | Refused | Counted | Wait | Remind | Escalate | RetryNotifications | TimedOut
+Timer = Wait | Remind | Escalate | RetryNotifications
+#: These events need no evaluation.
+Instruction = events.RefreshAssignees | events.AssigneesChanged | events.Withdrawn | events.Lost
+Decision = Verdict | Counted | Timer | TimedOut | Instruction
 
 
 def decide(
-    state: RequestState, answer: Answer | None, now: datetime, *, admitted: bool | None = None
+    state: RequestState, event: events.ResumeEvent | None, now: datetime, *, admitted: bool | None = None
 ) -> Decision:
-    """Evaluate *answer* at *now* against the question, policy and votes in *state*.
+    """Evaluate *event* at *now* against the question, policy and votes in *state*.
 
-    :param answer: The submitted answer with its respondent, or ``None`` to evaluate the timers.
+    :param event: An answer with its respondent, another resume event, or ``None`` to evaluate the timers.
     :param admitted: The auth manager's decision for the respondent, if available.
     """
-    if answer is None:
-        return _timer(state, now)
+    match event:
+        case Answer():
+            return _answer(state, event, now, admitted)
+        case None:
+            return _timer(state, now)
+        case events.TimerFired():
+            due = _timer(state, now)
+            # Without a policy or progress updates, the deadline is the only timer that can be early.
+            has_timers = state.policy is not None or (state.callback and state.deadline)
+            return TimedOut() if isinstance(due, Wait) and not has_timers else due
+        case events.DefaultsApplied():
+            return TimedOut()
+        case events.Undeliverable():
+            return Refused((event.reason,))
+    return event
+
+
+def _answer(state: RequestState, answer: Answer, now: datetime, admitted: bool | None) -> Decision:
     user, delegator = answer.respondent, None
     if user is not None:
         found = approvers.eligibility(state, user, now, admitted=admitted)
@@ -139,6 +159,8 @@ def decide(
         return verdict
     if user is None:
         return Refused(("the answer has no respondent.",), "person")
+    if user.id == CALLBACK_ID and not counts:
+        return verdict
     answered = verdict.answer
     if not (answered.comment or "").strip():
         if rules.comment == "required":
@@ -235,6 +257,19 @@ def _count(state: RequestState, rules: Rules, vote: Vote) -> Decision:
     if counting.is_exhausted(rules, votes, vote.level):
         return Rejected(vote, votes, exhausted=True)
     return Corrected(vote, votes) if vote.changed or retained != others else Counted(vote, votes)
+
+
+def closed_options(state: RequestState, user: Respondent, delegator: Respondent | None) -> tuple[str, ...]:
+    """Return the options that an eligible user cannot choose with any form values, because of a vote."""
+    known = state.vote_of(user) or state.vote_of(delegator or user)
+    if known is None:
+        return ()
+    if delegator is not None and not (known.respondent or delegator).is_same_as(user):
+        return state.question.options
+    can_correct = known.approved and any(
+        "const" not in field.schema for field in state.question.form.values()
+    )
+    return () if can_correct else known.chosen_options
 
 
 def _agree(vote: Vote, other: Vote) -> bool:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from airflow_handoff.compat.versions import require_airflow
@@ -38,8 +39,6 @@ from airflow_handoff.operators.pagelink import configured_base_url
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
-
-    from airflow_handoff.hitl.policy import Rules
 
 __all__ = ["CallbackFailed", "ExternalCallbackOperator"]
 
@@ -148,17 +147,21 @@ class ExternalCallbackOperator(HITLOperator):
         # A retry needs the queue, so it is deleted only after Airflow has recorded the final state.
         for name in ("on_success_callback", "on_failure_callback", "on_skipped_callback"):
             setattr(self, name, [*getattr(self, name), self._queue_of(context).discard])
-        return _CallbackRunner(self, context, extra_kwargs)
+        run = _CallbackRunner(
+            self._arguments(context), self._hooks(), context, self._resumed_state, extra_kwargs
+        )
+        run.early = partial(self.early, context)
+        return run
 
     def _queue_of(self, context: Context) -> EarlyCallbacks:
         if self._queue is None or self._queue.ti is not context["ti"]:
-            self._queue = EarlyCallbacks(context["ti"], self.own_address(context))
+            self._queue = EarlyCallbacks(context["ti"], self.own_address(context), context.get("dag_run"))
         return self._queue
 
     def execute(self, context: Context) -> Any:
         """Consume an early callback, or create the request and suspend the task."""
         run = self._runner(context)
-        state = self._new_state(run, run.rules)
+        state = self._new_state(run)
         early = self.early(context, state)
         try:
             return run.ask_unless_answered(state) if early is None else self._received(run, state, early)
@@ -175,9 +178,9 @@ class ExternalCallbackOperator(HITLOperator):
             return run.finish(decided)
         return self._received(run, decided.state, decided.answer)
 
-    def _new_state(self, run: RequestRunner, rules: Callable[[], Rules]) -> RequestState:
-        state = super()._new_state(run, rules)
-        wait = arguments.duration(self.response_timeout)
+    def _new_state(self, run: RequestRunner) -> RequestState:
+        state = super()._new_state(run)
+        wait = arguments.duration(run.arguments.response_timeout)
         terms = CallbackSettings(
             schema_=self.payload_schema, manual=self.manual, extends=wait.total_seconds() if wait else None
         )
@@ -233,7 +236,7 @@ class ExternalCallbackOperator(HITLOperator):
             self.log.warning("The callback reported a fatal result.")
             run.context["ti"].xcom_push(key="fatal", value=post.payload)
             if self.on_fatal == "hitl_escalate":
-                return self._escalate_to_user(run, self._escalated(state, post), post)
+                return self._escalate_to_user(run, self._escalated(run, state, post), post)
         return run.finish(Decided(state, answer))
 
     def _escalate_to_user(self, run: RequestRunner, state: RequestState, post: Post) -> Any:
@@ -262,7 +265,7 @@ class ExternalCallbackOperator(HITLOperator):
         if outcome == "fatal":
             raise CallbackFailed(state.approval_key, value)
 
-    def _escalated(self, state: RequestState, post: Post) -> RequestState:
+    def _escalated(self, run: RequestRunner, state: RequestState, post: Post) -> RequestState:
         """Return the approval request for a fatal result. Its body is part of stored digests."""
         shown = text.of_value(post.payload)
         body = f"{callback.FATAL_PREFIX}\n\n{shown}\n\nGo on all the same?"
@@ -280,7 +283,7 @@ class ExternalCallbackOperator(HITLOperator):
                 "round": state.round + 1,
                 "progress": (),
                 "channel": None,
-                "deadline": arguments.deadline(self),
+                "deadline": run.arguments.deadline(),
             }
         )
 
@@ -288,12 +291,12 @@ class ExternalCallbackOperator(HITLOperator):
 class _CallbackRunner(RequestRunner):
     """Handles callbacks, which are queued in a Variable until the HITL row exists."""
 
-    task: ExternalCallbackOperator
+    early: Callable[[RequestState], Answer | None]
 
-    def _write_row(self, state: RequestState) -> tuple[RequestState, bool]:
-        written = super()._write_row(state)
+    def _write_row(self, state: RequestState, params: Mapping[str, Any]) -> tuple[RequestState, bool]:
+        written = super()._write_row(state, params)
         # A callback may have been queued between the first check and the creation of the row.
-        early = self.task.early(self.context, state) if state.callback is not None else None
+        early = self.early(state) if state.callback is not None else None
         if early is not None:
             raise _CameEarly(early)
         return written

@@ -35,7 +35,7 @@ from airflow_handoff.operators.taskflow import (
     Question,
     call,
     headline,
-    put_arguments,
+    with_overrides,
 )
 
 if TYPE_CHECKING:
@@ -152,7 +152,7 @@ class Conversation:
 
     def _ask_again(self, identity: Mapping[str, Any], answer: Answer, reason: str) -> NoReturn:
         """Reopen the request because the answer fails a model that only the function knows."""
-        suspended = self.operator._resumed_state
+        suspended = self.run.resumed
         assert suspended is not None  # noqa: S101 - recovered answers were already validated by the model
         del self.answered[-1]
         self.finish_latest = None
@@ -333,12 +333,10 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
     def state_of(self, run: RequestRunner, question: Question) -> RequestState:
         """Build the request state for one question."""
         overrides = question.said()
-        arguments.put_form(self, overrides.pop("form"))
         for name in ("assigned_users", "response_timeout"):
             if overrides[name] is None:
                 del overrides[name]
-        put_arguments(self, overrides)
-        return self._new_state(run, run.rules)
+        return run.state_for(with_overrides(self, run.arguments, overrides))
 
     def _answer_errors(self, run: RequestRunner, answer: Answer) -> Sequence[str]:
         reasons, current = super()._answer_errors(run, answer), _CURRENT.get()

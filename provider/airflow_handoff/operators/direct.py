@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff._request import arguments, outcomes
+from airflow_handoff._request import arguments
 from airflow_handoff._request.assignees import people
+from airflow_handoff.hitl.events import answer_from
 from airflow_handoff.hitl.question import Question
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Refused, validate_answer
@@ -26,7 +27,7 @@ def complete(task: HITLOperator, context: Context, event: Mapping[str, Any]) -> 
     if "error" in event:
         task.hitl_summary_extra["error_type"] = event["error_type"]
         task.process_trigger_event_error(dict(event))
-    answer = outcomes.answer_from(event)
+    answer = answer_from(event)
     task.validate_chosen_options(list(answer.chosen_options))
     task.validate_params_input(answer.params_input)
     # Templates may not have been rendered.

@@ -15,7 +15,8 @@ from airflow_handoff.compat.versions import require_airflow
 
 require_airflow("airflow_handoff.operators.hitl")
 
-from airflow.sdk import BaseOperator, BaseOperatorLink, timezone
+from airflow.sdk import BaseOperator, BaseOperatorLink
+from msgspec.structs import replace
 
 from airflow_handoff._request import (
     arguments,
@@ -23,6 +24,7 @@ from airflow_handoff._request import (
     skipping,
 )
 from airflow_handoff._request import policy as policies
+from airflow_handoff._request.expansion import mapping_of
 from airflow_handoff._request.outcomes import (
     HumanRejected,
     HumanTimeout,
@@ -37,14 +39,12 @@ from airflow_handoff.compat.structure import checked_partial
 from airflow_handoff.compat.suspension import unusable_answer
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.business_hours import BusinessHours
-from airflow_handoff.hitl.digest import of_question
 from airflow_handoff.hitl.links import required_actions_url
 from airflow_handoff.hitl.policy import (
     FIELDS,
     ApprovalPolicy,
     EscalationStep,
     Group,
-    Rules,
 )
 from airflow_handoff.hitl.question import COMMENT, Answer, Question
 from airflow_handoff.hitl.values import value_reasons
@@ -55,7 +55,8 @@ from airflow_handoff.operators.summary import ApprovalSummaryOperator
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
-    from airflow_handoff._request.runner import RequestRunner
+    from airflow_handoff._request.definition import RequestArguments
+    from airflow_handoff._request.runner import Hooks, RequestRunner
     from airflow_handoff.compat.structure import MappedOperator, ParamsDict, RuntimeTaskInstanceProtocol
     from airflow_handoff.hitl.question import FormField
     from airflow_handoff.hitl.state import Kind, RequestState
@@ -82,6 +83,12 @@ __all__ = [
 Notifier = Callable[[Any], Any]
 #: The mapped arguments that affect parse-time validation.
 _MAPPED = (*arguments.CHECKED, "params", "options_mapping", "policy", "fail_on_reject", *FIELDS)
+#: The attributes that the runner receives as they are.
+_COPIED = (
+    *("task_id", "kind", "approval_key", "subject", "body", "options", "defaults", "multiple", "form"),
+    *("assigned_users", "response_timeout", "comment_mode", "signed_links", "note_on_run", "retries"),
+    "do_xcom_push",
+)
 
 
 def request_input(*args: Any, **kwargs: Any) -> Any:
@@ -136,6 +143,8 @@ class HITLOperator(BaseOperator):
     kind: ClassVar[Kind] = "hitl"
     #: The state restored from the resume kwargs.
     _resumed_state: RequestState | None = None
+    #: The arguments of the runner that has recovered an answer in this process.
+    _replayed: RequestArguments | None = None
     form: dict[str, FormField]
     params: ParamsDict
     #: The current request, for use by notifiers.
@@ -209,6 +218,7 @@ class HITLOperator(BaseOperator):
         self.defaults = [defaults] if isinstance(defaults, str) else defaults
         self.multiple = multiple
         self.assigned_users = [assigned_users] if isinstance(assigned_users, Mapping) else assigned_users
+        self._has_assignees = assigned_users is not None
         self.response_timeout = response_timeout
         if self.execution_timeout is not None and response_timeout is None:
             self._move_execution_timeout()
@@ -226,7 +236,7 @@ class HITLOperator(BaseOperator):
         if not isinstance(signed_links, bool):
             raise InvalidQuestion(f'"signed_links" must be True or False, got {signed_links!r}.')
         self.notifiers: list[Notifier] = [*policies.notifiers(notifiers)] if notifiers else []
-        arguments.put_form(self, params, self._given_params)  # type: ignore[attr-defined]
+        self._set_form(params, self._given_params)  # type: ignore[attr-defined]
         #: Fields with templated defaults. Values from ``expand`` are never rendered.
         own: frozenset[str] = self._given_params  # type: ignore[attr-defined]
         self._templated = [
@@ -312,25 +322,95 @@ class HITLOperator(BaseOperator):
         if "on_reject" in self.policy:
             dagchecks.branch_on_reject(self, self.policy["on_reject"])
         if "distinct_from" in self.policy and arguments.is_literal(self.policy["distinct_from"]):
-            policies.earlier_approvals(self)
+            self._earlier_approvals()
 
     # -- Execution, delegated to the request runner
 
     def _runner(self, context: Context, **extra_kwargs: Any) -> RequestRunner:
         from airflow_handoff._request.runner import RequestRunner  # Not needed for Dag parsing.
 
+        return RequestRunner(
+            self._arguments(context), self._hooks(), context, self._resumed_state, extra_kwargs
+        )
+
+    def _arguments(self, context: Context) -> RequestArguments:
+        """Copy the rendered arguments, before :meth:`_show` overwrites them."""
+        from airflow_handoff._request.definition import RequestArguments
+
+        if self._replayed is not None:
+            return self._replayed
         if self._templated and self._resumed_state is None:
-            self.form = {**self.form, **dict(arguments.rendered(self, self._templated, context))}
-        return RequestRunner(self, context, extra_kwargs)
+            fields = [self.form[name] for name in self._templated]
+            self.form = {**self.form, **dict(arguments.rendered(self, fields, context))}
+        if self.assigned_users is None and self._has_assignees and self._resumed_state is None:
+            raise InvalidQuestion(
+                '"assigned_users" rendered as None. Use an empty list to let any user answer.'
+            )
+        groups = mapping_of(self).groups if "distinct_from" in self.policy else ()
+        earlier = {name: self.dag.get_task(name) for name in self._earlier_approvals()}
+        return RequestArguments(
+            **{name: getattr(self, name) for name in _COPIED},
+            policy=self._policy and replace(self._policy, fields=dict(self.policy)),
+            distinct_from={
+                name: bool(groups) and mapping_of(task).groups == groups for name, task in earlier.items()
+            },
+            fail_on_reject=getattr(self, "fail_on_reject", False),
+            notifiers=tuple(self.notifiers),
+        )
+
+    def _earlier_approvals(self) -> list[str]:
+        names = arguments.texts(self.policy.get("distinct_from") or ())
+        return [dagchecks.upstream_task(self, name) for name in names]
+
+    def _hooks(self) -> Hooks:
+        from airflow_handoff._request.runner import Hooks
+
+        return Hooks(
+            new_state=self._new_state,
+            revision=self._revision,
+            answer_errors=self._answer_errors,
+            outcome=self._outcome,
+            value=self._value,
+            follow=self._follow,
+            show=self._show,
+            replay=self._replay,
+            on_error=self._call_error_hook,
+            summary=self.hitl_summary_extra,
+            log=self.log,
+        )
+
+    def _show(self, state: RequestState) -> Mapping[str, Any]:
+        """Copy the current question to the attributes that notifiers, callbacks and listeners read."""
+        asked, self.current_request = state.question, state
+        self.subject, self.body, self.options, self.form = (
+            asked.subject,
+            asked.body,
+            list(asked.options),
+            asked.form,
+        )
+        self.defaults = None if state.defaults is None else list(state.defaults)
+        self.assigned_users = [user.model_dump() for user in asked.assigned_users] or None
+        self.hitl_summary_extra["timeout_datetime"] = state.deadline.isoformat() if state.deadline else None
+        return self.serialized_params
+
+    def _replay(self, run: RequestRunner, state: RequestState, event: dict[str, Any]) -> Any:
+        self._resumed_state, self._replayed = state, run.arguments
+        return self.execute_complete(run.context, event, **run.extra_kwargs)
+
+    def _set_form(self, params: Mapping[str, Any] | None, given: Collection[str] | None = None) -> None:
+        self.form = arguments.form_fields(params, given=given, dag=self.get_dag())
+        self.params = arguments.default_params(self.form)
 
     def execute(self, context: Context) -> Any:
         """Send notifications, open the request and suspend the task."""
+        self._replayed = None
         return self._runner(context).begin()
 
     def resume_execution(self, next_method: str, next_kwargs: dict[str, Any] | None, context: Context) -> Any:
         """Resume the task. If Airflow could not deliver the answer, reopen the request."""
         from airflow_handoff.hitl.state import HANDOFF_KEY, RequestState
 
+        self._replayed = None
         reason = unusable_answer(next_method, next_kwargs)
         if reason is not None:
             self._runner(context).resume_without_kwargs(reason)
@@ -356,40 +436,20 @@ class HITLOperator(BaseOperator):
 
     # -- Hooks for the different request kinds
 
-    def _new_state(self, run: RequestRunner, rules: Callable[[], Rules]) -> RequestState:
+    def _new_state(self, run: RequestRunner) -> RequestState:
         """Build the request state from the rendered arguments.
 
-        :param rules: Resolves the policy. Called once the arguments are final.
         :raises InvalidQuestion: If the arguments are invalid.
         """
-        from airflow_handoff.hitl.state import RequestState
+        return run.state_for(run.arguments)
 
-        found = None if self._policy is None else rules()
-        # Empty defaults are treated as no defaults, so a timeout fails the task.
-        defaults = None if self.defaults is None else arguments.texts(self.defaults) or None
-        question = arguments.question(
-            subject=self.subject,
-            body=self.body,
-            options=self.options,
-            defaults=defaults,
-            multiple=self.multiple,
-            form=self.form,
-            assigned_users=self.assigned_users if found is None else found.everyone,
-        )
-        ti = run.context["ti"]
-        return RequestState(
-            approval_key=arguments.key(self.approval_key) if self.approval_key else self.task_id,
-            kind=self.kind,
-            question=question,
-            defaults=None if defaults is None else tuple(defaults),
-            digest=of_question(question),
-            try_number=ti.try_number,
-            ti_id=str(ti.id),
-            deadline=arguments.deadline(self),
-            policy=found,
-            people_at=timezone.utcnow() if self._policy and self._policy.has_resolver else None,
-            signed_links=self.signed_links,
-        )
+    def _revision(
+        self, run: RequestRunner, state: RequestState, returned: Any
+    ) -> tuple[Question, str | None]:
+        """Return the question of the next round, and the digest of its result if it has one."""
+        from airflow_handoff._request.runner import revised_question
+
+        return revised_question(state, returned), None
 
     def _answer_errors(self, run: RequestRunner, answer: Answer) -> Sequence[str]:
         """Run a subclass's validation on an otherwise valid answer and return the errors."""
@@ -696,8 +756,8 @@ class HITLBranchOperator(HITLOperator, standard.SkipMixin):
         if arguments.is_literal(self.options):
             self._targets(self.options)
 
-    def _new_state(self, run: RequestRunner, rules: Callable[[], Rules]) -> RequestState:
-        state = super()._new_state(run, rules)
+    def _new_state(self, run: RequestRunner) -> RequestState:
+        state = super()._new_state(run)
         self._targets(state.question.options)
         return state
 

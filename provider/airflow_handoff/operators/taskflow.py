@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, fields, replace
 from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, get_type_hints
 
 from airflow.sdk import Param
@@ -36,8 +36,8 @@ from airflow_handoff.operators.hitl import (
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
+    from airflow_handoff._request.definition import RequestArguments
     from airflow_handoff._request.runner import RequestRunner
-    from airflow_handoff.hitl.policy import Rules
 
 #: The XCom that stores the function's result while it is pending approval, and after a rejection.
 RESULT_KEY = "handoff_result"
@@ -48,6 +48,7 @@ _EXCHANGED = (
     f"Asked again: the result that waited for approval (XCom {RESULT_KEY}) was changed after it had been "
     "shown."
 )
+_NOT_REVISED = "Asked again: the revision did not replace the result, so it is computed and shown anew."
 _FORM_TWICE = '"form" and "params" both describe the form. Move the fields from "params" into "form".'
 
 
@@ -75,6 +76,7 @@ class Question:
     :param multiple: Whether more than one option may be chosen.
     :param response_timeout: How long to wait for an answer.
     :param result: For ``@task.approval``, the value to return on approval. Defaults to the body.
+        ``revise`` uses it to replace a rejected result.
     """
 
     subject: str = _KEEP
@@ -136,18 +138,26 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
             kwargs.setdefault("options", Computed())
         super().__init__(python_callable=python_callable, **kwargs)
 
-    def _new_state(self, run: RequestRunner, rules: Callable[[], Rules]) -> RequestState:
+    def _new_state(self, run: RequestRunner) -> RequestState:
         """Call the function and merge its question with the decorator's arguments."""
         question = self._question_of(run, call(self, run.context))
-        self._take(question)
-        state = super()._new_state(run, rules)
-        result = question.said().get("result", _KEEP)
-        if result is _KEEP:
+        overrides = {name: value for name, value in question.said().items() if name != "result"}
+        if "form" in overrides:
+            self._check_form(overrides["form"])
+        given = with_overrides(self, run.arguments, overrides)
+        if isinstance(given.options, Computed):
+            raise InvalidQuestion(
+                f"{self.task_id!r} has no options. Pass them to the decorator or return them in a Question."
+            )
+        state = run.state_for(given)
+        if question.result is _KEEP:
             return state
-        result_digest = digest.of_stored(
+        return state.asking(state.question, held=self._digest_of(run, question.result))
+
+    def _digest_of(self, run: RequestRunner, result: Any) -> str:
+        return digest.of_stored(
             comms.as_pulled(result), lambda: self._stored_result(run.context), comms.encoded
         )
-        return state.asking(state.question, held=result_digest)
 
     def _stored_result(self, context: Context) -> Any:
         ti = context["ti"]
@@ -179,18 +189,7 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
             f"{type(value).__name__}."
         )
 
-    def _take(self, question: Question) -> None:
-        """Override the decorator's arguments with the fields set in *question*."""
-        overrides = {name: value for name, value in question.said().items() if name != "result"}
-        if "form" in overrides:
-            self._take_form(overrides.pop("form"))
-        put_arguments(self, overrides)
-        if isinstance(self.options, Computed):
-            raise InvalidQuestion(
-                f"{self.task_id!r} has no options. Pass them to the decorator or return them in a Question."
-            )
-
-    def _take_form(self, form: Any) -> None:
+    def _check_form(self, form: Any) -> None:
         model = type(form) if isinstance(form, BaseModel) else form
         if modelform.is_model(model) and model is not self.form_model:
             raise InvalidQuestion(
@@ -198,7 +197,6 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
                 f"form={model.__qualname__} to the decorator. The Question can then provide an instance "
                 "with initial values."
             )
-        arguments.put_form(self, modelform.params_of(form))
 
     def _answer_errors(self, run: RequestRunner, answer: Answer) -> Sequence[str]:
         reasons = super()._answer_errors(run, answer)
@@ -226,6 +224,11 @@ class HITLBranchFunctionOperator(FunctionOperator, HITLBranchOperator):
 
     custom_operator_name: str = "@task.hitl_branch"
     needs_options = True
+
+    def _new_state(self, run: RequestRunner) -> RequestState:
+        state = super()._new_state(run)
+        self._targets(state.question.options)
+        return state
 
 
 class HITLEntryFunctionOperator(FunctionOperator, HITLEntryOperator):
@@ -263,7 +266,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
 
     def _question_of(self, run: RequestRunner, value: Any) -> Question:
         is_question = isinstance(value, (Question, AskedQuestion))
-        question = super()._question_of(run, value) if is_question else self._shown(value)
+        question = super()._question_of(run, value) if is_question else self._shown(run, value)
         overrides = question.said()
         result = overrides.get("result", overrides.get("body"))
         if isinstance(result, BaseModel) and type(result) is not self.result_model:
@@ -276,10 +279,10 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         overrides["result"] = result
         if not self.edit:
             return Question(**overrides)
-        # If the function is run again, the form already contains the editable fields.
-        known = {name: field for name, field in self.form.items() if name not in _edited(run)}
         form_params = (
-            modelform.params_of(overrides["form"]) if "form" in overrides else params_of_fields(known)
+            modelform.params_of(overrides["form"])
+            if "form" in overrides
+            else params_of_fields(run.arguments.form)
         )
         editable = corrections.correction_params(result, self.edit, return_annotation(self.python_callable))
         if twice := sorted(set(form_params) & set(editable)):
@@ -289,11 +292,12 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         run.extra_kwargs = {"edited": list(editable)} if editable else {}
         return Question(**{**overrides, "form": {**editable, **form_params}})
 
-    def _shown(self, value: Any) -> Question:
+    def _shown(self, run: RequestRunner, value: Any) -> Question:
         """Display a non-string result as a table, unless there is a body or the form shows it."""
+        body = run.arguments.body
         if isinstance(value, str) or value is None:
-            return Question(body=value if self.body is None else self.body, result=value)
-        if self.body is not None or self.edit is True:
+            return Question(body=value if body is None else body, result=value)
+        if body is not None or self.edit is True:
             return Question(result=value)
         shown = to_jsonable_python(value, by_alias=True, fallback=str)
         return Question(body=text.of_value(shown, modelform.titles(self.result_model)), result=value)
@@ -311,16 +315,59 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         hint = return_annotation(self.python_callable)
         return corrections.corrected(result, answer.params_input, _edited(run), hint)
 
-    def _ask_anew(self, run: RequestRunner, state: RequestState, answer: Answer) -> NoReturn:
-        """Run the function again and reopen the request, because the stored result was modified."""
-        put_arguments(self, run.written)
-        again = self._new_state(run, run.rules)
-        body = "\n\n".join(filter(None, (f"**{_EXCHANGED}**", again.question.body)))
+    def _revision(
+        self, run: RequestRunner, state: RequestState, returned: Any
+    ) -> tuple[AskedQuestion, str | None]:
+        """Replace the result too, so that the rejected one is never released.
+
+        :raises InvalidQuestion: If *returned* does not provide a new result.
+        """
+        changes = returned.said() if isinstance(returned, Question) else {}
+        result = changes.pop("result", _KEEP)
+        asked, _ = super()._revision(
+            run, state, Question(**changes) if isinstance(returned, Question) else returned
+        )
+        rejected = self._stored_result(run.context)
+        if result is _KEEP and rejected is None:
+            return asked, self._digest_of(run, None)
+        if result is _KEEP:
+            shown = state.question.body
+            is_body = isinstance(rejected, str) and (shown or "").endswith(rejected)
+            if (
+                not is_body
+                or asked.body is None
+                or (isinstance(returned, Question) and "body" not in changes)
+            ):
+                raise InvalidQuestion(
+                    f'"revise" changed the question of {self.task_id!r} but not its result, so the rejected '
+                    "result would be released. Return airflow_handoff.decorators.Question(result=...)."
+                )
+            result = asked.body
+        # Show the new result in the same way as one that the function returns.
+        shown_as = {"body": run.arguments.body, **self._shown(run, result).said(), **changes}
+        if not isinstance(returned, Question):
+            shown_as["body"] = asked.body
+        if "form" not in changes:
+            shown_as["form"] = params_of_fields(
+                {name: one for name, one in asked.form.items() if name not in _edited(run)}
+            )
+        final = self._question_of(run, Question(**shown_as))
+        return Question(body=final.body, form=final.form).changing(asked), self._digest_of(run, result)
+
+    def _ask_anew(self, run: RequestRunner, state: RequestState, answer: Answer, reason: str) -> NoReturn:
+        """Run the function again and reopen the request, because the stored result was not the one shown."""
+        again = self._new_state(run)
+        body = "\n\n".join(filter(None, (f"**{reason}**", again.question.body)))
         question = again.question.model_copy(update={"body": body})
-        retained = {"refused": state.refused, "deadline": state.deadline, "round": state.round}
+        retained = {
+            "refused": state.refused,
+            "deadline": state.deadline,
+            "round": state.round,
+            "result_round": state.round,
+        }
         earlier = (*state.earlier, *state.votes)
         again = again.asking(question).model_copy(update={**retained, "earlier": earlier})
-        run.discard_answer(again, Refused((_EXCHANGED,), answer=answer))
+        run.discard_answer(again, Refused((reason,), answer=answer))
 
     def _value(
         self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
@@ -329,7 +376,9 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             return None  # A rejected result is never passed downstream.
         result = self._stored_result(run.context)
         if state.held is not None and _bound(result) != state.held:
-            self._ask_anew(run, state, answer)
+            self._ask_anew(run, state, answer, _EXCHANGED)
+        if result is not None and state.result_round < state.round:
+            self._ask_anew(run, state, answer, _NOT_REVISED)
         if not _edited(run):
             return result
         final = self._corrected(run, result, answer)
@@ -400,10 +449,19 @@ def params_of_fields(form: Mapping[str, FormField]) -> dict[str, Any]:
     }
 
 
-def put_arguments(operator: Any, overrides: Mapping[str, Any]) -> None:
-    """Override the operator's arguments with computed values."""
-    for name, value in overrides.items():
-        setattr(operator, name, [value] if name == "defaults" and isinstance(value, str) else value)
+def with_overrides(
+    operator: HITLOperator, given: RequestArguments, overrides: Mapping[str, Any]
+) -> RequestArguments:
+    """Return the arguments with computed values. ``approve_if`` can read them from the operator."""
+    values = dict(overrides)
+    if isinstance(values.get("defaults"), str):
+        values["defaults"] = [values["defaults"]]
+    if "form" in values:
+        values["form"] = arguments.form_fields(modelform.params_of(values["form"]), dag=operator.get_dag())
+        operator.params = arguments.default_params(values["form"])
+    for name, value in values.items():
+        setattr(operator, name, value)
+    return replace(given, **values)
 
 
 def headline(function: Callable[..., Any]) -> str:

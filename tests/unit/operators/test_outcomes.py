@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from airflow_handoff._request.outcomes import answer_from, record, result, sentence
+from airflow_handoff._request.outcomes import record, result, sentence
+from airflow_handoff.hitl.events import answer_from
 from airflow_handoff.hitl.question import Answer, Question, Respondent, Vote
 from airflow_handoff.hitl.state import RequestState
 

@@ -19,6 +19,7 @@ from airflow_handoff._airflow.supervisor import limits
 from airflow_handoff._store import audit_log, dags, notes, records
 from airflow_handoff._store.keys import Call, Event, XCom
 from airflow_handoff._store.records import RequestRecord
+from airflow_handoff.compat import settings
 from airflow_handoff.hitl.revocations import users_of
 from airflow_handoff.hitl.token import decoded
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
@@ -43,6 +44,7 @@ def _requester_contacts(record: RequestRecord) -> list[dict[str, str]]:
 
 _CALLS: dict[str, Callable[[RequestRecord], Any]] = {
     Call.ATTEMPTS: recovery.describe_attempts,
+    Call.CHECKS_STARTS: lambda _: settings.switch("start_check"),
     Call.REASSIGNMENTS: recovery.reassignments,
     Call.THREADS: recovery.threads,
     Call.REQUESTER: _requester,

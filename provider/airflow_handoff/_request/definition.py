@@ -1,0 +1,60 @@
+"""The arguments of a request, copied from its operator once per task process."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from airflow.sdk import timezone
+
+from airflow_handoff._request import arguments
+from airflow_handoff._request.policy import Written
+from airflow_handoff.hitl.question import FormField
+from airflow_handoff.hitl.state import Kind
+
+
+@dataclass(frozen=True, kw_only=True)
+class RequestArguments:
+    """The rendered arguments of a HITL operator. The operator's own attributes show the current question.
+
+    :param policy: ``None`` if the first answer decides.
+    :param distinct_from: The IDs of those tasks, each with whether only the same map index counts.
+    """
+
+    task_id: str
+    kind: Kind
+    approval_key: Any
+    subject: Any
+    body: Any
+    options: Any
+    defaults: Any
+    multiple: bool
+    form: Mapping[str, FormField]
+    assigned_users: Any
+    response_timeout: Any
+    policy: Written | None
+    distinct_from: Mapping[str, bool]
+    comment_mode: str | None
+    fail_on_reject: bool
+    notifiers: tuple[Any, ...]
+    signed_links: bool
+    note_on_run: bool
+    retries: int | None
+    do_xcom_push: bool
+
+    @property
+    def written(self) -> Written:
+        """The policy, or an empty one."""
+        return self.policy or Written({}, {})
+
+    def deadline(self, start: datetime | None = None) -> datetime | None:
+        """Return the deadline for an answer.
+
+        :param start: The start of the wait. Defaults to now.
+        """
+        if (length := arguments.duration(self.response_timeout)) is None:
+            return arguments.due_date(self.response_timeout)
+        start, hours = start or timezone.utcnow(), self.written.business_hours
+        return hours.add(start, length) if hours else start + length

@@ -1,0 +1,66 @@
+"""Build the state of a new request from its arguments."""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING, Any
+
+from airflow.sdk.timezone import utcnow
+
+from airflow_handoff._request import arguments, assignees, exclusions, policy
+from airflow_handoff._request.definition import RequestArguments
+from airflow_handoff.hitl.digest import of_question
+from airflow_handoff.hitl.policy import Rules
+from airflow_handoff.hitl.state import RequestState
+
+if TYPE_CHECKING:
+    from airflow.sdk import Context
+
+log = logging.getLogger(__name__)
+
+#: Sentinel that replaces the policy if ``approve_if`` is true.
+BY_RULE = Rules.model_construct()
+
+
+def new_state(given: RequestArguments, context: Context, *, may_approve: bool) -> RequestState:
+    """Validate the arguments, and resolve the policy and its users.
+
+    :param may_approve: Whether to evaluate ``approve_if``. If it is true, no users are looked up.
+    :raises InvalidQuestion: If the arguments are invalid.
+    """
+    rules, users = None, given.assigned_users
+    if given.policy is None:
+        found = assignees.people(users)
+        users = tuple(dict.fromkeys(map(assignees.one_per_account(found), found)))
+    elif may_approve and policy.approves(given.policy, context):
+        rules, users = BY_RULE, ()
+    else:
+        rules = policy.read(given.policy, vars(given), exclusions.excluded(given, context))
+        users = rules.everyone
+    if given.assigned_users is not None and not users and rules is not BY_RULE:
+        log.warning("assigned_users is empty, so any user with permission on this Dag may answer.")
+    # Empty defaults are treated as no defaults, so a timeout fails the task.
+    defaults = None if given.defaults is None else arguments.texts(given.defaults) or None
+    question = arguments.question(
+        subject=given.subject,
+        body=given.body,
+        options=given.options,
+        defaults=defaults,
+        multiple=given.multiple,
+        form=given.form,
+        assigned_users=users,
+    )
+    ti: Any = context["ti"]
+    return RequestState(
+        approval_key=arguments.key(given.approval_key) if given.approval_key else given.task_id,
+        kind=given.kind,
+        question=question,
+        defaults=None if defaults is None else tuple(defaults),
+        digest=of_question(question),
+        try_number=ti.try_number,
+        ti_id=str(ti.id),
+        deadline=given.deadline(),
+        policy=rules,
+        people_at=utcnow() if given.written.has_resolver else None,
+        signed_links=given.signed_links,
+    )

@@ -1,0 +1,46 @@
+"""Record how a request has ended."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from airflow_handoff._airflow import metrics, plugin_calls
+from airflow_handoff._request import outcomes, telemetry
+from airflow_handoff._request.definition import RequestArguments
+from airflow_handoff._store import keys
+from airflow_handoff.compat import comms
+from airflow_handoff.hitl import text
+from airflow_handoff.hitl.question import Answer
+from airflow_handoff.hitl.state import RequestState
+
+if TYPE_CHECKING:
+    from airflow.sdk import Context
+
+
+def record_outcome(
+    given: RequestArguments,
+    context: Context,
+    state: RequestState,
+    outcome: str,
+    code: str | None,
+    answer: Answer | None,
+    *,
+    timedout: bool,
+) -> None:
+    """Write the outcome to XComs, the run's note, the metrics and the trace."""
+    ti, pushed_answer = context["ti"], answer if given.do_xcom_push else None
+    record = outcomes.record(state, outcome, code, pushed_answer, timedout=timedout)
+    record["voters"] = outcomes.voters(state, answer)
+    ti.xcom_push(key=keys.XCom.OUTCOME, value=record)
+    if comms.keeps_xcoms_elsewhere():
+        names = ("approval_key", "outcome", "code", "subject", "timedout", "voters")
+        facts = {name: record[name] for name in names if name in record}
+        comms.push_plainly(ti, keys.XCom.OUTCOME_SUMMARY, facts)
+    if given.note_on_run:
+        ended = outcomes.sentence(state, outcome, answer, timedout=timedout)
+        index = -1 if ti.map_index is None else ti.map_index
+        label = state.approval_key if index < 0 else f"{state.approval_key} {index}"
+        plugin_calls.add_run_note(ti, text.escaped(" ".join(f"{label}: {ended}".split())))
+    metrics.incr(telemetry.ENDED, {"kind": state.kind, "outcome": outcome})
+    if state.events:
+        telemetry.ended(context, state, outcome, answer, timedout=timedout, error=code)

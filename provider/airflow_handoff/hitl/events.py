@@ -1,0 +1,104 @@
+"""The events that resume a request's task, parsed from what Airflow or the API server stored."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from datetime import datetime, timezone
+from typing import Any
+
+import msgspec
+
+from airflow_handoff.hitl.question import SEEN, Answer, Respondent
+from airflow_handoff.hitl.state import LOOK_UP, NOTIFY, WITHDRAWN, RequestState
+
+
+class TimerFired(msgspec.Struct, frozen=True):
+    """The time at which the task asked to be resumed has come."""
+
+
+class DefaultsApplied(msgspec.Struct, frozen=True):
+    """Airflow has answered with the defaults at the deadline."""
+
+
+class Undeliverable(msgspec.Struct, frozen=True):
+    """An answer was stored that cannot be passed to the task."""
+
+    reason: str
+
+
+class RefreshAssignees(msgspec.Struct, frozen=True):
+    """An unassigned user tried to answer, so the resolver must be called again."""
+
+
+class AssigneesChanged(msgspec.Struct, frozen=True):
+    """A delegation or reassignment has added a user who must be notified."""
+
+    note: str = ""
+
+
+class Withdrawn(msgspec.Struct, frozen=True):
+    """The requester has withdrawn the request."""
+
+    by: Respondent
+    note: str | None
+
+
+class Lost(msgspec.Struct, frozen=True):
+    """The wait has failed, for example in the trigger."""
+
+    error: str
+
+
+ResumeEvent = (
+    Answer
+    | TimerFired
+    | DefaultsApplied
+    | Undeliverable
+    | RefreshAssignees
+    | AssigneesChanged
+    | Withdrawn
+    | Lost
+)
+
+
+def parse(event: Mapping[str, Any], state: RequestState) -> ResumeEvent:
+    """Parse a stored event. The API server's own events look like timeouts, which every release accepts."""
+    if "error" not in event:
+        answer = answer_from(event).model_copy(update={"channel": state.channel})
+        return DefaultsApplied() if event.get("timedout") else answer
+    kind = event.get("error_type")
+    if kind == "timeout" and event.get(LOOK_UP):
+        return RefreshAssignees()
+    if kind == "timeout":
+        return AssigneesChanged(event.get("note", "")) if event.get(NOTIFY) else TimerFired()
+    if kind == WITHDRAWN:
+        return Withdrawn(Respondent.of(event["by"]), event["note"])
+    return Undeliverable(str(event["error"])) if kind == "validation" else Lost(str(event["error"]))
+
+
+def time_of(event: ResumeEvent, state: RequestState, now: datetime) -> datetime:
+    """Return the time at which to evaluate an event. A timer is due even if the worker's clock is behind."""
+    if isinstance(event, Answer):
+        return event.responded_at or now
+    return max(now, state.wakes_at or now) if isinstance(event, TimerFired) else now
+
+
+def answer_from(event: Mapping[str, Any]) -> Answer:
+    """Extract the answer from a resume event.
+
+    :param event: Its ``params_input`` may be a JSON string, because Airflow's serialization alters some
+        values.
+    """
+    params = event.get("params_input") or {}
+    fields = json.loads(params) if isinstance(params, str) else params
+    # Convert via a string, because Airflow 3.1 passes a datetime subclass that would be stored as such.
+    text = str(event.get("responded_at") or "").replace("Z", "+00:00")
+    at = datetime.fromisoformat(text) if text else None
+    return Answer(
+        chosen_options=tuple(event.get("chosen_options") or ()),
+        # The marker is still present if the answer went to an API server without Handoff's middleware.
+        params_input={name: value for name, value in fields.items() if name != SEEN},
+        respondent=event.get("responded_by_user"),
+        responded_at=at.replace(tzinfo=at.tzinfo or timezone.utc) if at else None,
+    )
