@@ -206,7 +206,6 @@ MAPPINGS = {
     "literal": (lambda _: classic(["Pay A", "Pay B", "Pay C"]) >> pay.expand(value=[*"ABC"]), "AC"),
     "group downstream": (lambda found: decorated(found) >> paying_group(found), "AC"),
     "approved results": (lambda found: pay.expand(value=decorated(found)), "AC"),
-    "approved results of a group": (lambda found: pay.expand(value=in_group(found)), "AC"),
     "majority": (
         lambda found: review.override(reject_policy="majority").expand(invoice=found) >> pay("X"),
         "X",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import logging
 from collections.abc import Collection, Mapping
+from datetime import datetime
 from typing import Any, NamedTuple
 
 from airflow_handoff._store import users
@@ -106,6 +107,41 @@ def find(names: Collection[str]) -> dict[str, Account]:
     return {name: one for name in names for one in found if _identifies(name, one)}
 
 
+def is_newer(user: Any, at: datetime) -> bool:
+    """Return whether a FAB account was created after *at*, so that records from then are another user's."""
+    created: datetime | None = getattr(user, "created_on", None) if _fab_base(type(user)) else None
+    return created is not None and _is_after(created, at)
+
+
+def is_successor(user: Any, at: datetime) -> bool:
+    """Like :func:`is_newer`, but false if the account may have been created by its owner's first login."""
+    return is_newer(user, at) and not _registers_users(_manager())
+
+
+def successors(references: Collection[tuple[str, datetime]]) -> set[tuple[str, datetime]]:
+    """Return the references, each a name and a time, for which :func:`is_successor` is true."""
+    if not references or not has_directory() or _registers_users(_manager()):
+        return set()
+    found = [(Account(*row), at) for row, at in users.created_on({name for name, _ in references}) if at]
+    newer = [(one, at) for one, at in found if _is_after(at, min(when for _, when in references))]
+    return {
+        (name, when)
+        for name, when in references
+        for one, at in newer
+        if _identifies(name, one) and _is_after(at, when)
+    }
+
+
+def _is_after(created_on: datetime, at: datetime) -> bool:
+    """FAB stores local time without a time zone. Links and MySQL have whole seconds."""
+    return created_on.timestamp() > at.timestamp() + 1
+
+
+def _registers_users(manager: Any) -> bool:
+    app = getattr(manager, "flask_app", None)
+    return app is not None and bool(app.config.get("AUTH_USER_REGISTRATION"))
+
+
 def active_users(manager: Any, names: Collection[str]) -> frozenset[str] | None:
     """Return the *names* of FAB users who can log in, or ``None`` for another auth manager."""
     if not _compares_ids(manager):
@@ -190,9 +226,9 @@ def _compares_ids(manager: Any) -> bool:
 
 def _may_register(manager: Any, name: str) -> bool:
     """Return whether a first login with OAuth or LDAP could create this account."""
-    if (app := getattr(manager, "flask_app", None)) is None:  # Not in an API server, or an older FAB.
+    if getattr(manager, "flask_app", None) is None:  # Not in an API server, or an older FAB.
         return "@" in name
-    return not name.isdecimal() and bool(app.config.get("AUTH_USER_REGISTRATION"))
+    return not name.isdecimal() and _registers_users(manager)
 
 
 def _identifies(name: str, found: Account) -> bool:

@@ -18,9 +18,8 @@ from airflow_handoff._store.records import (
     as_record,
     native,
     request_columns,
-    task_columns,
 )
-from airflow_handoff._store.sql import contains, equals, fetch, parse_json
+from airflow_handoff._store.sql import contains, equals, fetch
 
 Order = Literal["oldest", "newest", "deadline", "dag", "subject"]
 #: Further search terms are ignored.
@@ -116,17 +115,8 @@ def load(ti_ids: Sequence[str]) -> dict[str, RequestRecord]:
 
 
 def stream(ti_ids: Sequence[str]) -> Iterator[RequestRecord]:
-    """Like :func:`load`, but parse lazily and omit the details of the Dag, run and scheduler."""
-    return (as_record(row) for row in _by_id(task_columns(), ti_ids).values() if row.subject is not None)
-
-
-def votes(ti_ids: Sequence[str]) -> dict[str, Any]:
-    """Read the serialized votes of requests, without the rest of their state."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import select
-
-    rows = _by_id(select(TI.id, _state_field("votes")), ti_ids)
-    return {ti_id: parse_json(row[1]) for ti_id, row in rows.items()}
+    """Like :func:`load`, but parse lazily."""
+    return (as_record(row) for row in _by_id(request_columns(), ti_ids).values() if row.subject is not None)
 
 
 def waiting_by_dag() -> dict[str, tuple[int, datetime]]:

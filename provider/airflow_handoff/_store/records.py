@@ -402,22 +402,6 @@ def read_run_requests(dag_id: str, run_id: str, task_ids: Sequence[str] = ()) ->
     )
 
 
-def read_kwargs(keys: Sequence[Coordinates]) -> dict[Coordinates, Any]:
-    """Read the serialized resume kwargs and last update time of several task instances."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import select, tuple_
-
-    key = (TI.dag_id, TI.run_id, TI.task_id, map_index_column())
-    query = select(*key, iteration_column().label("iteration"), raw_next_kwargs(), TI.updated_at)
-    query = query.where(tuple_(*key).in_([task_key[:4] for task_key in keys]))
-    with create_session(scoped=False) as session:
-        rows = session.execute(query) if keys else ()
-        return {
-            (row[0], row[1], row[2], row[3], row.iteration): (row.next_kwargs, row.updated_at) for row in rows
-        }
-
-
 def read_instances(dag_id: str, run_id: str) -> dict[str, tuple[int, int | None]]:
     """Map the attempt IDs of a run to their map index and iteration."""
     from airflow.models.taskinstance import TaskInstance as TI

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib
 from collections.abc import Collection
+from datetime import datetime
 from typing import Any
 
 from airflow_handoff._store.sql import fetch
@@ -30,6 +31,15 @@ def identified_by(names: Collection[str], *, active: bool | None = None) -> list
     """Find users by ID, username or email address, optionally only active or only deactivated ones."""
     condition = _identified_by(names)
     return _rows(condition if active is None else condition & (_models().User.active == active))
+
+
+def created_on(names: Collection[str]) -> list[tuple[UserRow, datetime | None]]:
+    """Find users by ID, username or email address, each with the time at which the account was created."""
+    from sqlalchemy import select
+
+    User = _models().User
+    query = select(User.id, User.username, _full_name(), User.email, User.created_on)
+    return [(tuple(map(str, row)), at) for *row, at in fetch(query.where(_identified_by(names)))]
 
 
 def called(name: str, usernames: Collection[str]) -> list[UserRow]:

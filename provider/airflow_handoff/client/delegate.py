@@ -146,7 +146,7 @@ def reassign(
     """Reassign a request to another user.
 
     REQUEST is dag/run/task, or dag/run/task/map_index for a mapped task. If the assignee can no longer log
-    in, any user who can edit the Dag run can reassign the request.
+    in, any user who can edit Variables can reassign the request.
     """
     ref = RequestRef.parse(request_name)
     with client_of(connection) as client:

@@ -53,7 +53,7 @@ async def test_renamed_authentication_blocks_only_mark_success(
     rows.add_task(dag_id, "run", "ours")
     apiserver._authenticator.cache_clear()
     monkeypatch.delattr("airflow.api_fastapi.core_api.security.get_user")
-    from airflow_handoff.server.middleware.marks import authorize_marks
+    from airflow_handoff.server.middleware.marks import guard_state_changes
 
     async def mark(*_: Any) -> None:
         from airflow.models.taskinstance import TaskInstance
@@ -66,7 +66,9 @@ async def test_renamed_authentication_blocks_only_mark_success(
                 tasks["ours"].state = "success"
 
     rows.add_task(dag_id, "run", "plain", ours=False, row=False, state="running")
-    await authorize_marks(mark, {"path": "/"}, None, None)
+    await guard_state_changes(
+        mark, {"path": "/", "method": "PATCH"}, None, None, marks=True, partial_clears=True
+    )
     assert rows.stored(dag_id, "run", "plain")[0] == "success"
 
 

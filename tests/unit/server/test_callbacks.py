@@ -130,8 +130,8 @@ async def test_callback_idempotency(api: Api, dag_id: str) -> None:
     assert "Idempotency-Key" in other.json()["detail"]
     rows.clear_with_history(dag_id)
     replayed = await post(api, dag_id, GOOD, once="pay-7")
-    assert replayed.json() == first.json()
-    assert variables.stored(Address(dag_id, "run", "paid").variable) is None, "nothing is queued"
+    assert replayed.json()["held"], "the key is free again after a clear"
+    assert variables.stored(Address(dag_id, "run", "paid").variable) is not None
 
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="Airflow has loops from 3.4 on")

@@ -191,7 +191,7 @@ async def test_delegates_are_notified(api, dag_id):
 
 
 async def test_case_nobody_is_left(api, dag_id):
-    """Pages, metrics and the doctor report abandoned requests, and an editor can reassign them."""
+    """Pages, metrics and the doctor report abandoned requests, and an Op can reassign them."""
 
     carol = Respondent.of("carol")
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(carol,)))
@@ -207,12 +207,14 @@ async def test_case_nobody_is_left(api, dag_id):
     path = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=gate"
     shown = (await api.call("GET", path, user="alice", cookie=True)).text
     assert "No active assignee" in shown
-    assert '<option value="carol">carol</option>' in shown
+    assert '<option value="carol">carol</option>' not in shown
+    assert '<option value="carol">carol</option>' in (await api.call("GET", path, cookie=True)).text
     assert (await hand_over(api, dag_id, "viewer", to="bob", **{"from": "carol"})).status_code == 403
     assert (await hand_over(api, dag_id, "alice", to="bob")).status_code == 403, (
         "alice has no place of her own"
     )
-    given = await hand_over(api, dag_id, "alice", to="bob", **{"from": "carol"})
+    assert (await hand_over(api, dag_id, "alice", to="bob", **{"from": "carol"})).status_code == 403
+    given = await hand_over(api, dag_id, "admin", to="bob", **{"from": "carol"})
     assert given.status_code == 200, given.text
     assert [key.dag_id for key in abandoned()].count(dag_id) == 0
     assert (await api.approve(dag_id, "gate", user="bob")).status_code == 200

@@ -11,8 +11,10 @@ from typing import Any
 
 import pytest
 
+from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.limits import WriteLimiter
 from airflow_handoff.server.services import answer
+from airflow_handoff.server.services.access import Access
 from airflow_handoff.server.services.request import OpenRequest, TaskKey
 from airflow_handoff.server.services.validation import Submission
 
@@ -70,7 +72,9 @@ def test_traced_invalid_answers_are_limited(monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr(answer.telemetry, "record_answer_error", note)
     monkeypatch.setattr(OpenRequest, "at", read)
     monkeypatch.setattr(answer, "evaluate_answer", refuse)
-    monkeypatch.setattr(answer, "with_live_rules", lambda request, user: request)
+    monkeypatch.setattr(
+        answer.Viewer, "access", lambda viewer, request: Access(request, Respondent.of("ada"))
+    )
     service = answer.AnswerService(timedelta(0), turn=WriteLimiter(2))
 
     async def many() -> list[Any]:

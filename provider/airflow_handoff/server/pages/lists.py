@@ -27,8 +27,8 @@ from airflow_handoff.server.pages.html import home, markdown, page_of, render, r
 from airflow_handoff.server.pages.localization import formats_of
 from airflow_handoff.server.pages.status import answer_status, requester, status_of, task_result
 from airflow_handoff.server.services import history, inbox
+from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.respondents import Delegations, read_delegations
 from airflow_handoff.server.services.runs import Outcome, outcomes_of
 from airflow_handoff.server.services.validation import obstacle
 
@@ -176,13 +176,13 @@ def _current(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
     selectable, formats = query.view != "asked", formats_of(request)
     outcomes = {} if selectable else outcomes_of(found.requests)
     abandoned = have_left([one.record.row.assignees if one.record.row else () for one in found.requests])
-    rows, delegations = [], read_delegations()
+    rows, viewer = [], Viewer(user)
     names = users.Names()
     for index, one in enumerate(found.requests):
         row = _row(one.once_counted(), formats, abandoned[index], names)
         row["url"] = page_of(request, one.record)
         if selectable:
-            row |= _selection(one, user, delegations) | {"url": f"{row['url']}&{query.at(first + index)}"}
+            row |= _selection(one, viewer) | {"url": f"{row['url']}&{query.at(first + index)}"}
         elif row["status"].kind != "pending":
             row |= _answer(one, outcomes.get(one.record.ti_id))
         rows.append(row)
@@ -226,8 +226,8 @@ def _preview(request: OpenRequest, formats: Formats) -> str:
     return shortened(" · ".join(filter(None, parts)), batch.MAX_BODY)
 
 
-def _selection(request: OpenRequest, user: Any, delegations: Delegations) -> dict[str, Any]:
-    denied, reason = obstacle(request, user, delegations), batch.needs_review(request)
+def _selection(request: OpenRequest, viewer: Viewer) -> dict[str, Any]:
+    denied, reason = obstacle(request, viewer), batch.needs_review(request)
     return {
         "selection": batch.pack(request),
         "needs_review": reason,

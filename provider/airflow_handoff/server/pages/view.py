@@ -28,6 +28,7 @@ from airflow_handoff.server.pages.html import markdown
 from airflow_handoff.server.pages.localization import submitted_formats
 from airflow_handoff.server.pages.status import final_status, requester, status_of, task_result, verb
 from airflow_handoff.server.services import delegations, superseding, withdrawal
+from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.runs import outcomes_of
@@ -83,7 +84,7 @@ def _pending(request: OpenRequest, user: Any, formats: Formats, only: str | None
     question, row, now = request.question, request.record.row, datetime.now(timezone.utc)
     offered = tuple(option for option in question.options if only in (None, option))
     pick = "checkbox" if question.multiple and only is None else "radio"
-    disabled = obstacle(request, user)
+    disabled = obstacle(request, Viewer(user))
     state = request.state
     newer = (
         superseding.newer(request.record, state.approval_key) if state and state.kind == "approval" else None

@@ -31,9 +31,9 @@ from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import WriteLimiter
 from airflow_handoff.server.services import audit, other_providers, telemetry
+from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.identity import SignedUser
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus, TaskKey
-from airflow_handoff.server.services.respondents import with_live_rules
 from airflow_handoff.server.services.validation import Submission, asked_again, evaluate_answer
 
 log = logging.getLogger(__name__)
@@ -120,8 +120,8 @@ class AnswerService:
                 and not request.settled_in(now, self.settle)
             ):
                 with contextlib.suppress(ApiError):
-                    current = with_live_rules(request, given.user)
-                    validated[number] = current, given, evaluate_answer(current, given)
+                    access = Viewer(given.user).access(request)
+                    validated[number] = access.request, given, evaluate_answer(access, given)
         try:
             results = dict(zip(validated, _store(list(validated.values())), strict=True))
         except Exception:
@@ -183,9 +183,9 @@ class AnswerService:
         self, request: OpenRequest, given: Submission
     ) -> tuple[OpenRequest, Decision | None] | None:
         """Authorize and validate an answer. Return ``None`` if the task must run its resolver first."""
-        current = await run_in_threadpool(with_live_rules, request, given.user)
+        access = await run_in_threadpool(Viewer(given.user).access, request)
         try:
-            return current, await run_in_threadpool(evaluate_answer, current, given)
+            return access.request, await run_in_threadpool(evaluate_answer, access, given)
         except ApiError as error:
             if error.code == "not_assigned" and await self._asks_resolver(request, given.user):
                 return None

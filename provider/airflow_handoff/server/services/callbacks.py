@@ -302,9 +302,9 @@ def _known(posted: Posted) -> CallbackTaken | None:
     lines = audit.read_entries(
         posted.task_key, audit.ANSWER, keys.Event.CALLBACK, limit=MAX_POSTS + MAX_EARLY
     )
-    # A deleted run's keys are free again, but a captured signature must not answer its successor.
+    # Keys are free again after a clear or in a new run, but a captured signature must not be replayed.
     if lines and not posted.keyed_by_signature:
-        since = attempts.run_created_at(posted.task_key.dag_id, posted.task_key.run_id)
+        since = recovery.last_started_over(posted.task_key, records.read_request(*posted.task_key))
         lines = [entry for entry in lines if entry.when >= since]
     for entry in reversed(lines):
         facts = entry.facts

@@ -16,16 +16,17 @@ from airflow_handoff._airflow import accounts, apiserver
 from airflow_handoff._store import answers, audit_log, keys, variables
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl import delegation, revocations
-from airflow_handoff.hitl.approvers import MayAnswer, open_to
+from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.delegation import Delegated
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import NOTIFY, Delegation, RequestState
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import identity
+from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.answer import POLL_INTERVAL, RUNNING_WAIT, wake
 from airflow_handoff.server.services.identity import respondent
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.respondents import eligibility_of, unknown_users, with_live_rules
+from airflow_handoff.server.services.respondents import unknown_users, with_live_rules, without_inherited
 from airflow_handoff.server.services.validation import require_pending
 
 log = logging.getLogger(__name__)
@@ -38,7 +39,7 @@ def listed() -> list[Delegated]:
 
 def _holding(stored: str | None) -> list[Delegated]:
     now = datetime.now(timezone.utc)
-    return [one for one in delegation.read(stored) if one.until > now]
+    return [one for one in without_inherited(delegation.read(stored)) if one.until > now]
 
 
 def delegate(user: Any, delegator: str | None, receiver: str, until: datetime) -> tuple[Delegated, int]:
@@ -103,24 +104,18 @@ def end(user: Any, delegator: str | None, receiver: str) -> int:
 def reassignable(request: OpenRequest, user: Any) -> tuple[list[Respondent], list[Respondent]]:
     """Return the assignments that *user* may reassign, as their own and those of other users.
 
-    Permission to edit the Dag run allows reassigning deactivated users. Permission to edit Variables allows
-    reassigning anyone, because it also allows creating any delegation.
+    Reassigning another user, even a deactivated one, requires permission to edit Variables, which also allows
+    creating any delegation.
     """
-    state, dag_id = with_live_rules(request, user).state, request.record.dag_id
-    if state is None or request.status is not RequestStatus.OPEN:
+    access = Viewer(user).access(request)
+    if (state := access.request.state) is None or request.status is not RequestStatus.OPEN:
         return [], []
-    users, approver, found = (
-        state.question.assigned_users,
-        respondent(user, open_to(state)),
-        eligibility_of(user, state),
-    )
-    mine, others = list[Respondent](), list[Respondent]()
-    if isinstance(found, MayAnswer) and apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id):
-        mine = [found.on_behalf_of] if found.on_behalf_of else [*filter(approver.is_same_as, users)]
-    if apiserver.may_edit_variable(user, delegation.VARIABLE):
-        others += users
-    elif apiserver.may_access(user, "PUT", "RUN", dag_id):
-        others += unknown_users(users) or ()
+    users, mine = state.question.assigned_users, list[Respondent]()
+    if access.denial is None:
+        mine = (
+            [access.on_behalf_of] if access.on_behalf_of else [*filter(access.respondent.is_same_as, users)]
+        )
+    others = users if apiserver.may_edit_variable(user, delegation.VARIABLE) else ()
     return mine, [one for one in others if one not in mine]
 
 
@@ -141,8 +136,8 @@ def reassign(request: OpenRequest, user: Any, delegator: str | None, receiver: s
         names = ", ".join(one.name for one in state.question.assigned_users)
         raise ApiError(
             403,
-            f"Assignees ({names}) can reassign only their own assignment. Reassigning a deactivated "
-            "user requires permission to edit the Dag run.",
+            f"Assignees ({names}) can reassign only their own assignment. Reassigning another "
+            "user requires permission to edit Variables.",
         )
     assignee = found[0]
     if objection := _against(with_live_rules(request, user).state or state, record.dag_id, new):

@@ -14,10 +14,8 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store import inbox
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.state import unwrapped
-from airflow_handoff.server.services.identity import respondent
+from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.respondents import may_answer
 
 View = Literal["mine", "votes", "all", "asked", "history"]
 VIEWS: tuple[View, ...] = ("mine", "votes", "all", "asked", "history")
@@ -55,7 +53,9 @@ def listed(
     keys = [key for key in keys if key.is_open or key.ti_id in processing or view == "asked"]
     cap = max(MAX_COUNT, offset + limit) if personal else len(keys)
     if personal:
-        keys = list(islice(_waiting_for(user, keys, processing, view == "votes"), cap + 1))
+        viewer = Viewer(user)
+        viewer.assume_permission(dag_ids)
+        keys = list(islice(_waiting_for(viewer, keys, processing, view == "votes"), cap + 1))
     records = inbox.load([key.ti_id for key in keys[offset : offset + limit]])
     return Listed(tuple(map(OpenRequest.leniently, records.values())), min(len(keys), cap), len(keys) > cap)
 
@@ -75,31 +75,30 @@ def _still_pending(keys: Sequence[inbox.Key]) -> dict[str, OpenRequest]:
 
 
 def _waiting_for(
-    user: Any, keys: Sequence[inbox.Key], processing: dict[str, OpenRequest], with_votes: bool
+    viewer: Viewer, keys: Sequence[inbox.Key], processing: dict[str, OpenRequest], with_votes: bool
 ) -> Iterator[inbox.Key]:
-    """Yield the requests that *user* may answer and has not voted on."""
-    identities = {}
-    for text in {key.assignees for key in keys}:
+    """Yield the requests that the user may answer and has not voted on."""
+
+    def may_concern_user(text: str) -> bool:
+        # The row lacks a delegation that was made while the task was running, or directly in the Variable.
         assignees = [Respondent.of(one) for one in json.loads(text) or ()]
-        if may_answer(user, assignees):
-            identities[text] = respondent(user, assignees)
-    assigned = (key for key in keys if key.assignees in identities)
+        names = {name for one in assignees for name in one.known_by}
+        delegates = [
+            Respondent.of(one.receiver) for one in viewer.delegations if names & set(one.delegator_names)
+        ]
+        return viewer.admission((*assignees, *delegates))[1]
+
+    # Only these requests are loaded.
+    candidates = set(filter(may_concern_user, {key.assignees for key in keys}))
+    assigned = (key for key in keys if key.assignees in candidates)
     while batch := list(islice(assigned, MAX_COUNT + 1)):
-        stored = inbox.votes([key.ti_id for key in batch])
-        for key in batch:
-            state = processing[key.ti_id].state if key.ti_id in processing else None
-            voters = _voters([vote.model_dump() for vote in state.votes] if state else stored.get(key.ti_id))
-            if not identities[key.assignees].is_one_of(voters) and (voters or not with_votes):
+        records = inbox.load([key.ti_id for key in batch])
+        for key in (key for key in batch if key.ti_id in records):
+            request = processing.get(key.ti_id) or OpenRequest.leniently(records[key.ti_id])
+            if with_votes and not (request.state and request.state.votes):
+                continue
+            if (access := viewer.access(request)).denial is None and not access.has_voted:
                 yield key
-
-
-def _voters(votes: Any) -> list[Respondent]:
-    """Return the users who voted or were voted for. An unreadable state counts as having no votes."""
-    try:
-        users = (vote.get(role) for vote in unwrapped(votes) or () for role in ("respondent", "on_behalf_of"))
-        return [Respondent.of(user) for user in users if user]
-    except (AttributeError, KeyError, TypeError, ValueError):
-        return []
 
 
 #: The cached timestamp and count for each user ID.

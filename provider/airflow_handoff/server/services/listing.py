@@ -17,8 +17,7 @@ from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store import inbox, records
 from airflow_handoff.compat.suspension import resume_delay
 from airflow_handoff.compat.versions import HAS_ANSWER_HISTORY, HAS_REGIONS
-from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl.approvers import MayAnswer, open_to
+from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.votes import describe_vote, progress
@@ -27,12 +26,11 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse
 from airflow_handoff.server.models import HandoffFacts, Person, Requests, Vote
 from airflow_handoff.server.services import shown_question
-from airflow_handoff.server.services.identity import require_session, respondent
+from airflow_handoff.server.services.access import Access, Viewer
+from airflow_handoff.server.services.identity import require_session
 from airflow_handoff.server.services.inbox import ANSWER, READ, is_pending
 from airflow_handoff.server.services.request import OpenRequest, TaskKey
 from airflow_handoff.server.services.respondents import (
-    Decisions,
-    eligibility_of,
     unknown_users,
     unknown_warning,
 )
@@ -111,10 +109,9 @@ def pending(user: Any, query: PendingQuery) -> bytes:
         require_session(user)
     found = inbox.stream([ti_id for ti_id, dag_id in page.items() if dag_id in readable])
     viewer, items = _Viewer(user), []
+    viewer.assume_permission(writable)
     for request in filter(is_pending, map(OpenRequest.leniently, found)):
-        record, item = request.record, _detail(request.record)
-        state = request.once_counted().state
-        item |= _additions(item, state, record.updated_at, viewer, record.dag_id in writable)
+        item = _detail(request.record) | _additions(request.once_counted(), viewer)
         items.append(to_json(item, inf_nan_mode="null"))
     cursor = list(page)[-1] if len(page) == query.limit else None
     return b'{"hitl_details":[%b],"next_cursor":%b}' % (b",".join(items), to_json(cursor))
@@ -136,14 +133,13 @@ def _detail(record: records.RequestRecord) -> dict[str, Any]:
     }
 
 
-class _Viewer:
+class _Viewer(Viewer):
     """The caller, with lookups that are shared by all requests in one response."""
 
     def __init__(self, user: Any) -> None:
-        self.user, self.respondent = user, respondent(user)
+        super().__init__(user)
         self.resume_delay = resume_delay()
         self.unknown_users = functools.cache(unknown_users)
-        self.decisions: Decisions = {}
 
 
 async def shown(
@@ -188,44 +184,26 @@ def _content(reply: BufferedResponse) -> Any:
 def _enrich(items: list[dict[str, Any]], user: Any) -> None:
     """Add the ``handoff`` and ``mine`` fields to Airflow's HITL details."""
     task_keys = [shown_question.task_key_of(item) for item in items]
-    known = records.read_kwargs([task_key for task_key in task_keys if task_key is not None])
-    may: dict[str, bool] = {}
+    known = {one.coordinates: one for one in records.read_requests([key for key in task_keys if key])}
     viewer = _Viewer(user)
     for task_key, item in zip(task_keys, items, strict=True):
-        item.update(handoff=None, mine=False)
-        if task_key is None:
-            continue
-        kwargs, updated_at = known.get(task_key, (None, None))
-        if task_key[0] not in may:
-            may[task_key[0]] = apiserver.may_access(user, "PUT", "HITL_DETAIL", task_key[0])
-        item.update(_additions(item, _state(kwargs), updated_at, viewer, may[task_key[0]]))
+        record = known.get(task_key) if task_key else None
+        item.update(
+            _additions(OpenRequest.leniently(record), viewer) if record else {"handoff": None, "mine": False}
+        )
 
 
-def _additions(
-    item: Mapping[str, Any], state: RequestState | None, at: datetime | None, viewer: _Viewer, may_write: bool
-) -> dict[str, Any]:
-    if state is None:
-        ids = [user["id"] for user in item.get("assigned_users") or ()]  # Airflow compares only IDs.
-        return {"handoff": None, "mine": may_write and (not ids or apiserver.admits(viewer.user, ids))}
-    facts = _facts(state, at, viewer, may_write)
-    return {"handoff": facts, "mine": facts.mine}
+def _additions(request: OpenRequest, viewer: _Viewer) -> dict[str, Any]:
+    access = viewer.access(request)
+    facts = _facts(request.state, access, viewer) if request.state else None
+    return {"handoff": facts, "mine": access.denial is None}
 
 
-def _state(kwargs: Any) -> RequestState | None:
-    """Parse the state, returning ``None`` if it is invalid so that the list still loads."""
-    try:
-        return RequestState.from_kwargs(kwargs)
-    except (HandoffError, ValueError):
-        return None
-
-
-def _facts(
-    state: RequestState, suspended_at: datetime | None, viewer: _Viewer, may_write: bool
-) -> HandoffFacts:
+def _facts(state: RequestState, access: Access, viewer: _Viewer) -> HandoffFacts:
     """Build the ``handoff`` field of a request."""
     now = datetime.now(timezone.utc)
     users = open_to(state, now)
-    found, decision = eligibility_of(viewer.user, state, viewer.decisions), progress(state, now)
+    decision, suspended_at = progress(state, now), access.request.record.updated_at
     unknown = viewer.unknown_users(tuple(users))
     return HandoffFacts(
         approval_key=state.approval_key,
@@ -235,7 +213,7 @@ def _facts(
         asked_at=state.asked_at,
         expires_at=state.deadline,
         answerable_at=None if suspended_at is None else suspended_at + viewer.resume_delay,
-        mine=may_write and isinstance(found, MayAnswer),
+        mine=access.denial is None,
         assigned=_people(users),
         assigned_checked=unknown is not None,
         warnings=[unknown_warning(user) for user in unknown or ()],
@@ -252,7 +230,7 @@ def _facts(
             for vote in state.votes
         ],
         progress=decision,
-        voted=describe_vote(state, viewer.respondent),
+        voted=describe_vote(state, access.respondent),
         refused=[
             Vote(
                 by=invalid.respondent.name if invalid.respondent else None,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
 from airflow_handoff._airflow.plugin_calls import AttemptsInfo
@@ -58,12 +58,17 @@ def early_callbacks(task_key: TaskKey, record: RequestRecord | None) -> list[Log
     ]
     if not entries:
         return []
+    since = last_started_over(task_key, record)
+    return [entry for entry in entries if entry.when >= since]
+
+
+def last_started_over(task_key: TaskKey, record: RequestRecord | None) -> datetime:
+    """Return when the run was created, or when the last attempt before a clear ended."""
     cleared = attempts.read(record).cleared if record else ()
     ends = [
         one.end_date for one in cleared if one.end_date and one.try_number and one.state != "upstream_failed"
     ]
-    since = max([attempts.run_created_at(task_key.dag_id, task_key.run_id), *ends])
-    return [entry for entry in entries if entry.when >= since]
+    return max([attempts.run_created_at(task_key.dag_id, task_key.run_id), *ends])
 
 
 def threads(record: RequestRecord) -> list[Any]:

@@ -12,7 +12,6 @@ from airflow_handoff._airflow import accounts, apiserver
 from airflow_handoff._store import variables
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import CALLBACK_ID, delegation, revocations
-from airflow_handoff.hitl.approvers import Eligibility, eligibility, open_to
 from airflow_handoff.hitl.policy import Excluded, Rules, needed_approvals
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
@@ -23,8 +22,6 @@ from airflow_handoff.server.services.request import OpenRequest
 log = logging.getLogger(__name__)
 
 Delegations = tuple[delegation.Delegated, ...]
-#: Maps assignees to the identity of one user among them, and the auth manager's decision for that user.
-Decisions = dict[tuple[Respondent, ...], tuple[Respondent, bool]]
 
 
 def link_denial(user: SignedUser, dag_id: str) -> str | None:
@@ -50,6 +47,8 @@ def link_denial(user: SignedUser, dag_id: str) -> str | None:
             f"This link is disabled because {approver.name} has no active account. If this is a mistake, "
             "contact your Airflow administrator."
         )
+    if claim.made_at is not None and accounts.is_successor(account, claim.made_at):
+        return f"This link is disabled because it was sent to an earlier account named {approver.name}."
     if account is not None and not apiserver.may_access(account, "PUT", "HITL_DETAIL", dag_id):
         return f"This link is disabled because {approver.name} may not answer requests of the Dag {dag_id}."
     return None
@@ -72,20 +71,6 @@ def may_answer(user: Any, assignees: Iterable[Respondent]) -> bool:
     if respondent(account, assignees).is_one_of(assignees):
         ids.append(account.get_id())
     return not assignees or apiserver.admits(account, ids)
-
-
-def eligibility_of(user: Any, state: RequestState, decisions: Decisions | None = None) -> Eligibility:
-    """Apply the rules of the request to *user*, with the auth manager's decision.
-
-    :param decisions: A cache of those decisions by assignees, for one user and one response.
-    """
-    state, now = with_exclusions(user, state), datetime.now(timezone.utc)
-    assignees = tuple(open_to(state, now))
-    decisions = {} if decisions is None else decisions
-    if (decision := decisions.get(assignees)) is None:
-        decision = decisions[assignees] = respondent(user, assignees), may_answer(user, assignees)
-    approver, admitted = decision
-    return eligibility(state, approver, now, admitted=admitted)
 
 
 def unknown_users(assignees: Iterable[Respondent]) -> tuple[Respondent, ...] | None:
@@ -125,10 +110,19 @@ def read_delegations() -> Delegations:
     """Read all delegations from the database or a secrets backend."""
     try:
         name = delegation.VARIABLE
-        return delegation.read(variables.stored(name) or variables.of_secrets_backend(name))
+        return without_inherited(
+            delegation.read(variables.stored(name) or variables.of_secrets_backend(name))
+        )
     except HandoffError as error:
         log.error("Ignoring all delegations: %s", error)
         return ()
+
+
+def without_inherited(delegations: Delegations) -> Delegations:
+    """Drop the delegations from or to a deleted account whose name a new account has taken."""
+    dated = {one: {(one.delegator, one.at), (one.receiver, one.at)} for one in delegations if one.at}
+    inherited = accounts.successors(set().union(*dated.values()))
+    return tuple(one for one in delegations if inherited.isdisjoint(dated.get(one, ())))
 
 
 def _further_exclusions(request: OpenRequest, rules: Rules, user: Any) -> Iterator[Excluded]:

@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from itertools import islice
 from typing import Any
-from uuid import uuid4
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff.hitl.approvers import open_to
@@ -19,9 +18,9 @@ from airflow_handoff.hitl.verdict import MAX_REASONS, Decision, Refused, allowed
 from airflow_handoff.hitl.votes import describe_vote
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import shown_question
+from airflow_handoff.server.services.access import Access, Denial, Viewer
 from airflow_handoff.server.services.identity import SignedUser, respondent
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.respondents import Delegations, link_denial, may_answer, with_live_rules
 
 #: The HTTP status for each validation failure.
 STATUS = {"answer": 400, "voted": 409, "excluded": 403, "not_assigned": 403, "person": 403}
@@ -57,15 +56,16 @@ class Submission:
         return {"chosen_options": list(self.chosen_options), "params_input": dict(self.params_input)}
 
 
-def evaluate_answer(request: OpenRequest, given: Submission) -> Decision | None:
+def evaluate_answer(access: Access, given: Submission) -> Decision | None:
     """Validate an answer and return the decision. Blocks on the database.
 
-    :param request: The result of :func:`~.respondents.with_live_rules`.
     :returns: ``None`` for a request without Handoff state, which is validated against its HITL row.
     :raises ApiError: If the answer is not accepted. The request is unchanged.
     """
-    user = given.user
-    _require_permission(user, request.record.dag_id)
+    request, denial = access.request, access.denial
+    # Without permission on the Dag, the user must not learn anything about the request.
+    if denial is not None and denial.code in (None, "barred"):
+        raise _forbidden(denial)
     require_pending(request)
     if request.record.dag_gone and request.status is RequestStatus.OPEN:
         raise ApiError(
@@ -76,6 +76,8 @@ def evaluate_answer(request: OpenRequest, given: Submission) -> Decision | None:
         )
     if not _was_read(request, given.expected):
         raise asked_again(request)
+    if denial is not None:
+        raise _forbidden(denial)
     if request.state is None:
         _validate_against_row(request, given)
         return None
@@ -86,7 +88,7 @@ def evaluate_answer(request: OpenRequest, given: Submission) -> Decision | None:
         respondent=given.respondent_of(request),
         channel=given.channel,
     )
-    decided = decide(state, answer, now, admitted=may_answer(user, open_to(state, now)))
+    decided = decide(state, answer, now, admitted=True)
     if not isinstance(decided, Refused):
         return decided
     status, text = STATUS[decided.because], " ".join(decided.reasons)
@@ -95,12 +97,8 @@ def evaluate_answer(request: OpenRequest, given: Submission) -> Decision | None:
     raise ApiError(status, sentence(text) if decided.because == "voted" else text, code=decided.because)
 
 
-def _require_permission(user: Any, dag_id: str) -> None:
-    if isinstance(user, SignedUser):
-        if reason := link_denial(user, dag_id):
-            raise ApiError(403, reason, code="barred")
-    elif not apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id):
-        raise ApiError(403, f"You may not answer requests of the Dag {dag_id}.")
+def _forbidden(denial: Denial) -> ApiError:
+    return ApiError(403, denial.reason, code=denial.code) if denial.code else ApiError(403, denial.reason)
 
 
 def row_values(request: OpenRequest, given: Submission) -> dict[str, Any]:
@@ -110,10 +108,7 @@ def row_values(request: OpenRequest, given: Submission) -> dict[str, Any]:
 
 def _validate_against_row(request: OpenRequest, given: Submission) -> None:
     """Validate an answer to another provider or to a program, whose task would fail on an invalid one."""
-    question, user, row = request.question, given.user, request.record.row
-    assigned = [one["id"] for one in row.assignees] if row else []
-    if isinstance(user, SignedUser) or (assigned and not apiserver.admits(user, assigned)):
-        raise ApiError(403, f"{user.get_name()} is not assigned to this request.", code="not_assigned")
+    question = request.question
     # A program receives whatever was sent, so its form does not restrict the field names.
     values = given.params_input if request.record.non_python else row_values(request, given)
     untyped = {name: FormField(name, has_default=True) for name in values}
@@ -222,53 +217,38 @@ class Obstacle:
 
     why: str = ""
     options: tuple[str, ...] = ()
+    #: The name of the delegator for whom the user would answer.
+    on_behalf_of: str = ""
 
 
-def obstacle(request: OpenRequest, user: Any, delegations: Delegations | None = None) -> Obstacle:
-    """Find the options that *user* cannot choose with any form values. Blocks on the database."""
-    question, dag_id = request.question, request.record.dag_id
-    state = with_live_rules(request, user, delegations).state
-    by_link, approver, now = (
-        isinstance(user, SignedUser),
-        respondent(user, open_to(state) if state else ()),
-        datetime.now(timezone.utc),
-    )
-    if not by_link and not apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id):
-        text = f"You can view this request, but do not have permission to answer requests of Dag {dag_id}."
-        return Obstacle(text, question.options)
-    users = question.assigned_users if state is None else open_to(state, now)
-    is_excluded = state is not None and state.policy is not None and state.policy.excludes(approver)
-    if not is_excluded and not may_answer(user, users):
-        names = ", ".join(approver.name for approver in users)
-        if by_link or not request.can_refresh_assignees(now):
-            return Obstacle(f"You cannot answer this request. It is assigned to {names}.", question.options)
+def obstacle(request: OpenRequest, viewer: Viewer) -> Obstacle:
+    """Explain a user's access to a request. Blocks on the database."""
+    access, now = viewer.access(request), datetime.now(timezone.utc)
+    state, denial, closed = access.request.state, access.denial, access.closed_options
+    if denial is not None and denial.code is None:
+        dag_id = request.record.dag_id
+        return Obstacle(
+            f"You can view this request, but do not have permission to answer requests of Dag {dag_id}.",
+            closed,
+        )
+    if denial is not None and denial.code == "not_assigned":
+        names = ", ".join(
+            one.name for one in (open_to(state, now) if state else request.question.assigned_users)
+        )
+        if isinstance(viewer.user, SignedUser) or not request.can_refresh_assignees(now):
+            return Obstacle(f"You cannot answer this request. It is assigned to {names}.", closed)
         return Obstacle(
             f"This request is assigned to {names}. If you answer, your eligibility is checked again."
         )
-    shut = {} if state is None else _denied_options(state, approver, now)
-    why = next(iter(shut.values()), None) or (describe_vote(state, approver) if state else None)
-    if why is None:
-        return Obstacle()
+    if denial is not None:
+        return Obstacle(sentence(denial.reason), closed)
+    delegator = access.on_behalf_of
+    voted = state and (
+        describe_vote(state, access.respondent) or (delegator and describe_vote(state, delegator))
+    )
+    if not voted:
+        return Obstacle(on_behalf_of=delegator.name if delegator else "")
     # Until it is decided, voters may change their vote.
-    more = "" if len(shut) == len(question.options) else " You may still change your mind."
-    more += "" if shut else " You may also approve other values in the form."
-    return Obstacle(f"{sentence(why)}{more}", tuple(shut))
-
-
-def _denied_options(state: RequestState, user: Respondent, now: datetime) -> dict[str, str]:
-    """Return the options that the policy denies to *user*, with the reasons."""
-    if state.policy is None:
-        return {}
-    # A voter may approve different values, so probe with a unique value in each editable field.
-    free = [name for name, field in state.question.form.items() if "const" not in field.schema]
-    form = {name: FormField(name=name, schema={}) for name in free}
-    question = state.question.model_copy(update={"form": form})
-    rules = state.policy.model_copy(update={"comment": None})
-    bare = state.model_copy(update={"question": question, "policy": rules})
-    other, found = dict.fromkeys(free, uuid4().hex), {}
-    for option in question.options:
-        answer = Answer(chosen_options=(option,), params_input=other, respondent=user)
-        decided = decide(bare, answer, now, admitted=True)
-        if isinstance(decided, Refused) and decided.because != "answer":
-            found[option] = " ".join(decided.reasons)
-    return found
+    more = "" if len(closed) == len(request.question.options) else " You may still change your mind."
+    more += "" if closed else " You may also approve other values in the form."
+    return Obstacle(f"{sentence(voted)}{more}", closed)

@@ -20,10 +20,11 @@ from airflow_handoff.hitl.token import LinkClaim
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.view import confirmation
 from airflow_handoff.server.services import recovery
+from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.identity import SignedUser
 from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.respondents import link_denial, with_live_rules
+from airflow_handoff.server.services.respondents import link_denial
 from airflow_handoff.server.services.validation import (
     Submission,
     evaluate_answer,
@@ -84,7 +85,7 @@ def modal_errors(interaction: Interaction) -> dict[str, str]:
         return {}
     try:
         request, given = _submission(interaction)
-        evaluate_answer(with_live_rules(request, given.user), given)
+        evaluate_answer(Viewer(given.user).access(request), given)
     except InvalidFields as error:
         return error.facts
     except ApiError as error:
@@ -129,7 +130,7 @@ def _open_modal(client: Any, interaction: Interaction) -> None:
     opened = client.views_open(trigger_id=interaction.trigger_id, view=modal.message("Loading…"))
     try:
         request, user = _authorize(interaction)
-        denied, click = obstacle(request, user), interaction.click
+        denied, click = obstacle(request, Viewer(user)), interaction.click
         if set(denied.options) >= set(request.question.options):
             raise ApiError(403, denied.why)
         view = modal.build(request.question, click.option, click.model_dump_json())
