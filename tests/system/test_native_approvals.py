@@ -14,10 +14,11 @@ from tests.system.coordinator_settings import CACHE, PROGRAMS
 @functools.cache
 def deploy() -> None:
     """Deploy a program without the execute bit, whose manifest does not list its Dag."""
-    from airflow.sdk import DAG, BaseOperator
+    from airflow.sdk import DAG, BaseOperator, chain
 
     with DAG("native_policy", params={"limit": 3}, default_args={"queue": "whole"}) as dag:
-        BaseOperator(task_id="approve") >> BaseOperator(task_id="publish")
+        names = ("total", "approve", "publish", "announce")
+        chain(*(BaseOperator(task_id=name) for name in names))
     policy = {
         "subject": "Publish {{ params.limit }}?",
         "assigned_users": ["admin", "alice", "bob"],
@@ -54,3 +55,12 @@ def test_rejection_survives_a_clear(run: Any) -> None:
     run.clear(["publish"])
     assert run.wait_run() == "success", run.describe()
     assert run.states()["publish"] == "skipped"
+
+
+def test_user_cannot_get_past_the_approval(run: Any) -> None:
+    """A partial clear is refused, and the start check stops the program after a marked task."""
+    alice = run.stack.client("alice")
+    clear = {"dag_run_id": run.run_id, "task_ids": ["total"], "only_failed": False, "dry_run": False}
+    assert alice.post(f"/api/v2/dags/{run.dag_id}/clearTaskInstances", json=clear).status_code == 409
+    assert alice.patch(f"{run.api}/taskInstances/publish", json={"new_state": "success"}).status_code == 200
+    assert "approve is still pending" in run.wait_tasks({"announce": "failed"})["announce"]["note"]
