@@ -198,7 +198,7 @@ def get_provider_info() -> dict[str, Any]:
                         ),
                         "version_added": "0.3.0",
                         "type": "boolean",
-                        "example": None,
+                        "example": "False",
                         "default": "True",
                     },
                     "start_check": {
@@ -208,7 +208,7 @@ def get_provider_info() -> dict[str, Any]:
                         ),
                         "version_added": "0.3.0",
                         "type": "boolean",
-                        "example": None,
+                        "example": "False",
                         "default": "True",
                     },
                     "audit_snapshots": {

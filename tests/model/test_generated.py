@@ -29,9 +29,6 @@ def reached(result):
 
 @pytest.mark.parametrize("plan", SELECTION, ids=lambda plan: f"{plan.number}-{plan.shape}")
 def test_tasks_run_if_and_only_if_they_are_approved(result, plan):
-    revises = any(node.kind == "task.approval" and "revise" in node.arguments for node in plan.nodes.values())
-    if revises and result(plan.number).failure == "task crashed":
-        pytest.xfail("revise cannot replace the result of @task.approval")
     if result(plan.number).failure:
         pytest.fail(result(plan.number).report, pytrace=False)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from itertools import chain
 
 from airflow_handoff._airflow.patches import PATCHES
@@ -36,6 +36,14 @@ def check_patches() -> Iterator[Finding]:
             yield Finding("airflow-incompatible", "error", patch.name, "; ".join(problems), advice)
         else:
             yield Finding("airflow-change", "ok", patch.name, patch.change)
+
+
+def check_unchecked_starts(errors: Mapping[str, int]) -> Iterator[Finding]:
+    """Report the starts that an API server process allowed after an error, given by the type of error."""
+    if errors:
+        counts = ", ".join(f"{count} after {name}" for name, count in errors.items())
+        message = f"this process let tasks start without checking for approvals: {counts}"
+        yield Finding("start-unchecked", "error", "start-check", message, "check the API server log")
 
 
 def check_dag_parsers() -> Iterator[Finding]:

@@ -173,6 +173,9 @@ class Excluded(_Rule):
         )
         return bool(theirs & own)
 
+    #: The former name of :meth:`matches`.
+    means = matches
+
 
 class Rules(_Rule):
     """A resolved, JSON-serializable policy.

@@ -14,6 +14,8 @@ from airflow_handoff.compat.versions import HAS_COORDINATORS
 #: Lines of ``public.txt`` that hold no longer, each with its reason: only what was wrong may go.
 CORRECTED: dict[str, str] = {
     "sdks/rust/src: pub const SCHEMA_VERSION": "it names the schema of the types, which is a later one now",
+    "airflow_handoff.server.plugin: HandoffPlugin.listeners": "any listener makes Airflow reject other Dags",
+    "airflow_handoff.server.plugin: QueueListener": "any listener makes Airflow reject other Dags",
 }
 #: How a line begins that says how something in Python is called.
 CALL = re.compile(r"[\w.]+(?=\()")

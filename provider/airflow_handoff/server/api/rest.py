@@ -197,17 +197,11 @@ def run_status(run: Annotated[Run, Depends(_run)], user: User) -> models.RunStat
 def health() -> models.Health:
     """Check this API server's configuration. Requires permission to read the configuration."""
     from airflow_handoff.doctor.examination import configuration
-    from airflow_handoff.doctor.finding import Finding
+    from airflow_handoff.doctor.patches import check_unchecked_starts
     from airflow_handoff.server.services import starts
 
     findings, _ = configuration()
-    if starts.UNCHECKED:
-        errors = ", ".join(f"{count} after {name}" for name, count in starts.UNCHECKED.items())
-        message = f"this process let tasks start without checking for approvals: {errors}"
-        findings = [
-            *findings,
-            Finding("start-unchecked", "error", "start-check", message, "check the API server log"),
-        ]
+    findings = [*findings, *check_unchecked_starts(starts.UNCHECKED)]
     return models.Health(
         errors=sum(one.level == "error" for one in findings),
         warnings=sum(one.level == "warning" for one in findings),
