@@ -6,7 +6,10 @@ import pytest
 from airflow.sdk import Param
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM
-from tests.unit.notifications.slack_workspace import signed
+from tests.unit.notifications.slack_workspace import TEAM, signed
+
+from airflow_handoff._airflow.slack import _connect
+from airflow_handoff.notifications.slack import RequestSlackMessage
 
 CHANNEL = "#approvals"
 
@@ -54,7 +57,7 @@ def test_unauthenticated_interactions_change_nothing(run, slack):
     for request in (signed(click, "wrong"), signed(click, age=400), {"content": signed(click)["content"]}):
         assert slack.post(**request).status_code == 401
     assert slack.post(**signed({**click, "actions": []})).status_code == 400
-    assert slack.post(**signed({**click, "team": {"id": "T2"}})).status_code == 200
+    assert "not saved" in slack.deliver({**click, "team": {"id": "T2"}})["text"]
     assert slack.post(**signed(slack.click("UADA", slack.buttons(CHANNEL)["Review request"]))).is_success
     run.advance()
     assert run.voters() == []
@@ -121,8 +124,55 @@ def test_choices_and_a_required_comment(airflow, slack):
     assert run.received == [{"tier": 2, "urgent": True}]
 
 
-@pytest.mark.parametrize("arguments", [{"body": "word " * 1000}, {"params": {"rows": [{"a": 1}]}}])
+@pytest.mark.parametrize(
+    "arguments",
+    [{"body": "word " * 1000}, {"params": {"rows": [{"a": 1}]}}, {"params": {"password": "hunter2"}}],
+)
 def test_unsupported_request_links_to_the_page(airflow, slack, arguments):
     """Nothing can be approved unseen."""
     Run(airflow, APPROVAL, **arguments).advance()
     assert list(slack.buttons(CHANNEL)) == ["Review request"]
+
+
+def test_click_in_an_organization_wide_app(run, slack, monkeypatch):
+    """Slack sends no workspace with it."""
+    monkeypatch.setattr(slack, "organization", {"enterprise_id": "E1", "is_enterprise_install": True})
+    _connect.cache_clear()
+    for organization, expected in (("E2", "not saved"), ("E1", "Answer saved")):
+        ids = {"team": None, "is_enterprise_install": True, "enterprise": {"id": organization}}
+        assert expected in slack.deliver(slack.click("UADA", slack.buttons(CHANNEL)["Approve"]) | ids)["text"]
+    _connect.cache_clear()
+
+
+def test_modal_from_the_other_side_of_a_connect_channel(run, slack):
+    """Its team is the user's, and only the view names the app's workspace."""
+    view = slack.deliver(slack.click("UADA", slack.buttons(CHANNEL)["Answer with comment"]))
+    submission = slack.submission("UADA", view, {"Your answer": "Reject"}) | {"team": {"id": "T2"}}
+    assert slack.deliver(submission)["response_action"] == "errors"
+    submission["view"]["app_installed_team_id"] = TEAM
+    assert "Answer saved" in slack.deliver(submission)["text"]
+
+
+def test_expired_trigger_is_reported(run, slack):
+    """The user would otherwise see nothing happen."""
+    click = slack.click("UADA", slack.buttons(CHANNEL)["Answer with comment"]) | {"trigger_id": "expired"}
+    assert "could not be opened" in slack.deliver(click)["text"]
+
+
+@pytest.mark.parametrize("interactive", [False, True])
+@pytest.mark.parametrize("member", ["U012AB3CD ", "u012ab3cd", "<@U012AB3CD>"])
+def test_signed_link_comes_with_a_warning_and_never_with_buttons(airflow, slack, interactive, member):
+    """The member ID may be typed in several ways."""
+    Run(
+        airflow, APPROVAL, notifiers=RequestSlackMessage(addresses={"ada": member}, interactive=interactive)
+    ).advance()
+    message = str(slack.message("U012AB3CD"))
+    assert "Review request" in message
+    assert ["token=" in message, "Do not forward" in message] == [not interactive] * 2
+
+
+def test_message_with_a_long_subject_is_updated(airflow, slack):
+    """An update allows less text than a new message."""
+    run = Run(airflow, APPROVAL, subject="R&D " * 900)
+    run.approve()
+    assert list(slack.buttons(CHANNEL)) == ["View request"]

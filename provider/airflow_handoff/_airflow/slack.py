@@ -14,8 +14,8 @@ def signing_secret() -> str:
     return str(conf.get("handoff", "slack_signing_secret", fallback="") or "")
 
 
-def connect() -> tuple[Any, str]:
-    """Return a ``WebClient`` for ``[handoff] slack_conn_id`` and the ID of its workspace."""
+def connect() -> tuple[Any, frozenset[str]]:
+    """Return a ``WebClient`` for ``[handoff] slack_conn_id`` and the workspace or organization of its app."""
     from airflow.configuration import conf
     from airflow.models.connection import Connection
 
@@ -26,8 +26,10 @@ def connect() -> tuple[Any, str]:
 
 
 @functools.lru_cache(maxsize=1)
-def _connect(token: str, base_url: str | None, proxy: str | None) -> tuple[Any, str]:
+def _connect(token: str, base_url: str | None, proxy: str | None) -> tuple[Any, frozenset[str]]:
     from slack_sdk import WebClient
 
     client = WebClient(token, base_url=base_url or WebClient.BASE_URL, proxy=proxy or None, timeout=10)
-    return client, str(client.auth_test()["team_id"])
+    found = client.auth_test()
+    organization = found.get("enterprise_id") if found.get("is_enterprise_install") else None
+    return client, frozenset(filter(None, (found.get("team_id"), organization)))

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 from uuid import UUID
 
 from pydantic import BaseModel, ConfigDict
 
 from airflow_handoff.hitl.fields import Formats, field_type
-from airflow_handoff.hitl.question import REJECT, FormField
+from airflow_handoff.hitl.question import REJECT, FormField, Question
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.text import cut
 
@@ -41,6 +42,15 @@ def can_answer(state: RequestState) -> bool:
         return False
     options_fit = len(question.options) <= MAX_OPTIONS and max(map(len, question.options)) <= MAX_LABEL
     return options_fit and len(question.form) <= MAX_FIELDS and all(map(_fits, question.form.values()))
+
+
+def shows_secret(question: Question, redacted: Callable[[Any], Any]) -> bool:
+    """Return whether a modal would send a secret to or through Slack.
+
+    :param redacted: Masks known secrets and the values of sensitive names.
+    """
+    values = {name: str(field.value or "-") for name, field in question.form.items()}
+    return bool(redacted(dict(values)) != values)
 
 
 def _fits(field: FormField) -> bool:

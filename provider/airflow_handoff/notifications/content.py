@@ -110,3 +110,8 @@ def _change_request(state: RequestState) -> tuple[str, ...]:
     if last is None or not last.comment:
         return ()
     return (f"{last.respondent.name if last.respondent else 'A reviewer'} asked for changes: {last.comment}",)
+
+
+def forwarding_warning(signed: bool) -> list[str]:
+    """Return the line that a chat message needs if it has a signed link."""
+    return ["Do not forward this message. Anyone with the link can answer as you."] if signed else []

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ssl
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlsplit
@@ -27,19 +27,26 @@ _NO_HEADERS = {
 _IN_ADDRESSES = "/?&=%+:@,;~"
 
 
-def post(conn: Any, body: bytes, headers: Callable[[], Mapping[str, str]] = dict) -> None:
+def post(
+    conn: Any, body: bytes, headers: Callable[[], Mapping[str, str]] = dict, query: Collection[str] = ()
+) -> None:
     """Post *body*. Redirects are not followed, because they could leak signed links.
 
     :param headers: Returns additional headers for each attempt.
+    :param query: The extras that belong in the URL. Airflow turns the query of a connection URI into extras.
     :raises NotSent: If the receiver does not accept it. The message omits the URL, which may be a secret.
     """
     try:
         import httpx
     except ImportError:
         raise EnvironmentUnfit("Webhooks require httpx. Run `pip install httpx`.") from None
-    url = httpx.URL(_address(conn))
+    url, extra = httpx.URL(_address(conn)), dict(conn.extra_dejson)
+    if parameters := {name: extra.pop(name) for name in query if name in extra}:
+        url = url.copy_merge_params(parameters)
+    if signature := url.params.get("sig"):
+        secrets.mask(signature)
     secrets.mask(str(url))  # httpx logs the URL of every request.
-    with httpx.Client(**_client_options(conn.extra_dejson, url.scheme)) as client:
+    with httpx.Client(**_client_options(extra, url.scheme)) as client:
         for attempt in range(TRIES):
             pause = 2.0**attempt
             try:

@@ -7,6 +7,7 @@ import re
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
+from airflow_handoff.compat import secrets
 from airflow_handoff.exceptions import EnvironmentUnfit
 from airflow_handoff.hitl import slack
 from airflow_handoff.hitl.approvers import open_to
@@ -16,6 +17,7 @@ from airflow_handoff.hitl.state import THREADS, RequestState
 from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications.base import SLACK_MEMBERS, TEXT, NotSent, RequestNotifier
 from airflow_handoff.notifications.builder import Notification, build_notifications, request_of
+from airflow_handoff.notifications.content import forwarding_warning
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -26,10 +28,14 @@ escaped = slack.escaped  # Part of this module's public API.
 MAX_HEADER, MAX_BUTTONS, MAX_LINK = 150, 24, 3_000
 #: The limit without blocks. Slack truncates at 40,000, and escaping can turn one character into five.
 MAX_MESSAGE = 8_000
+#: ``chat.update`` allows 4,000 characters of text, after escaping.
+MAX_PREVIEW = 800
 #: Slack is reported to reject blocks of about 13,000 characters, although it documents no limit.
 MAX_BLOCKS = 12_000
 #: Matches a member ID, direct message ID or @name. Any other address is a channel.
 _MEMBER = re.compile(r"[UWD][A-Z0-9]+|@\S+")
+#: Unlike most channel names, an ID has a digit in second place.
+_TYPED_MEMBER = re.compile(r"(?:<@)?([UW]\d[A-Z0-9]{7,})(?:\|[^>]*)?>?", re.IGNORECASE)
 #: Errors that sending the same message again cannot fix.
 _PERMANENT = {
     *("channel_not_found", "user_not_found", "user_disabled", "cannot_dm_bot", "is_archived"),
@@ -43,7 +49,8 @@ class RequestSlackMessage(RequestNotifier):
 
     :param slack_conn_id: The ID of a ``slack`` connection.
     :param interactive: Whether the users in ``addresses`` can answer inside Slack. The messages are then
-        updated with the progress and the outcome. Requires ``[handoff] slack_signing_secret``.
+        updated with the progress and the outcome. They link to the login page instead of using signed
+        links. Requires ``[handoff] slack_signing_secret``.
     :param rest: See :class:`airflow_handoff.notifications.base.RequestNotifier`. ``addresses`` contains
         member IDs (``U...``), and ``shared`` contains channels.
     """
@@ -56,6 +63,7 @@ class RequestSlackMessage(RequestNotifier):
         super().__init__(**rest)
         self.slack_conn_id = slack_conn_id
         self.interactive = self.updates_messages = interactive
+        self.signed = self.signed and not interactive
 
     def reached(self, addresses: Collection[str]) -> Mapping[str, Collection[str]]:
         """Return the member for each address. Channels count as shared addresses."""
@@ -63,6 +71,7 @@ class RequestSlackMessage(RequestNotifier):
 
     def notify(self, context: Context) -> None:
         """Send the messages, and store with the request which member may answer as which user."""
+        self.addresses = _normalized(self.addresses)
         members: set[tuple[str, str]] = context.get(SLACK_MEMBERS, set())  # type: ignore[assignment]
         if self.interactive:
             members.update((member, str(user)) for user, member in self.addresses.items())
@@ -88,6 +97,7 @@ class RequestSlackMessage(RequestNotifier):
 
     def update(self, context: Context) -> None:
         """Rewrite the first message to each address with the current state of the request."""
+        self.addresses = _normalized(self.addresses)
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
         users = self.people or open_to(request_of(context))
         found = build_notifications(
@@ -125,7 +135,9 @@ class RequestSlackMessage(RequestNotifier):
     ) -> dict[str, Any]:
         is_custom = self.text != TEXT
         if len(notification.link) > MAX_LINK or (is_custom and not self.interactive):
-            return {"text": escaped(self._fitted(notification, context, MAX_MESSAGE))}
+            text = self._fitted(notification, context, MAX_MESSAGE)
+            warning = forwarding_warning(is_custom and notification.signed)
+            return {"text": escaped("\n".join([text, *warning]))}
         body = self._rendered(self.text, notification, context) if is_custom else notification.body_text
         *content, links = blocks(notification, subject)
         if is_custom:
@@ -133,11 +145,15 @@ class RequestSlackMessage(RequestNotifier):
         state = request_of(context)
         # A truncated request must be read on its page, so that nothing is approved unseen.
         is_complete = len(body) <= MAX_TEXT and (is_custom or len(subject) <= MAX_HEADER)
-        if self.interactive and notification.is_open and is_complete and slack.can_answer(state):
+        fits = slack.can_answer(state) and not slack.shows_secret(state.question, secrets.redacted)
+        if self.interactive and notification.is_open and is_complete and fits:
             links["elements"][:-1] = _answer_buttons(state) if answerable else []
         if len(json.dumps([*content, links], ensure_ascii=False)) > MAX_BLOCKS:
             del links["elements"][:-1]
-        return {"text": escaped(cut(body, MAX_HEADER) if is_custom else subject), "blocks": [*content, links]}
+        return {
+            "text": escaped(cut(body, MAX_HEADER) if is_custom else cut(subject, MAX_PREVIEW)),
+            "blocks": [*content, links],
+        }
 
     def _call(self, method: str, message: dict[str, Any]) -> Any:
         try:
@@ -163,6 +179,7 @@ def blocks(letter: Notification, subject: str) -> list[dict[str, Any]]:
     facts = [f"Requested by {letter.started_by}"]
     if letter.deadline and letter.is_open:
         facts.append(f"Due {letter.deadline:%Y-%m-%d %H:%M %Z}")
+    facts += forwarding_warning(letter.signed)
     links = [one for one in letter.option_links.items() if len(one[1]) <= MAX_LINK][:MAX_BUTTONS]
     links.append(("Review request" if letter.is_open else "View request", letter.link))
     return [
@@ -174,6 +191,12 @@ def blocks(letter: Notification, subject: str) -> list[dict[str, Any]]:
             "elements": [_button(label, f"handoff-{n}", url=url) for n, (label, url) in enumerate(links)],
         },
     ]
+
+
+def _normalized(addresses: Mapping[str, str]) -> dict[str, str]:
+    """Accept member IDs with surrounding spaces, in lower case, or copied from a mention."""
+    found = {user: _TYPED_MEMBER.fullmatch(address.strip()) for user, address in addresses.items()}
+    return {user: one[1].upper() if one else addresses[user].strip() for user, one in found.items()}
 
 
 def _button(label: str, action_id: str, **fields: str) -> dict[str, Any]:

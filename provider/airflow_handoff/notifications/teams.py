@@ -11,6 +11,7 @@ from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications import http
 from airflow_handoff.notifications.base import TEXT, RequestNotifier
 from airflow_handoff.notifications.builder import Notification
+from airflow_handoff.notifications.content import forwarding_warning
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
 MAX_CHARS = 13_000
 #: Teams shows six buttons, and one of them opens the request.
 MAX_OPTIONS = 5
+#: The query of a Workflows webhook.
+_URL_PARAMETERS = ("api-version", "sp", "sv", "sig")
 
 
 class RequestTeamsMessage(RequestNotifier):
@@ -36,17 +39,26 @@ class RequestTeamsMessage(RequestNotifier):
 
     def send(self, letter: Notification, subject: str, context: Context) -> None:
         """Post one card."""
-        texts = [*letter.news, letter.body_text, letter.form_text, f"Requested by {letter.started_by}"]
+        texts, facts = (
+            [*letter.news, letter.body_text, letter.form_text],
+            [f"Requested by {letter.started_by}"],
+        )
         if letter.deadline and letter.is_open:
-            texts.append(f"Due {letter.deadline:%Y-%m-%d %H:%M %Z}")
+            facts.append(f"Due {letter.deadline:%Y-%m-%d %H:%M %Z}")
         if self.text != TEXT:
-            texts = [self._rendered(self.text, letter, context)]
+            texts, facts = [self._rendered(self.text, letter, context)], []
+        facts += forwarding_warning(letter.signed)
         text, limit = "\n".join(filter(None, texts)), MAX_CHARS
         links = list(letter.option_links.items()) if len(letter.option_links) <= MAX_OPTIONS else []
         links.append(("Review request" if letter.is_open else "View request", letter.link))
-        while len(body := _card(subject, cut(text, limit), links)) > MAX_CHARS and limit > 1:
+
+        def card() -> str:
+            notice = ["This text is truncated. Open the request to read all of it."] * (len(text) > limit)
+            return _card(subject, "\n".join([cut(text, limit), *notice, *facts]), links)
+
+        while len(body := card()) > MAX_CHARS and limit > 1:
             limit, links = limit * 3 // 4, links[-1:]
-        http.post(BaseHook.get_connection(letter.address), body.encode())
+        http.post(BaseHook.get_connection(letter.address), body.encode(), query=_URL_PARAMETERS)
 
 
 def _card(subject: str, text: str, links: list[tuple[str, str]]) -> str:

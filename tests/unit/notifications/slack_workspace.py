@@ -65,6 +65,8 @@ class Workspace:
         self.feedback: queue.Queue[dict[str, Any]] = queue.Queue()
         #: Posts to the app's request URL. It is used unless a Socket Mode client is connected.
         self.post: Any = None
+        #: What ``auth.test`` adds for an organization-wide app.
+        self.organization: dict[str, Any] = {}
         self.socket: Any = None
         self.ack_seconds: list[float] = []
         self._acks: queue.Queue[Any] = queue.Queue()
@@ -86,6 +88,8 @@ class Workspace:
         if method == "chat.postMessage":
             self.messages.append({**arguments, "ts": uuid4().hex})
             return self.messages[-1]
+        if method == "chat.update" and len(arguments["text"]) > 4_000:
+            return {"error": "msg_too_long"}
         if method == "chat.update":
             next(one for one in self.messages if one["ts"] == arguments["ts"]).update(arguments)
         elif method == "views.open":
@@ -93,7 +97,7 @@ class Workspace:
             return {"view": {"id": "V1"}} if is_fresh else {"error": "expired_trigger_id"}
         elif method in ("views.update", "chat.postEphemeral"):
             self.feedback.put(arguments.get("view", arguments))
-        return {"team_id": TEAM, "url": self.socket_url}
+        return {"team_id": TEAM, "url": self.socket_url, **self.organization}
 
     def message(self, channel: str) -> dict[str, Any]:
         """Return the newest message in a channel that is not a reply."""

@@ -666,9 +666,21 @@ def test_teams_gets_a_card_with_link_buttons(monkeypatch: pytest.MonkeyPatch, bo
     channel, personal = (json.loads(one["body"])["attachments"][0]["content"] for one in caught)
     assert all(2 * len(one["body"]) < 28_000 for one in caught)
     assert "token=" not in str(channel)
+    assert ["Do not forward" in str(card) for card in (channel, personal)] == [False, True]
+    assert "Requested by" in str(personal)
     assert {(one["type"], claim_of(one["url"]).person) for one in personal["actions"]} == {
         ("Action.OpenUrl", BOB)
     }
+
+
+def test_teams_url_as_a_connection_uri_keeps_its_query(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Airflow parses the query into extras."""
+    with web_server() as (url, caught):
+        monkeypatch.setenv(
+            "AIRFLOW_CONN_TEAMS_DEFAULT", f"{url}/workflows/1?api-version=1&sp=%2Frun&sig=abcdef123"
+        )
+        RequestTeamsMessage()(context(BOB))
+    assert caught[0]["path"].endswith("/workflows/1?api-version=1&sp=%2Frun&sig=abcdef123")
 
 
 def test_slack_uses_custom_text_and_stays_within_the_size_limit(monkeypatch: pytest.MonkeyPatch) -> None:

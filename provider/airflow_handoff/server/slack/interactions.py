@@ -12,6 +12,7 @@ from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow.slack import connect
 from airflow_handoff._store import keys, records
+from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import slack
 from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.question import COMMENT, REJECT, Respondent
@@ -36,6 +37,10 @@ from airflow_handoff.server.slack import modal
 
 log = logging.getLogger(__name__)
 _OUTDATED = "This message is outdated because the request has changed or is no longer pending."
+_OTHER_WORKSPACE = "Your answer was not saved, because Airflow is connected to another Slack workspace."
+_NO_MODAL = (
+    "The form could not be opened, and nothing was saved. Click the button again, or open the request."
+)
 
 
 class Click(slack.Button):
@@ -49,6 +54,7 @@ class Click(slack.Button):
 class Interaction:
     """A click or a modal submission. Only *team* and *member* are trusted.
 
+    :param team: The workspace or organization in which the app that received it is installed.
     :param trigger_id: Set if the click opens a modal.
     :param inputs: The content of a submitted modal, by block ID.
     """
@@ -66,7 +72,7 @@ class InvalidFields(ApiError):
 
 def parse(payload: Mapping[str, Any]) -> Interaction | None:
     """Parse a verified payload. Return ``None`` if there is nothing to do."""
-    team, view = (payload.get("team") or {}).get("id"), payload.get("view") or {}
+    team, view = _installation_of(payload), payload.get("view") or {}
     if payload.get("type") == "view_submission" and view.get("callback_id") == slack.OPEN_MODAL:
         click = Click.model_validate_json(view["private_metadata"])
         return Interaction(team, payload["user"]["id"], click, inputs=modal.inputs_of(view))
@@ -79,10 +85,18 @@ def parse(payload: Mapping[str, Any]) -> Interaction | None:
     return Interaction(team, payload["user"]["id"], click, trigger_id)
 
 
+def _installation_of(payload: Mapping[str, Any]) -> str | None:
+    """In a Slack Connect channel, ``team`` is the user's workspace. An organization-wide app gets none."""
+    if payload.get("is_enterprise_install") in (True, "true"):
+        return (payload.get("enterprise") or {}).get("id")
+    installed = (payload.get("view") or {}).get("app_installed_team_id")
+    return installed or (payload.get("team") or {}).get("id") or (payload.get("user") or {}).get("team_id")
+
+
 def modal_errors(interaction: Interaction) -> dict[str, str]:
     """Validate a modal without storing anything, so that it can stay open with the user's input."""
-    if interaction.team != connect()[1]:
-        return {}
+    if interaction.team not in connect()[1]:
+        return {modal.OPTION: _OTHER_WORKSPACE}
     try:
         request, given = _submission(interaction)
         evaluate_answer(Viewer(given.user).access(request), given)
@@ -96,19 +110,17 @@ def modal_errors(interaction: Interaction) -> dict[str, str]:
 async def process(interaction: Interaction) -> None:
     """Act on an acknowledged interaction. The user is told of success only after the commit."""
     try:
-        client, team = await run_in_threadpool(connect)
-        if interaction.team != team:
-            log.warning("Ignoring a Slack interaction from workspace %r", interaction.team)
+        client, teams = await run_in_threadpool(connect)
+        if interaction.team not in teams:
+            log.warning("Refusing a Slack interaction from workspace %r", interaction.team)
+            text: str | None = _OTHER_WORKSPACE
         elif interaction.trigger_id:
-            await run_in_threadpool(_open_modal, client, interaction)
+            text = await run_in_threadpool(_try_modal, client, interaction)
         else:
             text = slack.escaped(await _answer(interaction))
-            await run_in_threadpool(
-                client.chat_postEphemeral,
-                channel=interaction.click.channel,
-                user=interaction.member,
-                text=text,
-            )
+        if text is not None:
+            to = {"channel": interaction.click.channel, "user": interaction.member}
+            await run_in_threadpool(client.chat_postEphemeral, text=text, **to)
     except Exception:
         log.exception("Could not respond to Slack member %s", interaction.member)
 
@@ -125,6 +137,16 @@ async def _answer(interaction: Interaction) -> str:
     return f"Answer saved. {confirmation(request, given.chosen_options)}\n{accepted.progress or ''}".strip()
 
 
+def _try_modal(client: Any, interaction: Interaction) -> str | None:
+    """Open the modal, or return a message for the user."""
+    try:
+        _open_modal(client, interaction)
+    except Exception:
+        log.exception("Could not open a modal for Slack member %s", interaction.member)
+        return _NO_MODAL
+    return None
+
+
 def _open_modal(client: Any, interaction: Interaction) -> None:
     # The trigger expires after three seconds, so use it before reading the request.
     opened = client.views_open(trigger_id=interaction.trigger_id, view=modal.message("Loading…"))
@@ -133,7 +155,13 @@ def _open_modal(client: Any, interaction: Interaction) -> None:
         denied, click = obstacle(request, Viewer(user)), interaction.click
         if set(denied.options) >= set(request.question.options):
             raise ApiError(403, denied.why)
-        view = modal.build(request.question, click.option, click.model_dump_json())
+        if slack.shows_secret(request.question, secrets.redacted_on_server):
+            raise ApiError(409, "This form contains a secret. Open the request to answer it.")
+        rules = request.state and request.state.policy
+        needs_comment = bool(rules and rules.comment == "required")
+        view = modal.build(
+            request.question, click.option, click.model_dump_json(), needs_comment=needs_comment
+        )
     except ApiError as error:
         view = modal.message(error.detail)
     client.views_update(view_id=opened["view"]["id"], view=view)

@@ -27,13 +27,17 @@ def message(text: str) -> dict[str, Any]:
     }
 
 
-def build(question: Question, option: int | None, metadata: str) -> dict[str, Any]:
+def build(
+    question: Question, option: int | None, metadata: str, *, needs_comment: bool = False
+) -> dict[str, Any]:
     """Return the modal for a question, with *option* preselected."""
     view = message(question.subject)
     view["blocks"] += [
         *map(_field, Form(question.form, FORMATS).controls.values()),
         _input(OPTION, "Your answer", _select(question.options, option), optional=False),
-        _input(COMMENT, "Comment", {"type": "plain_text_input", "multiline": True}),
+        _input(
+            COMMENT, "Comment", {"type": "plain_text_input", "multiline": True}, optional=not needs_comment
+        ),
     ]
     return {**view, "submit": plain("Submit"), "callback_id": OPEN_MODAL, "private_metadata": metadata}
 
