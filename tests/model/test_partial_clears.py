@@ -50,6 +50,32 @@ def test_other_ways_to_run_the_task_again(airflow):
     assert run.call("bob", "POST", f"{run.path}/clear", dry_run=False).status_code == 200
 
 
+@pytest.mark.parametrize("state", ["failed", "skipped"])
+def test_closing_the_request_first_does_not_keep_an_outdated_subject(airflow, state):
+    run = Payments(airflow, quoting())
+    run.mark("approve", state)
+    assert "Also clear describe " in run.clear("total").text
+    assert run.clear("total", "describe").status_code == 200
+
+
+def test_marking_the_input_as_failed_first_does_not_exempt_it(airflow):
+    run = Payments(airflow, quoting())
+    airflow.call("bob", "PATCH", f"{run.path}/taskInstances/total", json={"new_state": "failed"})
+    run.clear("approve")
+    run.answer("approve", "Approve")
+    assert "Also clear approve " in run.clear("total", "describe", "pay").text
+
+
+def test_task_that_failed_before_the_request_opened_can_be_retried(airflow):
+    def build():
+        task(task_id="load")(lambda: 1 / 0)() >> ApprovalOperator(
+            task_id="approve", subject="Continue?", trigger_rule="all_done"
+        )
+
+    run = Payments(airflow, build)
+    assert (run.state("approve"), run.clear("load").status_code) == ("pending", 200)
+
+
 def test_automatic_approval_is_protected(airflow):
     run = Payments(airflow, quoting(approve_if=True))
     assert (run.clear("total", "pay").status_code, run.paid) == (409, [42])
@@ -77,6 +103,15 @@ def test_clearing_a_payment_with_its_setup_task_is_allowed(airflow):
     run = Payments(airflow, build)
     run.answer("approve", "Approve")
     assert (run.clear("login", "pay").status_code, run.paid) == (200, ["A", "A"])
+
+
+def test_teardown_that_airflow_adds_to_a_clear_is_exempt(airflow):
+    def build():
+        login = step("login").as_setup()
+        login >> step("export") >> step("close").as_teardown(setups=login)
+        login >> step("load") >> step("logout").as_teardown(setups=login) >> review("A")
+
+    assert Payments(airflow, build).clear("export", include_downstream=True).status_code == 200
 
 
 def test_one_item_of_a_mapped_group_can_be_cleared(airflow):

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 from collections import Counter
+from datetime import timedelta
 
 import pytest
 from airflow.models import Log
 from airflow.models.db_callback_request import DbCallbackRequest
 from airflow.models.hitl import HITLDetail
 from airflow.models.xcom import XComModel
-from airflow.sdk import task, task_group
+from airflow.sdk import BaseOperator, task, task_group
 from airflow.utils.session import create_session
 from sqlalchemy import delete, func, select, table
 from tests.model.payments import Payments, invoices, pay, review, step
@@ -19,6 +20,8 @@ from airflow_handoff._request import skipping
 from airflow_handoff._store import starts
 from airflow_handoff.compat.versions import HAS_GROUP_SKIP_BY_INDEX, HAS_REGIONS
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator, HITLOperator
+
+pay_any = pay.override(trigger_rule="none_failed_min_one_success")
 
 
 def ask(**arguments):
@@ -173,6 +176,55 @@ def test_error_in_the_check_stops_only_dags_that_use_handoff(airflow, monkeypatc
     assert "start-unchecked" in [finding["check"] for finding in findings]
 
 
+def test_item_of_a_mapped_group_does_not_wait_for_the_others(airflow):
+    def build():
+        @task_group(prefix_group_id=False)
+        def each(item):
+            review(item) >> ApprovalSummaryOperator(task_id="summary", require="any") >> pay(item)
+
+        each.expand(item=invoices())
+
+    run = Payments(airflow, build)
+    run.answer("review", "Approve", index=1)
+    assert run.paid == ["B"]
+
+
+def test_other_operator_with_an_approval_key_is_not_guarded(airflow):
+    class Ticket(BaseOperator):
+        template_fields = ("approval_key",)
+        approval_key = "T-1"
+
+    run = Payments(airflow, lambda: Ticket(task_id="ticket") >> pay("A"))
+    assert (run.mark("ticket").status_code, run.paid) == (200, ["A"])
+
+
+def test_approval_of_one_item_does_not_release_a_skipped_one(airflow):
+    def build():
+        found = invoices()
+        review.override(response_timeout=timedelta(hours=1), on_timeout="skip").expand(
+            invoice=found
+        ) >> pay_any.expand(value=found)
+
+    run = Payments(airflow, build)
+    run.answer("review", "Approve", index=0)
+    airflow.clock.shift(timedelta(hours=2))
+    airflow.advance(run.dag_id)
+    assert run.paid == ["A"]
+
+
+def test_marking_a_rejected_instance_as_skipped_keeps_its_vote(airflow):
+    run = Payments(
+        airflow, lambda: review.override(reject_policy="majority").expand(invoice=invoices()) >> pay_any("X")
+    )
+    for index, option in enumerate(("Approve", "Reject", "Reject")):
+        run.answer("review", option, index=index)
+    assert (
+        run.call("bob", "PATCH", f"{run.path}/taskInstances/review/1", new_state="skipped").status_code == 200
+    )
+    run.clear("pay")
+    assert run.paid == []
+
+
 def classic(found):
     return ApprovalOperator.partial(task_id="review").expand(subject=found)
 
@@ -209,6 +261,22 @@ MAPPINGS = {
     "majority": (
         lambda found: review.override(reject_policy="majority").expand(invoice=found) >> pay("X"),
         "X",
+    ),
+    "second step": (
+        lambda found: (
+            decorated(found)
+            >> pay_any.override(task_id="load").expand(value=found.map(lambda _: ""))
+            >> pay_any.expand(value=found)
+        ),
+        ["", "", "A", "C"],
+    ),
+    "operator output with gaps": (lambda found: pay_any.expand(value=classic(found).output), ""),
+    "reordered arguments": (
+        lambda _: (
+            review.expand_kwargs([{"invoice": one} for one in "ABC"])
+            >> pay.expand_kwargs([{"value": one} for one in "BCA"])
+        ),
+        "",
     ),
     "other input": (lambda found: decorated(found) >> pay.expand(value=invoices()), ""),
     "reordered literal": (lambda _: decorated([*"ABC"]) >> pay.expand(value=[*"BCA"]), ""),

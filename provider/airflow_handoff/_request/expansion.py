@@ -19,7 +19,9 @@ def mapping_of(task: Any) -> indexes.Mapping:
     groups = [*defined.iter_mapped_task_groups()][::-1]
     expanded = (*groups, defined) if isinstance(defined, MappedOperator) else groups
     axes = tuple(_axis(value) for node in expanded for value in expand_inputs(node))
-    return indexes.Mapping(task.task_id, tuple(group.group_id for group in groups), axes)
+    return indexes.Mapping(
+        task.task_id, tuple(group.group_id for group in groups), axes, defined.trigger_rule == "all_success"
+    )
 
 
 def _axis(value: Any) -> Axis:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from sqlalchemy import Text, and_, cast, func, or_, select
+from sqlalchemy import Text, and_, case, cast, func, or_, select
 
 from airflow_handoff._store import audit_log
 from airflow_handoff._store.keys import Event, XCom
@@ -39,10 +39,11 @@ class Instances:
             TI.dag_id == dag_id, TI.run_id == run_id, or_(*map(matches, selected, selected.values()))
         )
 
-    def states(self) -> list[tuple[str, str | None, int, int]]:
-        """Return each task's states with the number of instances, and of those that have started."""
+    def states(self, map_index: int) -> list[tuple[str, str | None, int, int, int, int]]:
+        """Count each task's instances by state: all, the started ones, and the same for one map index."""
         TI = self._ti
-        query = select(TI.task_id, TI.state, func.count(TI.id), func.count(TI.pid)).where(self._where)
+        counted = (TI.id, TI.pid, *(case((TI.map_index == map_index, one)) for one in (TI.id, TI.pid)))
+        query = select(TI.task_id, TI.state, *map(func.count, counted)).where(self._where)
         return fetch(query.group_by(TI.task_id, TI.state))
 
     def routings(self) -> list[tuple[str, int, str, Any]]:
@@ -56,7 +57,7 @@ class Instances:
         own = and_(*(getattr(stored, left) == getattr(TI, right) for left, right in pairs))
         value = cast(stored.value, Text)
         is_rejection = stored.key.in_(_OUTCOMES) & value.contains("rejected")
-        query = self._successful(stored.key, value).join(stored, own)
+        query = self._finished(stored.key, value).join(stored, own)
         rows = fetch(query.where(stored.key.in_((XCom.ROUTING, XCom.SKIPPED)) | is_rejection))
         return [(task_id, index, key, _parsed(text)) for task_id, index, key, text in rows]
 
@@ -66,7 +67,7 @@ class Instances:
 
         TI = self._ti
         own = and_(Log.dag_id == TI.dag_id, Log.task_id == TI.task_id, Log.run_id == TI.run_id)
-        query = self._successful(TI.id, Log.extra).join(Log, own & (Log.try_number == TI.try_number))
+        query = self._finished(TI.id, Log.extra).join(Log, own & (Log.try_number == TI.try_number))
         query = query.where(Log.event == Event.OUTCOME, Log.extra.contains('"outcome": "rejected"'))
         rows = fetch(query.where(or_(Log.map_index == map_index_column(), Log.map_index.is_(None))))
         found = ((task_id, index, str(ti_id), parse_json(extra)) for task_id, index, ti_id, extra in rows)
@@ -78,13 +79,16 @@ class Instances:
         """Return the task and map index of each HITL row whose answer is Reject."""
         from airflow.models.hitl import HITLDetail
 
-        query = self._successful().join(HITLDetail, HITLDetail.ti_id == self._ti.id)
-        return fetch(query.where(cast(HITLDetail.chosen_options, Text) == '["Reject"]'))
+        query = self._finished().join(HITLDetail, HITLDetail.ti_id == self._ti.id)
+        return fetch(
+            query.where(cast(HITLDetail.chosen_options, Text) == '["Reject"]', self._ti.state == "success")
+        )
 
-    def _successful(self, *columns: Any) -> Any:
+    def _finished(self, *columns: Any) -> Any:
+        """Marking an instance as failed or skipped does not undo its decision."""
         TI = self._ti
         query = select(TI.task_id, map_index_column(), *columns).select_from(TI)
-        return query.where(self._where, TI.state == "success")
+        return query.where(self._where, TI.state.in_(("success", "skipped", "failed")))
 
 
 def _parsed(text: str) -> Any:

@@ -29,7 +29,7 @@ class Instance(NamedTuple):
 
 
 def also_needed(graph: Graph, cleared: Collection[Instance], kept: Collection[Instance]) -> set[str]:
-    """Return the IDs of the open requests downstream of *cleared*, and of the tasks between them.
+    """Return the IDs of the open requests downstream of *cleared*, and of the tasks on the way to any.
 
     :param kept: The instances of the run that are not cleared.
     """
@@ -41,17 +41,26 @@ def also_needed(graph: Graph, cleared: Collection[Instance], kept: Collection[In
         source = graph.nodes[name]
         below = graph.relatives(name, upstream=False)
         reruns = [one for one in by_task[name] if one in is_cleared and one.state is not None]
-        if source.arguments.get("is_setup") or not reruns:
+        # Airflow adds these to a clear without their downstream tasks.
+        if source.arguments.get("is_setup") or source.arguments.get("is_teardown") or not reruns:
             continue
         for decider in (graph.nodes[one] for one in below if graph.nodes[one].role):
             between = below & graph.relatives(decider.task_id, upstream=True)
             # Instances that share a map index and iteration affect the same requests.
             for rerun in {_scope(source, one): one for one in reruns}.values():
                 requests = [*_affected(source, rerun, decider, by_task)]
-                if not any(_is_open(decider, one, rerun) for one in requests):
+                readers = [
+                    one
+                    for task_id in between
+                    for one in _affected(source, rerun, graph.nodes[task_id], by_task)
+                ]
+                is_open = any(_is_open(one, rerun, readers) for one in requests)
+                if not approves_something(decider, requests):
                     continue
-                for task_id in (decider.task_id, *between):
+                for task_id in (decider.task_id, *between) if is_open else between:
                     affected = [*_affected(source, rerun, graph.nodes[task_id], by_task)]
+                    # A request that opens later, or again, would quote the old results of these tasks.
+                    affected = [one for one in affected if is_open or one.started_at is not None]
                     if not _is_renewed(source, graph.nodes[task_id], affected, is_cleared):
                         needed.add(task_id)
     return needed
@@ -75,11 +84,12 @@ def _affected(
             yield one
 
 
-def _is_open(decider: Node, request: Instance, rerun: Instance) -> bool:
-    if request.state in _NOT_OPEN or not approves_something(decider, request):
+def _is_open(request: Instance, rerun: Instance, between: Collection[Instance]) -> bool:
+    """Return whether a request may show a result of *rerun*, which it cannot if that task failed first."""
+    if request.state in _NOT_OPEN:
         return False
-    failed_at, opened_at = rerun.updated_at if rerun.state in _FAILED else None, request.started_at
-    return not (failed_at and opened_at and failed_at < opened_at)
+    first_read = min((one.started_at for one in (request, *between) if one.started_at), default=None)
+    return not (rerun.state in _FAILED and rerun.updated_at and first_read and rerun.updated_at < first_read)
 
 
 def _is_renewed(source: Node, node: Node, affected: list[Instance], cleared: Collection[Instance]) -> bool:
@@ -91,14 +101,15 @@ def _is_renewed(source: Node, node: Node, affected: list[Instance], cleared: Col
     return any(renewed) if is_nested and renewed else all(renewed)
 
 
-def approves_something(node: Node, instance: Instance) -> bool:
+def approves_something(node: Node, instances: Collection[Instance]) -> bool:
     """Return whether a task makes a decision, as opposed to collecting input with a form or a callback."""
     options = node.arguments.get("options")
     return bool(
         node.role != "request"
         or node.arguments.get("_can_skip_downstream")
         or node.arguments.get("task_type") == "ApprovalFunctionOperator"
-        or max(instance.options, len(options) if isinstance(options, list) else 0) > 1
+        or (isinstance(options, list) and len(options) > 1)
+        or any(one.options > 1 for one in instances)
         or node.policy_field("distinct_from")
         or node.policy_field("allow_self_approval") is False
     )

@@ -73,13 +73,15 @@ class Graph:
             inputs = [group["expand_input"] for group in groups]
             inputs += [task[task["_expand_input_attr"]]] if task.get("_is_mapped") else []
             axes = tuple(axis for one in inputs for axis in _axes(one["value"]))
+            arguments = unwrapped({**task, **(task.get("partial_kwargs") or {})})
+            needs_all = arguments.get("trigger_rule") in (None, "all_success")
             self.nodes[name] = Node(
-                mapping=indexes.Mapping(name, tuple(group["path"] for group in groups), axes),
+                mapping=indexes.Mapping(name, tuple(group["path"] for group in groups), axes, needs_all),
                 parents=frozenset(parents[name]),
                 children=frozenset(task.get("downstream_task_ids") or ()),
                 loop=loop,
                 role=self._role(task, loop),
-                arguments=unwrapped({**task, **(task.get("partial_kwargs") or {})}),
+                arguments=arguments,
             )
 
     def _role(self, task: Mapping[str, Any], loop: str | None) -> Role | None:

@@ -33,12 +33,17 @@ class Axis:
         """Return whether each position refers to the same item in both lists."""
         if self.items is not None and other.items is not None:
             # A list of subjects may describe a list of values, so only a moved item shows a mismatch.
-            pairs = zip(self.items, other.items, strict=False)
-            moved = (mine != theirs and mine in other.items for mine, theirs in pairs)
+            own, others = ([*map(_values, items)] for items in (self.items, other.items))
+            moved = (mine != theirs and mine in others for mine, theirs in zip(own, others, strict=False))
             return len(self.items) == len(other.items) and not any(moved)
         return bool(self.sources & other.sources) or (
             bool(self.parts) and _all_match(self.parts, other.parts)
         )
+
+    @property
+    def producers(self) -> set[str]:
+        """The IDs of all tasks that provide items."""
+        return {name for name, _ in self.sources}.union(*(part.producers for part in self.parts))
 
     @property
     def producer(self) -> str | None:
@@ -52,11 +57,13 @@ class Mapping:
 
     :param groups: The IDs of the mapped task groups that contain it, outermost first.
     :param axes: The lists of those groups and of the task. Their cross product gives the map indexes.
+    :param needs_all: Whether its trigger rule is ``all_success``.
     """
 
     task_id: str
     groups: tuple[str, ...] = ()
     axes: tuple[Axis, ...] = ()
+    needs_all: bool = True
 
     def shares_group_with(self, other: Mapping) -> bool:
         """Return whether a mapped task group contains both tasks."""
@@ -124,13 +131,21 @@ def relation(
 
 
 def _expands_over(task: Mapping, producer: Mapping) -> bool:
-    """Return whether *task* has one instance for each return value of *producer*."""
-    return [axis.producer for axis in _varying(task.axes)] == [producer.task_id]
+    """Return whether *task* has one instance for each instance of *producer*.
+
+    With other trigger rules, an instance may be skipped and return nothing, so that later items move.
+    """
+    return task.needs_all and [axis.producer for axis in _varying(task.axes)] == [producer.task_id]
 
 
 def votes_needed(reject_policy: str, instances: int) -> int:
     """Return how many instances of a mapped task must agree to exclude a shared task."""
     return {"majority": instances // 2 + 1, "all": instances}.get(reject_policy, 1)
+
+
+def _values(item: Any) -> list[Any]:
+    """Ignore the names of arguments, which differ between tasks that use ``expand_kwargs``."""
+    return list(item.values()) if isinstance(item, dict) else [item]
 
 
 def _in_same_group(task: Mapping, other: Mapping) -> bool:

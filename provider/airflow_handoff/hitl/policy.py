@@ -173,8 +173,9 @@ class Excluded(_Rule):
         )
         return bool(theirs & own)
 
-    #: The former name of :meth:`matches`.
-    means = matches
+    def means(self, user: Respondent) -> bool:
+        """Call :meth:`matches`, under its former name."""
+        return self.matches(user)
 
 
 class Rules(_Rule):

@@ -37,10 +37,12 @@ class Evidence:
     """What is known about the instances of one deciding task.
 
     :param states: The number of instances in each state.
+    :param own_states: The same for the map index of the starting task.
     :param routings: The decisions that exclude tasks, by map index.
     """
 
     states: Counter[str | None] = field(default_factory=Counter)
+    own_states: Counter[str | None] = field(default_factory=Counter)
     routings: Mapping[int, Routing] = field(default_factory=dict)
 
 
@@ -69,9 +71,6 @@ class StartCheck:
                         self.needs[decider.task_id] = False
                 for parent in self._needed_parents(node):
                     self._scopes.setdefault(parent.task_id, set()).add(_scope_of(parent, node, scope))
-                    # A summary is outdated while one of its approvals is pending again.
-                    if parent.role == "summary":
-                        self.needs.update({one.task_id: False for one in self._deciders(parent)})
 
     def evaluate(self, evidence: Mapping[str, Evidence], map_index: int) -> Denial | None:
         """Return why the task must not start, given the evidence for each of :attr:`needs`."""
@@ -99,20 +98,37 @@ class StartCheck:
     def _needed_parents(self, node: Node) -> list[Node]:
         if node.trigger_rule not in ("all_success", *_NEED_ONE_SUCCESS):
             return []
-        return [self.graph.nodes[name] for name in node.parents]
+        parents = [self.graph.nodes[name] for name in node.parents]
+        if node.trigger_rule != "all_success" and any(
+            node.mapping.is_aligned_with(one.mapping) for one in parents
+        ):
+            # The task that lists the items has always succeeded, which says nothing about any one item.
+            inputs = {name for axis in node.mapping.axes for name in axis.producers}
+            return [
+                one
+                for one in parents
+                if one.task_id not in inputs or node.mapping.is_aligned_with(one.mapping)
+            ]
+        return parents
 
     def _unmet(self, parent: Node, evidence: Mapping[str, Evidence], scope: Scope) -> Denial | None:
         """Return a denial if *parent* is a deciding task that has not succeeded."""
         if parent.role is None:
             return None
-        name, states = parent.task_id, evidence[parent.task_id].states
+
+        def states_of(node: Node) -> Counter[str | None]:
+            is_own = scope is Scope.SAME_INDEX and node.mapping.is_aligned_with(parent.mapping)
+            return evidence[node.task_id].own_states if is_own else evidence[node.task_id].states
+
+        name, states = parent.task_id, states_of(parent)
         others = [state for state in states if state != "success"]
         if not states:
             return Denial("failed", name, f"{name} is missing")
         if others and not (states["success"] and scope is Scope.ONE):
             return _denial_for(name, others)
+        # A summary is outdated while one of its approvals is pending again.
         for source in self._deciders(parent) if parent.role == "summary" else ():
-            if pending := [state for state in evidence[source.task_id].states if state not in _FINISHED]:
+            if pending := [state for state in states_of(source) if state not in _FINISHED]:
                 return _denial_for(source.task_id, pending)
         return None
 

@@ -77,19 +77,25 @@ def _evidence(check: StartCheck, record: RequestRecord) -> dict[str, Evidence]:
         for name, same_index in check.needs.items()
     }
     instances = starts.Instances(record.dag_id, record.run_id, selected)
-    states = {name: Counter[str | None]() for name in selected}
-    for name, state, count, started in instances.states():
-        # The state of an approval is evidence, because the Mark Success guard protects it.
-        marked = count - started if state == "success" and graph.nodes[name].role != "request" else 0
-        if state != "removed":
-            states[name] += Counter({state: count - marked, MARKED: marked})
+    states, own_states = ({name: Counter[str | None]() for name in selected} for _ in range(2))
+    for name, state, *counts in instances.states(record.map_index):
+        states[name] += _counted(graph.nodes[name], state, *counts[:2])
+        own_states[name] += _counted(graph.nodes[name], state, *counts[2:])
     routings: dict[str, dict[int, Routing | None]] = {name: {} for name in selected}
     for name, index, routing in _routings(graph, instances):
         routings[name].setdefault(index, routing)
     return {
-        name: Evidence(states[name], {index: one for index, one in routings[name].items() if one})
+        name: Evidence(
+            states[name], own_states[name], {index: one for index, one in routings[name].items() if one}
+        )
         for name in selected
     }
+
+
+def _counted(node: Node, state: str | None, count: int, started: int) -> Counter[str | None]:
+    # The state of a request is evidence, because the Mark Success guard protects it.
+    marked = count - started if state == "success" and node.role != "request" else 0
+    return Counter({} if state == "removed" else {state: count - marked, MARKED: marked})
 
 
 def _routings(graph: Graph, instances: starts.Instances) -> Iterator[tuple[str, int, Routing | None]]:
