@@ -194,5 +194,5 @@
   go: [NewTestContext]
 - do: Request an approval with a policy
   python: [approval]
-  rust: [Dag::approval_with, ApprovalPolicy, Notifier, EscalationStep]
-  go: [Dag.ApprovalWith, ApprovalPolicy, Notifier, EscalationStep]
+  rust: [Dag::approval_with, Dag::approve_value, ApprovalPolicy, Notifier, EscalationStep]
+  go: [Dag.ApprovalWith, Dag.ApproveValue, ApprovalPolicy, Notifier, EscalationStep]

@@ -107,6 +107,8 @@ def _defined(module: ModuleType) -> Iterator[str]:
 
 def _class(cls: type, name: str, public_classes: list[type]) -> Iterator[str]:
     """Yield a class's signature, bases and members, except those inherited from another listed class."""
+    if hasattr(cls, "model_rebuild"):  # A Pydantic model may have no signature until it is first used.
+        cls.model_rebuild()
     yield name + _call(cls)
     inherited: set[type] = set()
     for base in cls.__mro__:
