@@ -1,10 +1,12 @@
-"""Read user-edited text files, tolerating the encodings that editors and shells produce."""
+"""Read user-edited text files in any usual encoding, and parse JSON and YAML within limits."""
 
 from __future__ import annotations
 
 import codecs
 import errno
 import io
+import json
+import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -12,6 +14,13 @@ if TYPE_CHECKING:
     import yaml
 
 _UTF16 = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
+#: The limits of a document: its characters, its nesting, and the characters that YAML aliases add to it.
+MAX_SIZE, MAX_DEPTH, MAX_ALIASED = 16 * 1024 * 1024, 100, 1024 * 1024
+_JSON_TOKEN = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"?|[][{}]', re.DOTALL)
+
+
+class LimitExceeded(ValueError):
+    """Raised when a document is too large, too deeply nested, or expands too far."""
 
 
 def read_written(path: Path) -> str:
@@ -21,7 +30,10 @@ def read_written(path: Path) -> str:
 
     :raises OSError: If the file cannot be read or has another encoding.
     """
-    data = path.read_bytes()
+    with path.open("rb") as file:
+        data = file.read(MAX_SIZE + 1)
+    if len(data) > MAX_SIZE:
+        raise OSError(errno.EFBIG, f"it has more than {MAX_SIZE:,} bytes", str(path))
     try:
         text = data.decode("utf-16" if data.startswith(_UTF16) else "utf-8-sig")
     except UnicodeDecodeError as error:
@@ -39,10 +51,93 @@ def read_yaml(path: Path) -> Any:
 
     text = read_written(path)
     try:
-        return yaml.safe_load(text)
+        return load_yaml(text)
     except yaml.YAMLError as error:
         line, problem = yaml_error(text, error)
         raise OSError(errno.EINVAL, f"invalid YAML on line {line}: {problem}", str(path)) from None
+    except ValueError as error:
+        raise OSError(errno.EINVAL, f"invalid YAML: {error}", str(path)) from None
+
+
+def load_json(text: str | bytes) -> Any:
+    """Parse JSON.
+
+    :raises ValueError: If it is invalid or exceeds a limit.
+    """
+    _check_size(text)
+    decoded = text if isinstance(text, str) else text.decode(json.detect_encoding(text), "surrogatepass")
+    depth = 0
+    for token in _JSON_TOKEN.finditer(decoded):
+        first = decoded[token.start()]
+        depth += (first in "[{") - (first in "]}")
+        _check_depth(depth)
+    return json.loads(decoded)
+
+
+def load_yaml(text: str) -> Any:
+    """Parse YAML without constructing custom objects.
+
+    :raises yaml.YAMLError: If it is invalid.
+    :raises ValueError: If it exceeds a limit or a value cannot be read.
+    """
+    import yaml
+
+    _check_yaml(text)
+    try:
+        return yaml.load(text, Loader=safe_loader())  # noqa: S506
+    except (AttributeError, LookupError, TypeError, OverflowError):  # For example, from "!!bool x".
+        raise ValueError("a value does not match its tag") from None
+
+
+def safe_loader() -> Any:
+    """Return PyYAML's safe loader, in C if that is available."""
+    import yaml
+
+    return getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+
+
+def _check_yaml(text: str) -> None:
+    """Check the limits on the parser's events, before anything is built.
+
+    :raises LimitExceeded: If one is exceeded.
+    """
+    import yaml
+
+    _check_size(text)
+    # The size and height of each anchored node, and the same with the anchor for the open collections.
+    anchors: dict[str | None, tuple[int, int]] = {}
+    parents: list[tuple[str | None, int, int]] = [(None, 0, 0)]
+    aliased = 0
+    for event in yaml.parse(text, Loader=safe_loader()):
+        if isinstance(event, yaml.CollectionStartEvent):
+            parents.append((event.anchor, 1, 1))
+            anchors[event.anchor] = (MAX_ALIASED + 1, 1)  # An alias to an open collection never ends.
+            _check_depth(len(parents) - 1)
+            continue
+        if isinstance(event, yaml.CollectionEndEvent):
+            anchor, size, height = parents.pop()
+            anchors[anchor] = size, height
+        elif isinstance(event, yaml.ScalarEvent):
+            size, height = anchors[event.anchor] = len(event.value) + 1, 0
+        elif isinstance(event, yaml.AliasEvent):
+            size, height = anchors.get(event.anchor, (0, 0))
+            _check_depth(len(parents) - 1 + height)
+            if (aliased := aliased + size) > MAX_ALIASED:
+                raise LimitExceeded(f"its aliases expand to more than {MAX_ALIASED:,} characters")
+        else:
+            continue
+        anchor, total, highest = parents[-1]
+        parents[-1] = anchor, total + size, max(highest, height + 1)
+
+
+def _check_size(text: str | bytes) -> None:
+    if len(text) > MAX_SIZE:
+        raise LimitExceeded(f"it has more than {MAX_SIZE:,} characters")
+
+
+def _check_depth(depth: int) -> None:
+    if depth > MAX_DEPTH:
+        raise LimitExceeded(f"the nesting is too deep; at most {MAX_DEPTH} levels are allowed")
 
 
 def yaml_error(text: str, error: yaml.YAMLError) -> tuple[int, str]:

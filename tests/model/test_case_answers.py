@@ -202,6 +202,23 @@ def test_early_callback_of_a_deleted_run_is_ignored_without_the_plugin(airflow, 
     assert run.state() == "pending"
 
 
+@pytest.mark.parametrize("is_waiting", [False, True])
+@pytest.mark.parametrize(
+    ("payload", "status"),
+    [(f"[{'1,' * 30_000}1]", 200), (f"{'[' * 31}1{']' * 31}", 200), (f"{'[' * 32}1{']' * 32}", 400)],
+    ids=["large", "deep", "too deep"],
+)
+def test_early_and_expected_callbacks_have_the_same_limits(airflow, is_waiting, payload, status):
+    run = Run(airflow, CALLBACK)
+    if is_waiting:
+        run.advance()
+    response = airflow.call(
+        "ada", "POST", f"{run.handoff_path}/callbacks/ask", content=f'{{"payload":{payload}}}'
+    )
+    run.advance()
+    assert (response.status_code, run.state()) == (status, "success" if status == 200 else "pending")
+
+
 def test_callback_task_reminds_and_escalates_once(airflow):
     events = []
 

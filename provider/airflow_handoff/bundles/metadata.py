@@ -23,13 +23,13 @@ from pydantic import (
 
 from airflow_handoff.bundles import NATIVE_DAG_SCHEMA
 from airflow_handoff.exceptions import BundleError
+from airflow_handoff.textfile import LimitExceeded, load_json, load_yaml
 
 #: The manifest format version to write. Any manifest with the same major version can be read.
 METADATA_VERSION = "1.0"
 #: The maximum manifest size in bytes, enough for about 30,000 tasks.
 MAX_MANIFEST = 1024 * 1024
 
-_Loader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _Dumper: Any = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 
 
@@ -195,12 +195,14 @@ def decoded(text: str) -> Any:
 
     :raises Exception: If the text is neither.
     """
+    if len(text) > MAX_MANIFEST:
+        raise LimitExceeded(f"the manifest must be at most {MAX_MANIFEST} bytes")
     try:
-        data = json.loads(text)
+        data = load_json(text)
         json.dumps(data, ensure_ascii=False).encode()  # Raises for an unpaired surrogate.
         return data
     except ValueError:
-        return yaml.load(text, Loader=_Loader)  # noqa: S506  # _Loader is a safe loader.
+        return load_yaml(text)
 
 
 def parse_manifest(content: bytes, *, needs_dags: bool = True) -> BundleMetadata:

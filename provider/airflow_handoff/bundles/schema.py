@@ -48,8 +48,8 @@ def read_written_manifest(path: Path) -> tuple[BundleMetadata, list[str]]:
         raise rejected(path, f"cannot be read: {error.strerror}") from error
     except yaml.YAMLError as error:
         raise rejected(path, "is not YAML: line {}: {}".format(*yaml_error(text, error))) from error
-    except RecursionError as error:
-        raise rejected(path, f"is not YAML: {error}") from error
+    except ValueError as error:
+        raise rejected(path, f"cannot be read: {error}") from error
     if not isinstance(data, Mapping):
         actual = "nothing" if data is None else f"a {type(data).__name__}"
         raise rejected(path, f"expected a mapping with sdk and dags, got {actual}")

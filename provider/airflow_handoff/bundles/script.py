@@ -14,11 +14,11 @@ import base64
 import binascii
 import hashlib
 import itertools
-import json
 from collections.abc import Mapping
 from typing import Any, BinaryIO, NamedTuple
 
 from airflow_handoff.bundles.metadata import MAX_MANIFEST, BundleMetadata, InvalidBundle, parse_manifest
+from airflow_handoff.textfile import load_json
 
 NODE_MANIFEST = b"//# airflowMetadata="
 #: The checks that ``handoff bundle verify`` shows, in order.
@@ -104,7 +104,7 @@ def _base64(content: bytes) -> bytes:
 
 def _layout(content: bytes) -> list[Region]:
     try:
-        data = json.loads(content)
+        data = load_json(content)
     except (ValueError, RecursionError) as error:
         raise InvalidBundle(f"the layout is not JSON: {error}", "layout-valid") from error
     if not isinstance(data, dict) or not isinstance(data.get("sources"), list):

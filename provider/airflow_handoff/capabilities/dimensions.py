@@ -8,8 +8,8 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
-from airflow_handoff.capabilities.document import load_yaml
 from airflow_handoff.exceptions import CapabilitiesError
+from airflow_handoff.textfile import load_yaml
 
 TIERS = ("MUST", "SHOULD", "MAY")
 GROUPS = ("states", "runtime", "native")

@@ -11,9 +11,8 @@ from typing import Any
 import yaml
 
 from airflow_handoff.exceptions import CapabilitiesError
-from airflow_handoff.textfile import read_written, yaml_error
+from airflow_handoff.textfile import load_json, load_yaml, read_written, safe_loader, yaml_error
 
-_Loader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 Keys = tuple[str, ...]
 
 
@@ -43,11 +42,6 @@ class Document:
         return 1
 
 
-def load_yaml(text: str) -> Any:
-    """Parse a YAML document, using the C parser if available."""
-    return yaml.load(text, Loader=_Loader)  # noqa: S506 - both loaders are the safe one
-
-
 def parse_document(text: str, path: str) -> Document:
     """
     Parse YAML, or JSON if ``path`` ends in ``.json``.
@@ -57,16 +51,16 @@ def parse_document(text: str, path: str) -> Document:
     as_json = path.endswith(".json")
     data = parse_json(text, path) if as_json else None
     # JSON is valid YAML except for tabs, which JSON allows only between tokens.
-    loader = _Loader(text.replace("\t", " ") if as_json else text)
+    source = text.replace("\t", " ") if as_json else text
+    loader = safe_loader()(source)
     try:
+        data = data if as_json else load_yaml(source)
         node = loader.get_single_node()
         marks = tuple(_walk(node, (), set())) if node is not None else ()
-        if not as_json and node is not None:
-            data = loader.construct_document(node)
     except yaml.YAMLError as error:
         line, problem = yaml_error(text, error)
         raise CapabilitiesError(path, f"expected YAML: {problem}", line) from None
-    except (ValueError, RecursionError) as error:
+    except ValueError as error:
         raise CapabilitiesError(path, f"expected YAML, but a value cannot be read: {error}") from None
     finally:
         loader.dispose()
@@ -102,13 +96,11 @@ def parse_json(text: str, path: str) -> Any:
     :raises CapabilitiesError: If the text is invalid, with the line number.
     """
     try:
-        return json.loads(text)
+        return load_json(text)
     except json.JSONDecodeError as error:
         raise CapabilitiesError(path, f"expected JSON: {error.msg}", error.lineno) from None
     except ValueError as error:
         raise CapabilitiesError(path, f"expected JSON, but a value cannot be read: {error}") from None
-    except RecursionError:
-        raise CapabilitiesError(path, "expected JSON, but the nesting is too deep") from None
 
 
 def _walk(node: Any, keys: Keys, seen: set[int]) -> Iterator[tuple[Keys, int, str | None]]:

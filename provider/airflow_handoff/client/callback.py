@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 from typing import Any
 
@@ -12,6 +11,7 @@ from airflow_handoff.client.cli import client_of, epilog, json_option, print_res
 from airflow_handoff.client.errors import InvalidUse
 from airflow_handoff.client.posting import post
 from airflow_handoff.client.profile import URL_VARIABLE, Connection, resolve
+from airflow_handoff.textfile import MAX_SIZE, load_json
 
 #: The environment variable for a callback's signing secret, which replaces a login.
 SECRET_VARIABLE = "HANDOFF_CALLBACK_SECRET"  # noqa: S105 - a variable name
@@ -67,7 +67,7 @@ def callback(
     payload = None
     if data is not None:
         try:
-            payload = json.loads(data.read())
+            payload = load_json(data.read(MAX_SIZE + 1))
         except ValueError as error:
             raise InvalidUse(f"--data must be valid JSON: {error}") from None
     secret = os.environ.get(SECRET_VARIABLE)

@@ -10,9 +10,9 @@ from typing import Any, Literal
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from airflow_handoff.capabilities.dimensions import TIERS, known_dimensions
-from airflow_handoff.capabilities.document import load_yaml
 from airflow_handoff.conformance.target import TASKS
 from airflow_handoff.exceptions import ConformanceError
+from airflow_handoff.textfile import load_yaml
 
 #: The directory of the cases, with one file each: ``<area>/<name>.yaml``.
 CASES = Path(__file__).with_name("cases")

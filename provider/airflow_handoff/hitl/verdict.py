@@ -335,10 +335,14 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
     comment = fields.pop(COMMENT, None)
     comment = answer.comment if comment is None else comment
     rejects = state.kind == "approval" and answer.chosen_options == (REJECT,)
+    # The endpoint has measured the bytes that were sent, which can be fewer than after re-encoding.
+    is_callback = (
+        state.callback is not None and answer.respondent is not None and answer.respondent.id == CALLBACK_ID
+    )
     found = chain(
         _option_reasons(question, answer.chosen_options),
         () if comment is None else _comment_reasons(comment),
-        _form_reasons(question.form, fields, check_values=not rejects),
+        _form_reasons(question.form, fields, check_values=not rejects, check_size=not is_callback),
     )
     if state.callback is not None and fields.get(STATUS, "success") == "success":
         found = chain(found, state.callback.payload_reasons(fields.get(PAYLOAD)))
@@ -392,13 +396,13 @@ def _comment_reasons(comment: Any) -> Iterator[str]:
 
 
 def _form_reasons(
-    form: Mapping[str, FormField], fields: Mapping[str, Any], *, check_values: bool
+    form: Mapping[str, FormField], fields: Mapping[str, Any], *, check_values: bool, check_size: bool
 ) -> Iterator[str]:
     if unusable := json_problems(fields):
         yield from (f"the form input {problem}." for problem in unusable)
         return
     size = len(json.dumps(fields, ensure_ascii=False).encode())
-    if size > MAX_INPUT_BYTES:
+    if check_size and size > MAX_INPUT_BYTES:
         yield f"the form input has {size} bytes as JSON: at most {MAX_INPUT_BYTES} are allowed."
         return
     if unknown := [name for name in fields if name not in form]:

@@ -14,8 +14,9 @@ from airflow_handoff.capabilities import dimensions as module
 from airflow_handoff.capabilities.checks import check
 from airflow_handoff.capabilities.claims import Status, join_claims
 from airflow_handoff.capabilities.dimensions import known_dimensions, known_schemas, parse_dimensions
-from airflow_handoff.capabilities.document import load_yaml, read_document
+from airflow_handoff.capabilities.document import read_document
 from airflow_handoff.exceptions import CapabilitiesError
+from airflow_handoff.textfile import load_yaml
 
 LIST = Path(module.__file__).with_name("dimensions.yaml")
 

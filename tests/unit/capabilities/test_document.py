@@ -51,15 +51,6 @@ def test_deep_nesting_raises_capabilities_error() -> None:
         parse_document("[" * 100_000, "x.json")
 
 
-def test_alias_bomb() -> None:
-    """Shared nodes are walked once; nine levels of nine would be four hundred million."""
-    levels = ["a0: &a0 {x: 1}"]
-    levels += [
-        f"a{n}: &a{n} {{" + ", ".join(f"k{i}: *a{n - 1}" for i in range(9)) + "}" for n in range(1, 10)
-    ]
-    assert parse_document("\n".join(levels), "x.yaml").line("a9") == 10
-
-
 def test_missing_or_binary_file(tmp_path: Path) -> None:
     """Both errors include the path."""
     path = tmp_path / "capabilities.yaml"

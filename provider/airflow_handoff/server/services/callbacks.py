@@ -24,7 +24,7 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import answers, attempts, audit_log, dags, keys, records, variables
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.callback import Address, InvalidSignature, Post
-from airflow_handoff.hitl.question import FormField, Respondent, form_problems
+from airflow_handoff.hitl.question import FormField, Respondent, form_problems, json_problems
 from airflow_handoff.hitl.state import PAYLOAD, CallbackSettings, Event, RequestState, unwrapped
 from airflow_handoff.hitl.text import escaped
 from airflow_handoff.server.errors import ApiError
@@ -136,6 +136,11 @@ async def _read(request: Request, address: Address) -> tuple[Posted, CallbackSet
             f'Expected {{"status": "success", "fatal" or "progress", "payload": ...}}: {reasons[0]}',
             reasons=reasons,
         ) from None
+    if reasons := [
+        f"the callback {problem}."
+        for problem in json_problems({PAYLOAD: post.payload, "message": post.message})
+    ]:
+        raise ApiError(400, " ".join(reasons), reasons=reasons)
     task_key, terms = await run_in_threadpool(_task_of, address)
     once, now = named or signature or f"{time.time_ns()}", datetime.now(timezone.utc)
     return Posted(address, task_key, post, who, _hash(once.encode())[:32], _hash(body), now, not named), terms
