@@ -278,9 +278,8 @@ class RequestRunner:
 
         :param event: The resume event from the scheduler, API server or trigger.
         """
-        if (
-            state := self.resumed
-        ) is None:  # The standard operator suspended the task with the same question.
+        state = self.resumed
+        if state is None:  # The standard provider's operator suspended the task with the same question.
             state = self.hooks.new_state(self)
             ends = self.arguments.deadline(self.context["ti"].start_date)
             state = state.model_copy(update={"row_people": state.question.assigned_users, "deadline": ends})
