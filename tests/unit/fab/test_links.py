@@ -91,7 +91,7 @@ async def test_case_links_end_with_their_person(
 
 @pytest.mark.asyncio
 async def test_case_nobody_is_left(api: Api, dag_id: str) -> None:
-    """An editor can reassign a request whose only assignee has left."""
+    """Only an Op can reassign a request whose only assignee has left."""
     from airflow_handoff._airflow import apiserver
 
     assert apiserver.known_users({"4", "carol", "99", "craol"}) == {"4", "carol"}
@@ -104,7 +104,8 @@ async def test_case_nobody_is_left(api: Api, dag_id: str) -> None:
     assert (await api.call("POST", path, json=body, user="bob")).status_code == 403
     with accounts.deleted("carol"):
         assert [key.dag_id for key in abandoned()].count(dag_id) == 1
-        given = await api.call("POST", path, json=body, user="bob")
+        assert (await api.call("POST", path, json=body, user="bob")).status_code == 403
+        given = await api.call("POST", path, json=body, user="admin")
         assert given.status_code == 200, given.text
     assert (await api.approve(dag_id, "gate", user="alice")).status_code == 200
 
