@@ -66,8 +66,10 @@ class StartCheck:
         self.needs = dict.fromkeys(graph.deciders_of[task_id], True)
         for node in reversed(graph.nodes.values()):
             for scope in self._scopes.get(node.task_id, ()):
+                # A rejection at any index can move the items of a zip.
+                is_own = scope is Scope.SAME_INDEX and all(len(one.sources) < 2 for one in node.mapping.axes)
                 for decider in self._deciders(node):
-                    if scope is not Scope.SAME_INDEX or not node.mapping.is_aligned_with(decider.mapping):
+                    if not (is_own and node.mapping.is_aligned_with(decider.mapping)):
                         self.needs[decider.task_id] = False
                 for parent in self._needed_parents(node):
                     self._scopes.setdefault(parent.task_id, set()).add(_scope_of(parent, node, scope))
