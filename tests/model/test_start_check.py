@@ -20,6 +20,7 @@ from airflow_handoff._request import skipping
 from airflow_handoff._store import starts
 from airflow_handoff.compat.versions import HAS_GROUP_SKIP_BY_INDEX, HAS_REGIONS
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator, HITLOperator
+from airflow_handoff.server.services import approval_keys
 
 pay_any = pay.override(trigger_rule="none_failed_min_one_success")
 
@@ -174,6 +175,14 @@ def test_error_in_the_check_stops_only_dags_that_use_handoff(airflow, monkeypatc
     assert Payments(airflow, lambda: pay("B")).paid == ["B"]
     findings = airflow.call("admin", "GET", "/handoff/v1/health").json()["findings"]
     assert "start-unchecked" in [finding["check"] for finding in findings]
+
+
+def test_missing_serialized_dag_does_not_count_as_having_no_approval(airflow, monkeypatch):
+    run = Payments(airflow, chain)
+    approval_keys._graph_of_version.cache_clear()
+    monkeypatch.setattr("airflow_handoff._store.dags.read_serialized", lambda *_: {})
+    run.mark("prepare")
+    assert run.paid == []
 
 
 def test_item_of_a_mapped_group_does_not_wait_for_the_others(airflow):

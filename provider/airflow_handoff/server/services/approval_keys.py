@@ -16,6 +16,10 @@ MARK = "approval_key"
 KNOWN_DAGS: set[str] = set()
 
 
+class DagVersionNotFound(LookupError):
+    """Raised when the database has no serialized Dag for a version."""
+
+
 def of_dag(dag_id: str, dag_version_id: str | None) -> Mapping[str, str]:
     """Map Handoff task IDs to their unrendered approval keys. Defaults to the latest Dag version."""
     if dag_version_id is None:
@@ -40,12 +44,24 @@ def _read(tasks: Mapping[str, dict[str, Any]]) -> Mapping[str, str]:
 
 
 def graph_of(dag_id: str, dag_version_id: Any) -> graph.Graph | None:
-    """Return the structure of a Dag version, or ``None`` if it has no Handoff HITL task."""
+    """Like :func:`read_graph`, but also return ``None`` if the Dag version is not stored."""
+    try:
+        return read_graph(dag_id, dag_version_id)
+    except DagVersionNotFound:
+        return None
+
+
+def read_graph(dag_id: str, dag_version_id: Any) -> graph.Graph | None:
+    """Return the structure of a Dag version, or ``None`` if it has no Handoff HITL task.
+
+    :raises DagVersionNotFound: If the version is not stored. This result is not cached.
+    """
     return _graph_of_version(dag_id, str(dag_version_id)) if dag_version_id else _graph(dag_id, None)
 
 
 def _graph(dag_id: str, dag_version_id: str | None) -> graph.Graph | None:
-    serialized = dags.read_serialized(dag_id, dag_version_id)
+    if not (serialized := dags.read_serialized(dag_id, dag_version_id)):
+        raise DagVersionNotFound(f"Dag {dag_id} has no serialized version {dag_version_id}.")
     if not any(map(graph.is_request, graph.tasks_of(serialized))):
         return None
     KNOWN_DAGS.add(dag_id)

@@ -43,9 +43,9 @@ def check_for(ti_id: str, dag_id: str | None) -> StartCheck | None:
 
 def _check_for(ti_id: str) -> StartCheck | None:
     if (found := starts.dag_version_of(ti_id)) is None:
-        return None
+        raise LookupError(f"Task instance {ti_id} no longer exists.")
     dag_id, task_id, version = found
-    graph = approval_keys.graph_of(dag_id, version)
+    graph = approval_keys.read_graph(dag_id, version)
     return _compiled(graph, task_id) if graph and graph.deciders_of.get(task_id) else None
 
 
