@@ -399,3 +399,16 @@ def test_documented_codes_exist():
     source = "".join(path.read_text() for path in (ROOT / "provider/airflow_handoff/doctor").glob("*.py"))
     assert rows
     assert [code for code in re.findall(r"`(.*?)`", "".join(rows)) if f'"{code}"' not in source] == []
+
+
+@pytest.mark.parametrize(
+    ("setting", "subject"), [("start_check", "start-check"), ("guard_partial_clears", "partial-clears")]
+)
+def test_disabled_guard_is_a_warning(monkeypatch, setting, subject):
+    """The other guard stays enabled."""
+    from airflow_handoff.doctor.patches import check_patches
+
+    monkeypatch.setenv(f"AIRFLOW__HANDOFF__{setting.upper()}", "False")
+    assert [(one.level, one.subject) for one in check_patches() if one.check == "guard-off"] == [
+        ("warning", subject)
+    ]
