@@ -1,4 +1,4 @@
-"""Whoever supplies a run's configuration is its requester."""
+"""The user who supplies a run's configuration is its requester."""
 
 from __future__ import annotations
 

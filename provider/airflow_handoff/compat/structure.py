@@ -80,7 +80,7 @@ def expand_inputs(node: Any) -> list[Any]:
 
 
 def skipping_if(decorator: Any, needed: Callable[[MappedOperator], bool]) -> Any:
-    """Let the scheduler read the skip decisions of a decorator's mapped tasks only if that is *needed*."""
+    """Set each mapped task's ``_can_skip_downstream`` flag to the result of *needed*."""
 
     def set_flag(task: MappedOperator) -> None:
         task._can_skip_downstream = needed(task)

@@ -121,7 +121,7 @@ def _task(
 
     class Operator(RuntimeFunctionOperator):
         def _bindings(self, arguments: Mapping[str, Any]) -> list[dict[str, Any]]:
-            """Let the program pull its arguments, as in production, so that they keep their types."""
+            """Pass references as in production, so that the arguments keep their types."""
             return list(serialized.get("_arg_bindings", ()))
 
     def stand_in() -> None: ...

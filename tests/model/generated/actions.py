@@ -171,7 +171,7 @@ def crash(history):
 
 @action(3)
 def wait(history):
-    """Let reminders, escalation steps or the timeout become due."""
+    """Advance the clock until a reminder, an escalation step or the timeout is due."""
     _pending(history)
     history.wait(history.random.choice((2, 4, 4, 10)))
     history.advance()

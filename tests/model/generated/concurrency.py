@@ -38,7 +38,7 @@ class Call:
         return asyncio.wrap_future(resumed)
 
     def resume(self):
-        """Let the request continue until it is delayed again. Return whether it has finished."""
+        """Resume the request until it is delayed again. Return whether it has finished."""
         if not self.result.done():
             with mock.patch("asyncio.sleep", self._sleep):
                 self._waiting.set_result(None) if self._waiting else self._thread.start()

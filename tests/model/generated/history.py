@@ -81,7 +81,7 @@ class History:
         self.api(user, "trigger_dag_run", body, must=True)
 
     def wait(self, hours):
-        """Let time pass."""
+        """Advance the clock."""
         self.log.append(f"wait for {hours} hours")
         self.airflow.clock.shift(timedelta(hours=hours))
 
@@ -351,7 +351,7 @@ class History:
         )
 
     def decide(self, ti, yes):
-        """Let an eligible user answer."""
+        """Answer as an eligible user."""
         request = self.request(ti)
         voted = {vote.user for state in request.states for vote in state.votes}
         users = self.eligible(ti, yes)
