@@ -6,6 +6,7 @@ import argparse
 import contextlib
 import os
 import random
+import re
 import sys
 import tempfile
 import time
@@ -22,6 +23,9 @@ def parse_arguments():
     parser.add_argument("--histories", type=int, help="stop after this many histories")
     parser.add_argument("--only", type=int, nargs="+", metavar="NUMBER", help="replay these histories")
     parser.add_argument("--shape", nargs="+", help="run only histories of these shapes")
+    parser.add_argument(
+        "--having", nargs="+", default=(), metavar="PATTERN", help="run only plans that match all of these"
+    )
     parser.add_argument("--short", action="store_true", help="generate short histories, as CI does")
     parser.add_argument("--keep-going", action="store_true", help="continue after a failure")
     parser.add_argument("--verbose", action="store_true", help="show Airflow's logs")
@@ -44,6 +48,8 @@ def search(arguments, airflow, output):
         if plan.number not in (arguments.only or [plan.number]):
             continue
         if plan.shape not in (arguments.shape or [plan.shape]):
+            continue
+        if not all(re.search(pattern, str(plan)) for pattern in arguments.having):
             continue
         result = run(airflow, plan)
         totals.update(histories=1, steps=result.steps, workers=result.reached["worker"])

@@ -179,6 +179,7 @@ def wait(history):
         request = history.request(ti)
         request.tick(history.context(history.runs[ti.run_id], request.node, ti))
         request.observe("pending")
+    _then_answer(history, user=history.random.choice(rules.ASSIGNEES), comment=True)
     _then_answer(history)
 
 
@@ -187,7 +188,7 @@ def clear_with_downstream(history):
     """Clear a task as the UI does by default, then use a notification from before."""
     _then_answer(history)
     history.advance(workers=history.random.choice((0, 20)))
-    ti = _instance(history)
+    ti = _instance(history, *history.random.choice(((), ("work",))))
     before = {key: (dict(box.links), box.slack) for key, box in history.mailboxes.items()}
     _clear(history, ti.run_id, [ti.task_id], include_downstream=True, must=True)
     history.advance(kill_after=history.random.choice((None, None, 0, 2, 5)))
@@ -243,7 +244,7 @@ def _allow_forgetting(history):
 
 @action(3)
 def delegate(history):
-    """Delegate a vote or revoke the delegation, then let the delegate answer."""
+    """Delegate a vote or revoke the delegation, then let the delegate and the user approve."""
     ti, choose = _pending(history), history.random
     for user in choose.sample(("ada", "cleo", "rita"), 2):
         to = choose.choice(("dan", "dan", "dan", "bob" if user == "rita" else "rita"))
@@ -253,8 +254,8 @@ def delegate(history):
         if choose.random() < 0.3:
             _handoff(history, user, "delegations/end", to=to)
             history.delegations.remove((user, to))
-        _then_answer(history, ti, user=to)
-    _then_answer(history, ti, user=user)
+        for voter in choose.sample((to, user), 2):
+            _then_answer(history, ti, user=voter, yes=True, quantity=None, comment=True)
 
 
 def _handoff(history, user, path, **body):
@@ -338,7 +339,7 @@ def _asset_id(history):
 # -- interference
 
 
-@action(9, interferes=True)
+@action(7, interferes=True)
 def mark_task(history):
     """Set the state of any task instance."""
     # Airflow refuses to set the state that a task already has, so unfinished tasks get half of the attempts.
@@ -357,7 +358,7 @@ def mark_task(history):
     history.api(_user(history), operation, body, **_address(ti), **path)
 
 
-@action(7, interferes=True)
+@action(6, interferes=True)
 def clear_tasks(history):
     """Clear any one or two tasks or instances."""
     first = _instance(history, *history.random.choice(((), ("source",), ("work",))))
@@ -370,6 +371,72 @@ def clear_tasks(history):
     ]
     flags = _flags(history, "include_upstream", "include_downstream", "only_failed", chance=0.1)
     _clear(history, first.run_id, tasks, **flags | _flags(history, "run_on_latest_version"))
+
+
+def _mark(history, ti, state):
+    body = {"new_state": state} | channels.region(ti)
+    path = _address(ti) | {"map_index": channels.map_index(ti)}
+    history.api(_user(history), "patch_task_instance_by_map_index", body, **path)
+
+
+def _instances_of(history, run_id, nodes):
+    task_ids = {node.task_id for node in nodes}
+    return [ti for ti in history.instances().values() if ti.run_id == run_id and ti.task_id in task_ids]
+
+
+@action(4, interferes=True)
+def mark_downstream(history):
+    """While a request is pending or after its decision, mark a later task and clear the tasks after that."""
+    if not (ti := _pending(history)):
+        return
+    plan, name = history.plan, history.nodes[ti.task_id].name
+    if history.random.random() < 0.4:
+        history.finish(approve=0.3)
+    later = plan.descendants(name)
+    node = history.random.choice([one for one in later if plan.children(one.name)] or later)
+    for one in _instances_of(history, ti.run_id, [node]):
+        _mark(history, one, "success")
+    _clear(history, ti.run_id, [one.task_id for one in plan.descendants(node.name) or [node]])
+
+
+@action(3, interferes=True)
+def overrule(history):
+    """Close a pending request, or mark a decided one, and then clear the tasks after it."""
+    if not (ti := _pending(history)):
+        return
+    node, choose = history.nodes[ti.task_id], history.random
+    if choose.random() < 0.5:
+        history.finish(approve=0.4)
+        model, found = history.runs[ti.run_id], _instances_of(history, ti.run_id, [node])
+        rejected = [one for one in found if model.outcomes(node.name, one.map_index) != {"yes"}]
+        ti = choose.choice(rejected or found)
+    _mark(history, ti, choose.choice(("skipped", "skipped", "failed")))
+    history.finish(approve=0.5)
+    _clear(history, ti.run_id, [one.task_id for one in history.plan.descendants(node.name)])
+
+
+@action(3, interferes=True)
+def clear_in_steps(history):
+    """Get an upstream task of a request to run again with several calls, each of which may be allowed."""
+    if not (ti := _pending(history)):
+        return
+    plan, choose, node = history.plan, history.random, history.nodes[ti.task_id]
+    closing = choose.choice(("failed", "skipped", "clear"))
+    if closing == "clear":
+        history.api(_user(history), "patch_dag", {"is_paused": True}, must=True)
+        _clear(history, ti.run_id, [ti.task_id])
+    else:
+        _mark(history, ti, closing)
+    steps = choose.choice((("clear",), ("clear",), ("fail",), ("fail", "clear")))
+    for source in _instances_of(history, ti.run_id, [plan.nodes["source"]]) if "fail" in steps else ():
+        _mark(history, source, "failed")
+    if "clear" in steps:
+        _clear(history, ti.run_id, ["source"])
+    history.advance()
+    _clear(history, ti.run_id, [ti.task_id], include_downstream=True)
+    history.api(_user(history), "patch_dag", {"is_paused": False}, must=True)
+    history.finish(approve=1)
+    _clear(history, ti.run_id, ["source", *(one.task_id for one in plan.descendants(node.name))])
 
 
 @action(2, interferes=True)
@@ -513,6 +580,7 @@ def change_pending_result(history):
         else:
             history.api("olaf", "delete_xcom_entry", query={"map_index": ti.map_index}, **path)
         request.may_forget = request.may_ask_again = True
+        history.finish(approve=1)
 
 
 @action(interferes=True)

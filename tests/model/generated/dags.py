@@ -110,7 +110,7 @@ class _Builder:
 
     def add(self, node, item):
         if node.asks:
-            output = self.request(node, item)
+            output = self.request(node, self.outputs.get(node.quotes, item))
         elif node.kind == "empty":
             output = EmptyOperator(task_id=node.name)
         elif node.kind == "summary":
@@ -123,9 +123,11 @@ class _Builder:
 
     def work(self, node, item):
         journal = self.journal
+        is_quoted = any(one.quotes == node.name for one in self.plan.nodes.values())
 
         def work(item=None, result=None, copy=None):
             journal.calls.append((_plain(item), result))
+            return item if is_quoted else None
 
         function = task(task_id=node.name, trigger_rule=node.rule)(work)
         if node.kind in ("setup", "teardown"):

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from tests.model.generated.plans import APPROVALS, BRANCHES, UNMATCHED
+from tests.model.generated.plans import APPROVALS, BRANCHES, NEEDS_ONE, UNMATCHED
 from tests.model.generated.rules import require
 
-_NEEDS_ONE = ("one_success", "none_failed_min_one_success", "all_done_min_one_success")
 #: Whether a task runs, given the set of its parents' final states. ``failed`` includes ``upstream_failed``.
 _RUNS = {
     "all_success": lambda states: states <= {"success"},
@@ -35,7 +34,8 @@ class RunModel:
         self.items = None
         #: Requests by task name and index. The index is the map index or the loop iteration, or else -1.
         self.requests = {}
-        #: The outcomes of summaries, and of requests that an Op marked as successful, by the same keys.
+        #: The outcomes of summaries and of requests whose state was set, by the same keys. An Op's success is
+        #: ``marked``. Another state makes an approval ``overruled``, and a rejection a ``veto``.
         self.verdicts = {}
         #: The items that each HITL task has ever approved.
         self.approved = defaultdict(set)
@@ -46,6 +46,8 @@ class RunModel:
         #: Everyone who has ever answered each HITL task, and those for whom they did.
         self.respondents = defaultdict(set)
         self.iteration = 1
+        #: Whether an Op has marked a request as successful, which leaves a gap in its output.
+        self.has_gap = False
         #: Whether a user changed states in a way that can legitimately keep approved tasks from running.
         self.disturbed = False
 
@@ -61,6 +63,22 @@ class RunModel:
             return self.verdicts[name, index]
         request = self.requests.get((name, index))
         return request.outcomes if request and request.finished else {None}
+
+    def set_state(self, node, index, state, *, by_op):
+        """Discard the decision of an instance that was cleared, marked or deleted."""
+        before = self.outcomes(node.name, index)
+        self.requests.pop((node.name, index), None)
+        self.verdicts.pop((node.name, index), None)
+        if state == "success" and by_op:
+            self.has_gap = True
+            for one in self.indexes(node) if index == -1 else [index]:
+                self.verdicts[node.name, one] = {"marked"}
+        elif state in ("failed", "skipped", "upstream_failed"):
+            if before & {"yes", "overruled"}:
+                # A summary's trigger rule lets it run, and it may still count the approval that was given.
+                self.verdicts[node.name, index] = {"overruled"}
+            elif before <= {"no", "veto"} and node.kind in APPROVALS:
+                self.verdicts[node.name, index] = {"veto"}
 
     def summarize(self, node):
         """Record the decision of a summary that has run."""
@@ -87,6 +105,9 @@ class RunModel:
             found = {one: self.outcomes(name, one) for one in self.indexes(decider)}
             details = f"{node.name}[{index}] started with {item}, but {name} is {found}"
             require(not self._is_vetoed(decider, node, own), "ran although rejected", details)
+            if node.mapping == "result" and not self.has_gap:
+                is_rejected = (result or {}).get("chosen_options") == ["Reject"]
+                require(not is_rejected, "ran although rejected", f"{node.name}[{index}] received {result}")
             if self._depends_on(decider, node):
                 require(self._is_reachable(decider, node, own), "ran without approval", details)
                 self._check_value(decider, node, own, item, result)
@@ -114,7 +135,7 @@ class RunModel:
         """Return whether finished decisions certainly skip a direct downstream task."""
 
         def is_against(index):
-            found = self.outcomes(decider.name, index)
+            found = {"no" if one == "veto" else one for one in self.outcomes(decider.name, index)}
             return all(one in ("yes", "no") and not self._follows(decider, child, one) for one in found)
 
         if own is not None:
@@ -133,10 +154,15 @@ class RunModel:
 
     def _is_reachable(self, decider, node, own):
         indexes = self.indexes(decider) if own is None else [] if own == "unknown" else [own]
-        if not all(self.outcomes(decider.name, index) & {"yes", "no", "marked"} for index in indexes):
-            return False
+        decided = [self.outcomes(decider.name, index) & {"yes", "no", "marked"} for index in indexes]
 
         def is_open(child):
+            if decided and not (any if child.rule in NEEDS_ONE else all)(decided):
+                return False
+            if own is None and child.mapping == "result" and decider.kind == "task.approval":
+                return True  # It has no instance for a rejected item.
+            if own is None and child.mapping and decider.mapping and child.rule in NEEDS_ONE:
+                return not all(self._excludes(decider, child, index) for index in indexes)
             # A task that all indexes share needs every instance of a mapped task before it.
             each = self.indexes(decider) if own is None and child.mapping and decider.mapping else [own]
             return not any(self._excludes(decider, child, index) for index in each)
@@ -149,7 +175,7 @@ class RunModel:
             is_open(node) if name == decider.name else self._can_run(self.plan.nodes[name], decider, is_open)
             for name in node.parents
         ]
-        return all(parents) if node.rule == "all_success" else node.rule not in _NEEDS_ONE or any(parents)
+        return all(parents) if node.rule == "all_success" else node.rule not in NEEDS_ONE or any(parents)
 
     def _check_value(self, decider, node, own, item, result):
         if decider.kind == "summary":
@@ -221,6 +247,10 @@ class RunModel:
                 found[index] = "skipped"
             elif not _RUNS[node.rule](states):
                 found[index] = "failed" if "failed" in states else "skipped"
+            elif node.mapping and node.rule in NEEDS_ONE:
+                # With one_success, it starts as soon as its items are listed, and the start check fails it.
+                is_due = expected[node.parents[0]][index] == "success" and node.rule != "one_success"
+                found[index] = "success" if is_due else "absent" if node.mapping == "result" else "skipped"
             elif node.asks or node.kind == "summary":
                 (outcome,) = self.outcomes(node.name, index)
                 found[index] = "success" if outcome in ("yes", "no") else outcome
@@ -233,8 +263,8 @@ class RunModel:
             kept = {
                 index: state for index, state in found.items() if self.outcomes(node.result, index) != {"no"}
             }
-            return kept or found
-        return found
+            found = kept or found
+        return {index: state for index, state in found.items() if state != "absent"} or {0: "skipped"}
 
     def _check_items(self, node, expected, actual, note):
         """Check a task whose indexes differ from those of the approval before it."""
@@ -242,7 +272,8 @@ class RunModel:
         ran = [self.executed[node.name].get(index) for index, state in actual.items() if state == "success"]
         details = f"{node.name} is {actual} and ran with {ran}, expected {due}"
         if node.mapping == "result":
-            require(len(ran) == len(due), "approved task did not run", details)
+            is_doubtful = node.rule != "all_success" and not ran and node.name in (note or "")
+            require(len(ran) == len(due) or is_doubtful, "approved task did not run", details)
         elif missing := set(due) - set(ran) - set(self.items[:1] if node.mapping == "filtered" else ()):
             require(len(due) < len(self.items), "approved task did not run", details)
             require(

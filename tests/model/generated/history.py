@@ -135,18 +135,21 @@ class History:
                 self.log.append(f"    {key}: {old and old.state} -> {state}")
             if node.asks and state == "success":
                 require(user == "olaf", "marked as successful", f"{user} marked {key}")
-            was_approved = model.outcomes(node.name, key[2]) & {"yes", "overruled"}
-            model.requests.pop((node.name, key[2]), None)
-            model.verdicts.pop((node.name, key[2]), None)
-            if was_approved and state in ("failed", "skipped", "upstream_failed"):
-                # A summary's trigger rule lets it run, and it may still count the approval that was given.
-                model.verdicts[node.name, key[2]] = {"overruled"}
-            if state == "success" and user == "olaf":
-                for index in model.indexes(node) if key[2] == -1 else [key[2]]:
-                    model.verdicts[node.name, index] = {"marked"}
+            model.set_state(node, key[2], state, by_op=user == "olaf")
+            if old and old.state == "success" and state in (None, "deleted") and user != "olaf":
+                self._check_cleared(node, key, after)
         for run_id, model in self.runs.items():
             iterations = [key[2] for key in after if key[0] == run_id and key[1].startswith("revise.")]
             model.iteration = max(iterations, default=1)
+
+    def _check_cleared(self, node, key, after):
+        """Check that no approval is left open or decided after a User has cleared one of its inputs."""
+        if node.kind in ("setup", "teardown"):
+            return
+        approvals = {one.task_id for one in self.plan.descendants(node.name) if one.kind in APPROVALS}
+        for (run_id, task_id, index), ti in after.items():
+            if run_id == key[0] and task_id in approvals:
+                require(ti.state not in (*SUSPENDED, "success"), "input cleared alone", (key, task_id, index))
 
     # -- workers
 
@@ -214,6 +217,7 @@ class History:
         if request is None and state in ("pending", "success"):
             model.check_start(node, ti.map_index)
             current = model.items[ti.map_index] if node.mapping and model.items else model.items
+            current = model.executed[node.quotes].get(-1) if node.quotes else current
             item = question[0] if question else "+".join(current) if isinstance(current, list) else current
             request = model.requests[key] = Request.open(node, item, now())
             request.may_forget = self.audit_log_deleted
@@ -281,13 +285,14 @@ class History:
         return node and self.runs[ti.run_id].requests.get((node.name, ti.map_index))
 
     def eligible(self, ti, yes):
-        """Return the users whose answer must be accepted."""
+        """Return the users whose answer must be accepted in one of the request's possible states."""
         node, request = self.nodes[ti.task_id], self.request(ti)
         context = self.context(self.runs[ti.run_id], node, ti)
         users = [
             user for user in rules.USERS if user not in rules.RESERVE or "distinct_from" in node.arguments
         ]
-        return [user for user in users if request.must_accept(user, yes, context)]
+        possible = [replace(request, states={state}) for state in request.states]
+        return [user for user in users if any(one.must_accept(user, yes, context) for one in possible)]
 
     def answer(self, ti, answer, *, after_calls=None):
         """Submit an answer, run workers while it is delayed, and check the response.
@@ -351,17 +356,26 @@ class History:
         )
 
     def decide(self, ti, yes):
-        """Answer as an eligible user."""
+        """Answer as an eligible user, preferably one whose approval is not enough."""
         request = self.request(ti)
         voted = {vote.user for state in request.states for vote in state.votes}
         users = self.eligible(ti, yes)
-        users = [user for user in users if user not in voted] or users or rules.USERS[:7]
-        answer = Answer(self.random.choice(users), yes, channel=self.random.choice(channels.CHANNELS))
+        users = [user for user in users if user not in voted] or users
+        if yes and "groups" in request.node.arguments:
+            context = self.context(self.runs[ti.run_id], request.node, ti)
+            users = [user for user in users if request.stays_pending(user, context)] or users
+        user = self.random.choice(users or rules.USERS[:7])
+        answer = Answer(user, yes, channel=self.random.choice(channels.CHANNELS))
+        if request.lacks_comment(yes, False) and not voted:
+            self.answer(ti, answer._replace(comment=False))
         self.answer(ti, answer)
 
-    def finish(self):
-        """Decide every request, then check that the approved tasks have run."""
-        opinions = defaultdict(lambda: self.random.random() < 0.75)
+    def finish(self, approve=0.7):
+        """Decide every request, then check that the approved tasks have run.
+
+        :param approve: the probability that the users approve a request.
+        """
+        opinions = defaultdict(lambda: self.random.random() < approve)
         for _ in range(_MAX_ANSWERS):
             self.advance()
             if not (pending := self.pending()):

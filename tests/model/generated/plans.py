@@ -6,7 +6,7 @@ import itertools
 import random
 from collections import defaultdict
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 APPROVALS = ("ApprovalOperator", "task.approval")
 BRANCHES = ("HITLBranchOperator", "task.hitl_branch")
@@ -42,11 +42,10 @@ APPROVAL_POLICY = {
 }
 #: A callback has no assignees who could be excluded, resolved or asked for a comment.
 CALLBACK_POLICY = ("remind_after", "remind_every", "business_hours", "on_timeout", *NOTIFIERS)
+NEEDS_ONE = ("one_success", "none_failed_min_one_success", "all_done_min_one_success")
 TRIGGER_RULES = (
     "all_success",
-    "one_success",
-    "none_failed_min_one_success",
-    "all_done_min_one_success",
+    *NEEDS_ONE,
     "none_failed",
     "none_skipped",
     "all_done",
@@ -81,6 +80,7 @@ class Node:
         expand over the results of the first parent.
     :param reads: whether it takes the item from ``source``.
     :param result: the HITL task whose result it takes.
+    :param quotes: the task whose copy of the item it shows, instead of the one from ``source``.
     """
 
     name: str
@@ -91,6 +91,7 @@ class Node:
     group: str | None = None
     reads: bool = False
     result: str | None = None
+    quotes: str | None = None
     arguments: dict = field(default_factory=dict)
 
     @property
@@ -104,7 +105,7 @@ class Node:
         return self.kind in OPERATORS
 
     def __str__(self):
-        shown = ("parents", "rule", "mapping", "result", "arguments")
+        shown = ("parents", "rule", "mapping", "result", "quotes", "arguments")
         default = Node("", "")
         fields = [
             f"{one}={getattr(self, one)}" for one in shown if getattr(self, one) != getattr(default, one)
@@ -142,8 +143,13 @@ class Plan:
         parents = self.nodes[name].parents
         return set(parents).union(*map(self.ancestors, parents))
 
+    def descendants(self, name):
+        """Return all downstream tasks."""
+        return [node for node in self.nodes.values() if name in self.ancestors(node.name)]
+
     def __str__(self):
-        return "\n".join([f"Shape {self.shape}", *(f"  {node}" for node in self.nodes.values())])
+        title = f"Shape {self.shape}, actions {' '.join(self.actions)}"
+        return "\n".join([title, *(f"  {node}" for node in self.nodes.values())])
 
 
 class Generator:
@@ -237,13 +243,14 @@ def _chain(make, operators=APPROVALS):
 
 def _derived(make):
     yield _work("convert", "source")
-    yield make.ask("ask", APPROVALS, ("convert",))
+    yield replace(make.ask("ask", APPROVALS, ("convert",)), quotes="convert")
     yield _work("prepare", "ask", result="ask")
     yield _work("pay", "prepare")
 
 
 def _joins(make):
-    yield make.ask("ask", APPROVALS)
+    everywhere = {"ignore_downstream_trigger_rules": True} if make.draw((True, False), "everywhere") else {}
+    yield make.ask("ask", APPROVALS, **everywhere)
     yield make.ask("other", APPROVALS) if make.draw((True, False), "other") else _work("other", "source")
     yield _work("prepare", "ask")
     for _ in range(6):
@@ -289,9 +296,19 @@ def _mapped(make, operators=APPROVALS):
     yield _work("report", "ask", reads=False)
 
 
+def _mapped_rules(make):
+    mapping = make.draw(ALIGNED)
+    yield make.ask("ask", APPROVALS, mapping=mapping)
+    if (parent := make.draw(("ask", "prepare"))) == "prepare":
+        yield _work("prepare", "ask", mapping=mapping)
+    yield _work("pay", parent, mapping=mapping, rule=make.draw(NEEDS_ONE))
+    yield _work("report", "ask", rule=make.draw(NEEDS_ONE[1:]), reads=False)
+
+
 def _mapped_result(make):
     yield make.ask("ask", APPROVALS, mapping="expand")
-    yield _work("pay", "ask", mapping="result", result="ask", reads=False)
+    rule = make.draw(("all_success", *NEEDS_ONE[1:]))
+    yield _work("pay", "ask", mapping="result", result="ask", rule=rule, reads=False)
     yield _work("report", "pay", rule=make.draw(("all_success", "none_failed")), reads=False)
 
 
@@ -336,6 +353,15 @@ def _loop(make):
     yield _work("pay", "accepted", reads=False)
 
 
+def _teardowns(make):
+    yield Node("connect", "setup")
+    for name, teardown in (("export", "close"), ("load", "logout")):
+        yield _work(name, "connect", reads=False)
+        yield Node(teardown, "teardown", (name, "connect"), "all_done_setup_success")
+    yield make.ask("ask", APPROVALS, ("source", "logout"))
+    yield _work("pay", "ask", result="ask")
+
+
 def _setup(make):
     yield Node("connect", "setup")
     yield make.ask("ask", APPROVALS, ("source", "connect"))
@@ -362,6 +388,7 @@ SHAPES = {
     "mapped": _mapped,
     "mapped_form": lambda make: _mapped(make, FORMS),
     "mapped_callback": lambda make: _mapped(make, (CALLBACK,)),
+    "mapped_rules": _mapped_rules,
     "mapped_result": _mapped_result,
     "unmatched": _unmatched,
     "fan_out": _fan_out,
@@ -370,11 +397,26 @@ SHAPES = {
     "summary": _summary,
     "loop": _loop,
     "setup": _setup,
+    "teardowns": _teardowns,
 }
 #: These have more variants than the others.
-_TWICE = ("joins", "mapped", "unmatched", "form", "sequence_form")
+_TWICE = ("joins", "unmatched", "form")
 #: The number of plans after which every shape has occurred.
 ROUND = len(SHAPES) + len(_TWICE)
+
+
+def _fitting(nodes):
+    """Return the actions that have their full effect only on some Dags, if these are such tasks."""
+    given = {name for node in nodes for name in node.arguments}
+    fits = {
+        "wait": given & {"escalation", "on_timeout"},
+        "delegate": given & {"required_approvals", "groups"},
+        "clear_with_downstream": any(node.kind == "teardown" for node in nodes),
+        "change_pending_result": any(node.kind == "task.approval" for node in nodes),
+        "clear_in_steps": any(node.quotes for node in nodes),
+        "overrule": any(node.mapping and node.asks for node in nodes),
+    }
+    return [name for name, is_fit in fits.items() if is_fit]
 
 
 def plans(seed, actions, *, short=False, loops=True) -> Iterator[Plan]:
@@ -403,6 +445,7 @@ def plans(seed, actions, *, short=False, loops=True) -> Iterator[Plan]:
             if any(node.arguments.get("notifies") and node.kind in APPROVALS for node in nodes.values()):
                 names.insert(0, "answer_while_counting")
         else:
-            names = [make.draw(decks[False]) for _ in range(make.draw((2, 3)))]
-            names += [make.draw(decks[kind]) for kind in make.random.sample([True] * 7 + [False], 8)]
+            names = [*_fitting(nodes.values()), *(make.draw(decks[False]) for _ in range(2))]
+            names.sort(key=lambda name: actions[name].interferes)
+            names += [make.draw(decks[kind]) for kind in make.random.sample([True] * 6 + [False], 7)]
         yield Plan(seed, number, shape, nodes, tuple(names), short)

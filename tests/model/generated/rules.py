@@ -185,6 +185,14 @@ class Request:
 
         return all(state.outcome is None and is_due(state) for state in self.states)
 
+    def stays_pending(self, user, context):
+        """Return whether a user's approval would certainly be accepted and leave the request pending."""
+        if not self.must_accept(user, True, context):
+            return False
+        trial = replace(self, respondents=set())
+        trial.accept(user, True, None, max(state.round for state in self.states), context)
+        return trial.outcomes == {None}
+
     def accept(self, user, yes, quantity, seen_round, context):
         """Apply an answer that Handoff accepted. A *quantity* of ``None`` leaves the form unchanged."""
         before = self.states
