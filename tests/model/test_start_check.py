@@ -234,8 +234,33 @@ def test_marking_a_rejected_instance_as_skipped_keeps_its_vote(airflow):
     assert run.paid == []
 
 
-def classic(found):
-    return ApprovalOperator.partial(task_id="review").expand(subject=found)
+def classic(found, **arguments):
+    return ApprovalOperator.partial(task_id="review", **arguments).expand(subject=found)
+
+
+pay_when_done = pay.override(trigger_rule="all_done_min_one_success")
+failing = review.override(fail_on_reject=True)
+#: What is paid if the rejection of B fails its instance, and the payment needs only one success.
+AFTER_FAILURE = {
+    "operator output": (
+        lambda found: pay_when_done.expand(value=classic(found, fail_on_reject=True).output),
+        "",
+    ),
+    "other input": (
+        lambda found: failing.expand(invoice=found) >> pay_when_done.expand(value=invoices()),
+        "",
+    ),
+    "approved results": (lambda found: pay_when_done.expand(value=failing.expand(invoice=found)), "AC"),
+}
+
+
+@pytest.mark.parametrize("shape", AFTER_FAILURE)
+def test_success_of_another_item_does_not_release_a_failed_one(airflow, shape):
+    build, expected = AFTER_FAILURE[shape]
+    run = Payments(airflow, lambda: build(invoices()))
+    for index, option in enumerate(("Approve", "Reject", "Approve")):
+        run.answer("review", option, index=index)
+    assert sorted(run.paid, key=str) == [*expected]
 
 
 def in_group(found):

@@ -65,6 +65,15 @@ class Mapping:
     axes: tuple[Axis, ...] = ()
     needs_all: bool = True
 
+    @property
+    def producers(self) -> set[str]:
+        """The IDs of all tasks that provide items."""
+        return {name for axis in self.axes for name in axis.producers}
+
+    def has_only_results_of(self, other: Mapping) -> bool:
+        """Return whether an instance of *other* that returns nothing leaves no item in this task."""
+        return other.task_id in self.producers and not _zips(self, other.task_id.__eq__)
+
     def shares_group_with(self, other: Mapping) -> bool:
         """Return whether a mapped task group contains both tasks."""
         return bool(self.groups) and self.groups[:1] == other.groups[:1]

@@ -39,11 +39,13 @@ class Evidence:
     :param states: The number of instances in each state.
     :param own_states: The same for the map index of the starting task.
     :param routings: The decisions that exclude tasks, by map index.
+    :param failed_by_rejection: Whether a rejection has failed an instance, which excludes nothing.
     """
 
     states: Counter[str | None] = field(default_factory=Counter)
     own_states: Counter[str | None] = field(default_factory=Counter)
     routings: Mapping[int, Routing] = field(default_factory=dict)
+    failed_by_rejection: bool = False
 
 
 class Scope(Enum):
@@ -86,7 +88,9 @@ class StartCheck:
                 parents = []
                 for parent in sorted(self._needed_parents(node), key=lambda one: one.task_id):
                     wanted = _scope_of(parent, node, scope)
-                    parents.append(denied[parent.task_id, wanted] or self._unmet(parent, evidence, wanted))
+                    parents.append(
+                        denied[parent.task_id, wanted] or self._unmet(parent, node, evidence, wanted)
+                    )
                 is_blocked = any(parents) if node.trigger_rule == "all_success" else all(parents)
                 inherited = next(filter(None, parents), None) if is_blocked else None
                 denied[node.task_id, scope] = next(filter(None, exclusions), inherited)
@@ -101,19 +105,19 @@ class StartCheck:
         if node.trigger_rule not in ("all_success", *_NEED_ONE_SUCCESS):
             return []
         parents = [self.graph.nodes[name] for name in node.parents]
-        if node.trigger_rule != "all_success" and any(
-            node.mapping.is_aligned_with(one.mapping) for one in parents
-        ):
+        by_item = {
+            one.task_id
+            for one in parents
+            if node.mapping.is_aligned_with(one.mapping) or _decides_on_items(one, node)
+        }
+        if node.trigger_rule != "all_success" and by_item:
             # The task that lists the items has always succeeded, which says nothing about any one item.
-            inputs = {name for axis in node.mapping.axes for name in axis.producers}
-            return [
-                one
-                for one in parents
-                if one.task_id not in inputs or node.mapping.is_aligned_with(one.mapping)
-            ]
+            return [one for one in parents if one.task_id not in node.mapping.producers - by_item]
         return parents
 
-    def _unmet(self, parent: Node, evidence: Mapping[str, Evidence], scope: Scope) -> Denial | None:
+    def _unmet(
+        self, parent: Node, child: Node, evidence: Mapping[str, Evidence], scope: Scope
+    ) -> Denial | None:
         """Return a denial if *parent* is a deciding task that has not succeeded."""
         if parent.role is None:
             return None
@@ -126,7 +130,11 @@ class StartCheck:
         others = [state for state in states if state != "success"]
         if not states:
             return Denial("failed", name, f"{name} is missing")
-        if others and not (states["success"] and scope is Scope.ONE):
+        # A rejection that fails an ApprovalOperator is still in its output.
+        has_rejected_item = (
+            evidence[name].failed_by_rejection and name in child.mapping.producers and not withholds(parent)
+        )
+        if others and not (states["success"] and scope is Scope.ONE and not has_rejected_item):
             return _denial_for(name, others)
         # A summary is outdated while one of its approvals is pending again.
         for source in self._deciders(parent) if parent.role == "summary" else ():
@@ -207,10 +215,20 @@ def _named(task_ids: Collection[str], name: str) -> set[str]:
     return {task_id for task_id in task_ids if f".{name}." in f".{task_id}."}
 
 
+def _decides_on_items(parent: Node, node: Node) -> bool:
+    """Return whether *parent* is a mapped deciding task, and *node* is expanded separately."""
+    own, other = parent.mapping, node.mapping
+    return bool(parent.role and own.axes and other.axes) and not own.shares_group_with(other)
+
+
 def _scope_of(parent: Node, node: Node, scope: Scope) -> Scope:
     """Return which instances of *parent* must be allowed for the instances of *node* in *scope*."""
     if scope is Scope.SAME_INDEX and node.mapping.is_aligned_with(parent.mapping):
         return scope
+    if _decides_on_items(parent, node) and not (
+        node.mapping.is_aligned_with(parent.mapping) or node.mapping.has_only_results_of(parent.mapping)
+    ):
+        return Scope.EVERY  # Any of them might decide on this item.
     is_partial = scope is not Scope.EVERY and node.mapping.shares_group_with(parent.mapping)
     return Scope.EVERY if node.trigger_rule == "all_success" and not is_partial else Scope.ONE
 

@@ -272,10 +272,12 @@ class RunModel:
         ran = [self.executed[node.name].get(index) for index, state in actual.items() if state == "success"]
         details = f"{node.name} is {actual} and ran with {ran}, expected {due}"
         if node.mapping == "result":
-            is_doubtful = node.rule != "all_success" and not ran and node.name in (note or "")
+            approval = self.plan.nodes[node.result]
+            is_doubtful = node.rule != "all_success" and approval.kind == "ApprovalOperator" and not ran
+            is_doubtful &= any(self.outcomes(approval.name, index) & {"no", "failed"} for index in range(3))
             require(len(ran) == len(due) or is_doubtful, "approved task did not run", details)
         elif missing := set(due) - set(ran) - set(self.items[:1] if node.mapping == "filtered" else ()):
             require(len(due) < len(self.items), "approved task did not run", details)
-            require(
-                node.name in (note or ""), "doubtful items not reported", f"{missing} in the note {note!r}"
-            )
+            # If an approval has failed or timed out, only the task's own note gives the reason.
+            is_reported = node.name in (note or "") or {"no"} not in self._all_outcomes()
+            require(is_reported, "doubtful items not reported", f"{missing} in the note {note!r}")

@@ -55,6 +55,8 @@ TRIGGER_RULES = (
     "all_skipped",
     "always",
 )
+#: The rules that need a success, and wait until all parents have finished.
+_WAIT_FOR_ALL = ("all_success", *NEEDS_ONE[1:])
 #: How a mapped task gets its items, if its map indexes are those of ``source``.
 ALIGNED = ("expand", "expand_kwargs", "map", "zip", "literal")
 #: Mappings whose indexes cannot be matched with those of an approval that expands over ``source``.
@@ -307,7 +309,7 @@ def _mapped_rules(make):
 
 def _mapped_result(make):
     yield make.ask("ask", APPROVALS, mapping="expand")
-    rule = make.draw(("all_success", *NEEDS_ONE[1:]))
+    rule = make.draw(_WAIT_FOR_ALL)
     yield _work("pay", "ask", mapping="result", result="ask", rule=rule, reads=False)
     yield _work("report", "pay", rule=make.draw(("all_success", "none_failed")), reads=False)
 
@@ -316,7 +318,7 @@ def _unmatched(make):
     yield make.ask("ask", APPROVALS, mapping="expand")
     for _ in range(2):
         mapping = make.draw(UNMATCHED)
-        yield _work(f"pay_{mapping}", "ask", mapping=mapping)
+        yield _work(f"pay_{mapping}", "ask", mapping=mapping, rule=make.draw(_WAIT_FOR_ALL, "unmatched"))
 
 
 def _fan_out(make):

@@ -86,7 +86,10 @@ def _evidence(check: StartCheck, record: RequestRecord) -> dict[str, Evidence]:
         routings[name].setdefault(index, routing)
     return {
         name: Evidence(
-            states[name], own_states[name], {index: one for index, one in routings[name].items() if one}
+            states[name],
+            own_states[name],
+            {index: one for index, one in routings[name].items() if one},
+            failed_by_rejection=None in routings[name].values(),
         )
         for name in selected
     }
