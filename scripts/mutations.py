@@ -57,6 +57,22 @@ MUTATIONS = {
     "summary-needs-one": ("approved >= self._needed(total)", "approved >= 1"),
 }
 
+#: Patterns for the plans in which a mutation can have an effect. Without an entry, that is most of them.
+RELEVANT = {
+    "groups-ignored": ("'groups'",),
+    "exclusive-step-keeps-assignees": ("'exclusive'",),
+    "comment-not-required": ("'comment': 'required'",),
+    "delegate-votes-twice": ("'required_approvals': 2",),
+    "changed-result-released": ("ask: task.approval", "result=ask"),
+    "partial-clear-allowed": ("quotes=",),
+    "start-ignores-pending": ("mark_downstream", "prepare:"),
+    "start-ignores-indirect-approvals": ("mark_downstream", "prepare:"),
+    "majority-is-one": ("'reject_policy': 'majority'", "report: .*'ask'"),
+    "rejection-skips-first-index": ("Shape mapped_group",),
+    "only-direct-tasks-skipped": ("Shape joins", " ask: .*ignore_downstream_trigger_rules"),
+    "summary-needs-one": ("Shape summary", "'require': (?!'any')"),
+}
+
 
 def locate(pattern: str, package: Path = PACKAGE) -> Path:
     """Return the file that contains a pattern.
@@ -88,7 +104,7 @@ def search(name: str | None, options: list[str]) -> str | None:
         command = [sys.executable, "-m", "tests.model.generated", *options]
         environment = os.environ | {"PYTHONPATH": directory}
         done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
-    failure = re.search(r"history \d+ .*FAILED.*", done.stdout)
+    failure = re.search(r"\d+ s, history \d+ .*FAILED.*", done.stdout)
     if done.returncode and not failure:
         raise RuntimeError(f"The search did not finish:\n{done.stderr}")
     return failure and failure[0]
@@ -99,13 +115,17 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument("--mutations", nargs="+", choices=MUTATIONS, default=MUTATIONS, metavar="NAME")
     parser.add_argument("--no-baseline", action="store_true", help="do not test the unchanged provider first")
+    parser.add_argument(
+        "--all-plans", action="store_true", help="also run plans that lack the mutated feature"
+    )
     arguments, options = parser.parse_known_args()
     options = ["--seed", "0", "--histories", "50", *options]
     if not arguments.no_baseline and (failure := search(None, options)):
         sys.exit(f"The unchanged provider fails: {failure}")
     missed = 0
     for name in arguments.mutations:
-        failure = search(name, options)
+        having = () if arguments.all_plans else RELEVANT.get(name, ())
+        failure = search(name, [*options, *(("--having", *having) if having else ())])
         missed += failure is None
         print(f"{name}: {failure or 'MISSED'}", flush=True)
     print(f"{len(arguments.mutations) - missed} of {len(arguments.mutations)} mutations were noticed.")
