@@ -8,9 +8,11 @@ import pytest
 from airflow.sdk import task, task_group
 from tests.model.payments import Payments, invoices, pay, review, step
 
+from airflow_handoff._store import dags
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.operators.callback import ExternalCallbackOperator
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator
+from airflow_handoff.server.services import approval_keys
 
 
 def quoting(operator=ApprovalOperator, **arguments):
@@ -74,6 +76,19 @@ def test_task_that_failed_before_the_request_opened_can_be_retried(airflow):
 
     run = Payments(airflow, build)
     assert (run.state("approve"), run.clear("load").status_code) == ("pending", 200)
+
+
+@pytest.mark.parametrize("has_latest", [True, False])
+def test_missing_serialized_dag_does_not_allow_the_clear(airflow, monkeypatch, has_latest):
+    run, read = Payments(airflow, quoting()), dags.read_serialized
+    approval_keys._graph_of_version.cache_clear()
+    monkeypatch.setattr(
+        dags,
+        "read_serialized",
+        lambda dag_id, version: read(dag_id, None) if has_latest and not version else {},
+    )
+    response = run.clear("total")
+    assert (response.status_code, "Also clear" in response.text) == (409, has_latest)
 
 
 def test_automatic_approval_is_protected(airflow):

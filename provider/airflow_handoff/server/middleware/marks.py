@@ -22,6 +22,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from airflow_handoff._airflow import apiserver, mark_success
 from airflow_handoff._store import clears, dags, keys
 from airflow_handoff.hitl import clearing
+from airflow_handoff.hitl.graph import Graph
 from airflow_handoff.server.exchanges import BufferedResponse, hold
 from airflow_handoff.server.services import approval_keys
 
@@ -37,7 +38,7 @@ async def guard_state_changes(
     guard = _Guard(await apiserver.authenticated_user(scope))
     with contextlib.ExitStack() as guards:
         if partial_clears:
-            guards.enter_context(clears.observing(guard.restricts, _check_clears))
+            guards.enter_context(clears.observing(guard.restricts, functools.partial(_check_clears, guard)))
         if marks and scope["method"] == "PATCH":
             is_bulk = _BULK_RUNS.search(scope["path"])
             guards.enter_context(mark_success.checked_by(guard.mark_denial, atomic=bool(is_bulk)))
@@ -57,13 +58,29 @@ class _Guard:
         """Whether the user may edit Variables."""
         return self.user is not None and apiserver.may_edit_variable(self.user, keys.Variable.DELEGATIONS)
 
+    def graph_of(self, dag_id: str, dag_version_id: Any) -> Graph | None:
+        """Return the structure of a Dag version, or of the latest one if that is missing.
+
+        :raises HTTPException: 409 if neither is stored and the Dag is known to use Handoff.
+        """
+        for version in (dag_version_id, None):
+            with contextlib.suppress(approval_keys.DagVersionNotFound):
+                return approval_keys.read_graph(dag_id, version)
+        if dag_id not in approval_keys.KNOWN_DAGS or self.is_exempt:
+            return None
+        raise HTTPException(
+            409,
+            f"Dag {dag_id} has no serialized version, so its approvals cannot be checked. Wait until it is "
+            "parsed again, or ask a user with permission to edit Variables.",
+        )
+
     def restricts(self, dag_id: str, dag_version_id: Any) -> bool:
         """Return whether the user's clears in this Dag version are checked."""
-        return approval_keys.graph_of(dag_id, dag_version_id) is not None and not self.is_exempt
+        return self.graph_of(dag_id, dag_version_id) is not None and not self.is_exempt
 
     def mark_denial(self, ti: Any) -> str | None:
         """Return why the user may not mark a task instance as successful, or ``None``."""
-        if not (approval_keys.is_handoff_task(ti) or _has_decided(ti)) or self.is_exempt:
+        if not (approval_keys.is_handoff_task(ti) or self._has_decided(ti)) or self.is_exempt:
             return None
         return (
             f"Marking {ti.task_id} as successful would run its downstream tasks without an answer. "
@@ -77,12 +94,11 @@ class _Guard:
             reason if reason and self.user and apiserver.may_access(self.user, "PUT", "RUN", dag_id) else None
         )
 
-
-def _has_decided(ti: Any) -> bool:
-    """Return whether this is a summary or loop gate that has started. The start check detects other marks."""
-    graph = approval_keys.graph_of(ti.dag_id, ti.dag_version_id) if ti.pid is not None else None
-    node = graph.nodes.get(ti.task_id) if graph else None
-    return node is not None and node.role is not None
+    def _has_decided(self, ti: Any) -> bool:
+        """Return whether this is a summary or loop gate that has started. The start check detects others."""
+        graph = self.graph_of(ti.dag_id, ti.dag_version_id) if ti.pid is not None else None
+        node = graph.nodes.get(ti.task_id) if graph else None
+        return node is not None and node.role is not None
 
 
 async def _without_denied_runs(
@@ -127,10 +143,10 @@ async def _without_denied_runs(
     return receive, hold(add_errors, {200}, send) if errors else send
 
 
-def _check_clears(runs: Sequence[clears.ChangedRun]) -> None:
+def _check_clears(guard: _Guard, runs: Sequence[clears.ChangedRun]) -> None:
     """Raise 409 if an approval would be applied to an input that its approvers have not seen."""
     for run in runs:
-        graph, changed = approval_keys.graph_of(run.dag_id, run.dag_version_id), run.cleared | run.deleted
+        graph, changed = guard.graph_of(run.dag_id, run.dag_version_id), run.cleared | run.deleted
         if graph is None:
             continue
         instances = {key: clearing.Instance(*fields) for key, fields in run.before.items()}

@@ -43,14 +43,6 @@ def _read(tasks: Mapping[str, dict[str, Any]]) -> Mapping[str, str]:
     return found
 
 
-def graph_of(dag_id: str, dag_version_id: Any) -> graph.Graph | None:
-    """Like :func:`read_graph`, but also return ``None`` if the Dag version is not stored."""
-    try:
-        return read_graph(dag_id, dag_version_id)
-    except DagVersionNotFound:
-        return None
-
-
 def read_graph(dag_id: str, dag_version_id: Any) -> graph.Graph | None:
     """Return the structure of a Dag version, or ``None`` if it has no Handoff HITL task.
 
