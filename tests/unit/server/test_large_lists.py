@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import threading
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -13,7 +15,7 @@ from dev import rows
 from tests.unit.server.conftest import Api
 from tests.unit.server.test_lists import _secret, ask, subjects  # noqa: F401
 
-from airflow_handoff._airflow import apiserver
+from airflow_handoff._airflow import apiserver, permissions
 from airflow_handoff.server.services import history, inbox
 
 pytestmark = pytest.mark.asyncio
@@ -90,6 +92,47 @@ async def test_only_dags_with_pending_requests_are_authorized(
     rows.add_dag(f"{dag_id}_idle")
     assert await subjects(api, dag_id) == ["pending"]
     assert checked - {None} == {dag_id}
+
+
+@pytest.fixture
+def remote(api: Api, monkeypatch: Any) -> Any:
+    """Make the auth manager look like Keycloak's, and return its check for a Dag."""
+    manager, check = type(get_auth_manager()), mock.Mock(return_value=True)
+    monkeypatch.setattr(manager, "filter_authorized_dag_ids", mock.Mock())
+    monkeypatch.setattr(manager, "is_authorized_dag", check)
+    monkeypatch.setattr(permissions, "CACHE_SECONDS", 10**12)
+    permissions._granted.cache_clear()
+    return check
+
+
+async def test_remote_checks_are_concurrent_and_cached(api: Api, dag_id: str, remote: Any) -> None:
+    """No call returns until the calls for all Dags have started."""
+    names = [f"{dag_id}_{number}" for number in range(permissions.CONCURRENT_CALLS)]
+    for name in names:
+        rows.add_dag(name)
+        rows.add_run(name, "run")
+        ask(name, "pending")
+    barrier = threading.Barrier(len(names), timeout=30)
+    remote.side_effect = lambda **_: barrier.wait() >= 0
+    assert f" of {len(names)}<" in (await api.call("GET", "/handoff/inbox", cookie=True)).text
+    remote.side_effect, remote.return_value = None, False
+    assert len(await subjects(api, names[0])) == 1
+    assert await subjects(api, names[0], user="alice") == []
+    permissions._granted.cache_clear()
+    assert await subjects(api, names[0]) == []
+
+
+async def test_failure_of_the_auth_manager_is_not_an_empty_inbox(
+    api: Api, dag_id: str, remote: Any, monkeypatch: Any
+) -> None:
+    """Keycloak's auth manager denies everything after a session has ended, and raises on other errors."""
+    ask(dag_id, "pending")
+    remote.return_value = False
+    monkeypatch.setattr("airflow_handoff._airflow.accounts.session_expired", lambda user: True)
+    assert (await api.call("GET", "/handoff/inbox", cookie=True)).status_code == 401
+    remote.side_effect = ConnectionError
+    page = await api.call("GET", "/handoff/inbox", cookie=True)
+    assert (page.status_code, "permissions could not be checked" in page.text) == (503, True)
 
 
 async def test_lists_need_task_access_since_3_4_1(api: Api, dag_id: str, monkeypatch: Any) -> None:

@@ -15,6 +15,7 @@ from starlette.datastructures import QueryParams
 from starlette.responses import RedirectResponse
 
 from airflow_handoff._airflow.assignees import have_left
+from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store.inbox import Filters, Order
 from airflow_handoff.hitl.fields import Formats, field_type
 from airflow_handoff.hitl.markdown import preview
@@ -177,6 +178,8 @@ def _current(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
     outcomes = {} if selectable else outcomes_of(found.requests)
     abandoned = have_left([one.record.row.assignees if one.record.row else () for one in found.requests])
     rows, viewer = [], Viewer(user)
+    shown = {one.record.dag_id for one in found.requests if selectable}
+    viewer.assume_permission(permitted_dags(user, shown, inbox.READ, inbox.ANSWER))
     names = users.Names()
     for index, one in enumerate(found.requests):
         row = _row(one.once_counted(), formats, abandoned[index], names)

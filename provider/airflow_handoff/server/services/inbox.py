@@ -15,6 +15,7 @@ from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store import inbox
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.services.access import Viewer
+from airflow_handoff.server.services.identity import require_session
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 
 View = Literal["mine", "votes", "all", "asked", "history"]
@@ -47,7 +48,10 @@ def listed(
     if view == "asked":
         filters = dataclasses.replace(filters, started_by=apiserver.names(user))
     keys = inbox.keys(filters, order, active=view != "asked")
-    dag_ids = permitted_dags(user, {key.dag_id for key in keys}, *((READ, ANSWER) if personal else (READ,)))
+    pending_in = {key.dag_id for key in keys}
+    dag_ids = permitted_dags(user, pending_in, *((READ, ANSWER) if personal else (READ,)))
+    if dag_ids != pending_in:
+        require_session(user)
     keys = [key for key in keys if key.dag_id in dag_ids]
     processing = {} if view == "asked" else _still_pending(keys)
     keys = [key for key in keys if key.is_open or key.ti_id in processing or view == "asked"]
