@@ -7,7 +7,7 @@ import logging
 from typing import TYPE_CHECKING, Any, Literal
 
 from airflow_handoff._airflow import accounts
-from airflow_handoff.compat.versions import HITL_READ_NEEDS_TASK_ACCESS
+from airflow_handoff.compat.versions import HAS_DISPLAY_NAMES, HITL_READ_NEEDS_TASK_ACCESS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
@@ -42,6 +42,11 @@ async def user_of(request: Any) -> Any:
 def names(user: Any) -> tuple[str, ...]:
     """Return the names that Airflow may record for a user: the username and, on 3.4+, the display name."""
     return tuple({str(user.get_name()), str(getattr(user, "get_display_name", user.get_name)())})
+
+
+def display_name(user: Any) -> str:
+    """Return the name that Airflow shows for a user in its audit log."""
+    return str(user.get_display_name() if HAS_DISPLAY_NAMES else user.get_name())
 
 
 def access_dependency(method: Method, entity: Entity) -> Callable[..., Any]:

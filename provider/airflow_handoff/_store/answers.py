@@ -185,6 +185,7 @@ class ValidAnswer:
     person: Mapping[str, str]
     username: str
     audit: Mapping[str, Mapping[str, Any]]
+    display_name: str | None = None
 
 
 def write(answers: Sequence[ValidAnswer], trigger_classes: Sequence[str]) -> list[datetime | str]:
@@ -233,11 +234,8 @@ def _write(
     detail.chosen_options = list(answer.chosen_options)
     detail.params_input = dict(answer.params_input)
     for event, facts in answer.audit.items():
-        session.add(
-            audit_log.entry(
-                event, answer.record, answer.username, {**facts, "responded_at": answered_at.isoformat()}
-            )
-        )
+        timed = {**facts, "responded_at": answered_at.isoformat()}
+        session.add(audit_log.entry(event, answer.record, answer.username, timed, answer.display_name))
     if HAS_AWAITING_INPUT or _resumes_at_once(session, task, trigger_classes):
         _submit(session, task, detail)
     return answered_at

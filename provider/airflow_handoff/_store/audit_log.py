@@ -69,7 +69,13 @@ def encode(facts: Mapping[str, Any]) -> str:
     return json.dumps(stored, ensure_ascii=False)
 
 
-def entry(event: str, about: RequestRecord | Coordinates | None, who: str, facts: Mapping[str, Any]) -> Any:
+def entry(
+    event: str,
+    about: RequestRecord | Coordinates | None,
+    who: str,
+    facts: Mapping[str, Any],
+    display_name: str | None = None,
+) -> Any:
     """Build an entry for the caller's transaction.
 
     :param about: An attempt, the key of a task instance that may not exist yet, or ``None``.
@@ -84,15 +90,21 @@ def entry(event: str, about: RequestRecord | Coordinates | None, who: str, facts
             columns["task_instance_id"] = native(TI.id, about.ti_id)
         about = about.coordinates
     columns.update(zip(("dag_id", "run_id", "task_id", "map_index"), about or (), strict=False))
-    return Log(event=event, owner=who, owner_display_name=who, extra=encode(facts), **columns)
+    return Log(event=event, owner=who, owner_display_name=display_name or who, extra=encode(facts), **columns)
 
 
-def append(event: str, about: RequestRecord | Coordinates | None, who: str, facts: Mapping[str, Any]) -> None:
+def append(
+    event: str,
+    about: RequestRecord | Coordinates | None,
+    who: str,
+    facts: Mapping[str, Any],
+    display_name: str | None = None,
+) -> None:
     """Add an :func:`entry` in a separate transaction."""
     from airflow.utils.session import create_session
 
     with create_session(scoped=False) as session:
-        session.add(entry(event, about, who, facts))
+        session.add(entry(event, about, who, facts, display_name))
 
 
 def reaches_back_to(at: datetime) -> bool:

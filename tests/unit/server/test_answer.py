@@ -422,6 +422,33 @@ async def test_validation_error_is_shown_in_airflow_ui(api, dag_id):
     assert "Max-Age=0" in taken.headers["set-cookie"], "and is forgotten with the next answer"
 
 
+async def test_every_authorized_answer_is_audited_as_by_airflow(api, dag_id, monkeypatch):
+    """Airflow's endpoint writes an entry whether or not it accepts the answer."""
+    from airflow.api_fastapi.auth.managers.simple.user import SimpleAuthManagerUser
+    from airflow.models.log import Log
+    from airflow.utils.session import create_session
+    from sqlalchemy import select
+
+    monkeypatch.setattr(SimpleAuthManagerUser, "get_display_name", lambda _: "Ada Admin", raising=False)
+    rows.add_task(dag_id, "run", "gate")
+    rows.add_task(dag_id, "run", "standard", ours=False)
+    for task_id in ("gate", "standard"):
+        assert (await api.patch(dag_id, task_id, ["Approve"], user="viewer")).status_code == 403
+        assert (await api.patch(dag_id, task_id, [], {"password": "hunter22"})).status_code == 422
+        for status in (200, 409):
+            assert (await api.patch(dag_id, task_id, ["Approve"], {"n": 5})).status_code == status
+    with create_session() as session:
+        columns = (Log.task_id, Log.owner, Log.owner_display_name, Log.run_id, Log.extra)
+        found = session.execute(select(*columns).filter_by(event="update_hitl_detail").order_by(Log.id)).all()
+
+    def entries(task_id):
+        own = [(row[1:4], json.loads(row.extra)) for row in found if row.task_id == task_id]
+        return [(who, facts["chosen_options"], facts["params_input"]) for who, facts in own]
+
+    assert entries("gate") == entries("standard")
+    assert [json.loads(row.extra).get("refused") for row in found[:3]] == [True, None, True]
+
+
 async def test_stale_tab_without_referer(api, dag_id, monkeypatch):
     """A cookie identifies the last question that was read."""
     monkeypatch.setattr(

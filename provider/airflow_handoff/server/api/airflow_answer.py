@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import functools
+import json
+import logging
+from collections.abc import AsyncIterator
 from typing import Any
 
 from fastapi import Depends, Request, Response
@@ -11,18 +14,22 @@ from starlette.concurrency import run_in_threadpool
 from starlette.types import ASGIApp
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import records
+from airflow_handoff._store import audit_log, keys, records
 from airflow_handoff.server.api.rest import create_app
 from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.errors import ApiError, ProblemResponse
 from airflow_handoff.server.limits import Limits
 from airflow_handoff.server.middleware import airflow_ui
-from airflow_handoff.server.services import shown_question
+from airflow_handoff.server.services import audit, shown_question
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.request import TaskKey
 from airflow_handoff.server.services.validation import Submission
 
+log = logging.getLogger(__name__)
+
 Payload = apiserver.answer_payload_model()
+#: The scope key that marks a request whose answer was stored, together with its audit log entry.
+_ACCEPTED = "airflow_handoff.accepted"
 
 
 async def _airflow_answer(
@@ -50,10 +57,42 @@ async def _airflow_answer(
         response: Response = ProblemResponse.of(error)
         response.headers.append("set-cookie", airflow_ui.error_cookie(error.detail, path))
         return response
+    request.scope[_ACCEPTED] = True
     response = JSONResponse(accepted.response)
     if airflow_ui.COOKIE in request.cookies:
         response.headers.append("set-cookie", airflow_ui.error_cookie("", path))
     return response
+
+
+async def _audit_refusal(request: Request, user: User) -> AsyncIterator[None]:
+    """Record an answer that is not accepted, as Airflow's endpoint records every authorized call."""
+    body = await request.body()
+    try:
+        yield
+    finally:
+        if not request.scope.get(_ACCEPTED):
+            await run_in_threadpool(_record_refusal, request, user, body)
+
+
+def _record_refusal(request: Request, user: Any, body: bytes) -> None:
+    dag_id, run_id, task_id, index = request.path_params.values()
+    try:
+        sent = json.loads(body)
+    except (ValueError, RecursionError):
+        sent = None
+    names = sent.keys() & {"chosen_options", "params_input"} if isinstance(sent, dict) else ()
+    try:
+        region = records.Region.of(request.query_params)
+        record = records.read_request(dag_id, run_id, task_id, int(index), region)
+        about = record or TaskKey(dag_id, run_id, task_id, int(index))
+        facts = audit.masked({name: sent[name] for name in names}) | {
+            "map_index": int(index),
+            "refused": True,
+        }
+        who = str(user.get_name())
+        audit_log.append(keys.Event.AIRFLOW_ANSWER, about, who, facts, apiserver.display_name(user))
+    except Exception:
+        log.exception("Could not write the audit log entry for a refused answer to %s", task_id)
 
 
 def _what_was_read(request: Request, inputs: dict[str, Any]) -> dict[str, Any]:
@@ -73,6 +112,6 @@ def guarded_answer_route() -> ASGIApp:
     app = create_app(openapi_url=None)
     app.patch(
         "/api/v2/dags/{dag_id}/dagRuns/{dag_run_id}/taskInstances/{task_id}/{map_index}/hitlDetails",
-        dependencies=[Depends(apiserver.access_dependency("PUT", "HITL_DETAIL"))],
+        dependencies=[Depends(apiserver.access_dependency("PUT", "HITL_DETAIL")), Depends(_audit_refusal)],
     )(_airflow_answer)
     return Limits(app)

@@ -21,6 +21,7 @@ from pydantic_core import to_jsonable_python
 from sqlalchemy.exc import OperationalError
 from starlette.concurrency import run_in_threadpool
 
+from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import answers, keys, records
 from airflow_handoff.compat.suspension import resume_delay
 from airflow_handoff.hitl.approvers import was_admitted
@@ -291,6 +292,7 @@ def _valid_answer(request: OpenRequest, given: Submission, decided: Decision | N
         person=user.model_dump(),
         username=str(given.user.get_name()),
         audit=entries,
+        display_name=None if isinstance(given.user, SignedUser) else apiserver.display_name(given.user),
     )
 
 
