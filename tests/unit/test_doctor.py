@@ -8,10 +8,12 @@ import os
 import platform
 import re
 import signal
+import socket
 import struct
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import psutil
@@ -405,10 +407,38 @@ def test_documented_codes_exist():
     ("setting", "subject"), [("start_check", "start-check"), ("guard_partial_clears", "partial-clears")]
 )
 def test_disabled_guard_is_a_warning(monkeypatch, setting, subject):
-    """The other guard stays enabled."""
-    from airflow_handoff.doctor.patches import check_patches
-
+    """The other guard stays enabled. The health endpoint runs this check too."""
     monkeypatch.setenv(f"AIRFLOW__HANDOFF__{setting.upper()}", "False")
-    assert [(one.level, one.subject) for one in check_patches() if one.check == "guard-off"] == [
+    assert [(one.level, one.subject) for one in examination.server() if one.check == "guard-off"] == [
         ("warning", subject)
     ]
+
+
+@pytest.mark.parametrize(
+    ("has_plugin", "setting", "status", "expected"),
+    [
+        (True, "True", 404, "start-check-active"),
+        (True, "False", 404, "guard-off"),
+        (False, "True", 404, "guard-off"),
+        (False, "True", 502, "start-check-unknown"),
+    ],
+)
+def test_execution_api_is_asked_for_the_start_check(monkeypatch, has_plugin, setting, status, expected):
+    """``airflow api-server --apps execution`` does not load the plugin."""
+    import uvicorn
+    from starlette.responses import Response
+
+    from airflow_handoff.doctor.patches import check_execution_api
+    from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
+
+    app = HandoffMiddleware(Response(status_code=status)) if has_plugin else Response(status_code=status)
+    server = uvicorn.Server(uvicorn.Config(app, lifespan="off", log_config=None))
+    with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as pool:
+        url = f"http://127.0.0.1:{listener.getsockname()[1]}/execution/"
+        monkeypatch.setenv("AIRFLOW__CORE__EXECUTION_API_SERVER_URL", url)
+        monkeypatch.setenv("AIRFLOW__HANDOFF__START_CHECK", setting)
+        pool.submit(server.run, [listener])
+        try:
+            assert [one.check for one in check_execution_api()] == [expected]
+        finally:
+            server.should_exit = True

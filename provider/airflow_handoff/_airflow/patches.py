@@ -9,11 +9,14 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+from airflow_handoff._airflow.routes import DAG, REQUEST, RUN, TASK
 from airflow_handoff._airflow.supervisor.native import needs_parser_fallback
 from airflow_handoff._airflow.supervisor.probe import SUPERVISOR_API
 from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_NATIVE_DAGS, HAS_SDK_SERDE
 
 _SERDE = "airflow.sdk.serde" if HAS_SDK_SERDE else "airflow.serialization.serde"
+_XCOM = "/execution/xcoms/{dag_id}/{run_id}/{task_id}/{key}"
+_MODELS = "airflow.api_fastapi.core_api.datamodels"
 
 
 @dataclass(frozen=True)
@@ -26,6 +29,7 @@ class Patch:
     :param applies: Returns whether it applies to this Airflow version and configuration.
     :param setting: The ``[handoff]`` option that enables it, if any.
     :param requires: The Airflow members that it depends on, as ``module:attribute(parameters)``.
+    :param routes: The Airflow routes that it intercepts or calls, as ``METHOD /path``.
     """
 
     name: str
@@ -36,6 +40,7 @@ class Patch:
     applies: Callable[[], bool] = lambda: True
     setting: str | None = None
     requires: tuple[str, ...] = ()
+    routes: tuple[str, ...] = ()
 
 
 #: The patches, by the component that they affect.
@@ -47,6 +52,8 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Handles `PATCH .../hitlDetails` for Handoff tasks.",
             "Validates answers from the Airflow UI and REST API.",
             setting="guard_airflow_api",
+            requires=(f"{_MODELS}.hitl:UpdateHITLDetailPayload(chosen_options, params_input)",),
+            routes=(f"PATCH {REQUEST}",),
         ),
         Patch(
             "requester",
@@ -55,19 +62,23 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "A backfill that replaces a configuration also replaces the triggering user.",
             "Records the account that supplied a run's configuration, to prevent self-approval.",
             requires=("airflow.models.dagrun:DagRun", "airflow.models.backfill:BackfillDagRun.dag_run_id"),
+            routes=(f"POST {DAG}/dagRuns", "POST /api/v2/backfills"),
         ),
         Patch(
             "login-return",
             ("server.middleware.login_return",),
             "Redirects `GET /` after a login that started on a Handoff page.",
             "Returns users to the request if the auth manager ignores `next`.",
+            requires=("airflow.api_fastapi.core_api.security:get_user(request)",),
         ),
         Patch(
             "mark-success",
             ("server.middleware.marks", "_airflow.mark_success"),
-            "Adds a SQLAlchemy listener to `TaskInstance.state`.",
+            "Adds a SQLAlchemy listener to `TaskInstance.state`. In all Dags, requests that can change state "
+            "are authenticated twice.",
             "Requires permission to edit Variables to mark an approval task as successful.",
             setting="guard_mark_success",
+            routes=(f"PATCH {RUN}", f"PATCH {TASK}"),
             requires=("airflow.models.taskinstance:TaskInstance.state",),
         ),
         Patch(
@@ -76,6 +87,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Adds SQLAlchemy listeners for cleared and deleted task instances in Dags with Handoff tasks.",
             "Refuses to run an upstream task of an approval again unless the approval is cleared too.",
             setting="guard_partial_clears",
+            routes=(f"POST {DAG}/clearTaskInstances", f"POST {RUN}/clear"),
             requires=("airflow.models.taskinstance:TaskInstance.state",),
         ),
         Patch(
@@ -84,8 +96,8 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Checks `PATCH /execution/task-instances/.../run`. In other Dags, this adds one query.",
             "Stops a task whose approval is pending, missing or rejected.",
             setting="start_check",
+            routes=("PATCH /execution/task-instances/{task_instance_id}/run",),
             requires=(
-                "airflow.api_fastapi.execution_api.routes.task_instances:ti_run",
                 "airflow.models.taskinstance:TaskInstance.set_state(state, session)",
                 "airflow.callbacks.callback_requests:TaskCallbackRequest",
             ),
@@ -95,12 +107,17 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             ("server.middleware.airflow_ui",),
             "Extends the response of `GET .../hitlDetails` for browsers.",
             "Prefills fields and shows validation errors in the Airflow UI.",
+            requires=(f"{_MODELS}.hitl:HITLDetail(task_instance, body, params, response_received)",),
+            routes=(f"GET {REQUEST}",),
         ),
         Patch(
             "stale-tabs",
             ("server.services.shown_question",),
             "Appends invisible spaces to `map_index` in that response.",
-            "Prevents a stale browser tab from answering a newer request.",
+            "Prevents a stale browser tab from answering a newer request, or approving a value that was "
+            "corrected since. `request_created_at` in Airflow 3.4 does not reveal a correction.",
+            requires=(f"{_MODELS}.task_instances:TaskInstanceResponse(id, map_index, rendered_map_index)",),
+            routes=(f"GET {REQUEST}", f"GET {RUN}/hitlDetails"),
         ),
         Patch(
             "request-refresh",
@@ -108,30 +125,35 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Extends `POST /execution/hitlDetails` for Handoff tasks. Before Airflow 3.4, it also updates "
             "the stored request.",
             "Reports unknown assignees, and shows the current question after a retry.",
+            routes=("POST /execution/hitlDetails/{task_instance_id}",),
         ),
         Patch(
             "virtual-xcoms",
             ("server.middleware.worker_calls", "_airflow.plugin_calls"),
             "Serves reserved `handoff_*` XCom keys.",
             "Gives workers data from the database, such as earlier votes and stub timeouts.",
+            routes=(f"GET {_XCOM}",),
         ),
         Patch(
             "xcom-writes",
             ("server.middleware.worker_calls", "_airflow.plugin_calls"),
             "Acts on writes to reserved `handoff*` XCom keys.",
             "Stores Dag run notes, request outcomes and `once()` results.",
+            routes=(f"POST {_XCOM}",),
         ),
         Patch(
             "link-tokens",
             ("server.middleware.dispatch",),
             "Removes the query string of signed links, and starts gauges with the server.",
             "Keeps tokens out of access logs, and reports pending request metrics.",
+            requires=("airflow.plugins_manager:AirflowPlugin.fastapi_root_middlewares",),
         ),
         Patch(
             "internal-requests",
             ("server.client",),
             "Calls Airflow's REST API in-process. Before Airflow 3.4, SQLite needs a second event loop.",
             "Applies Airflow's authorization.",
+            routes=(f"GET {RUN}/hitlDetails", f"PATCH {REQUEST}", f"PATCH {TASK}/{{map_index}}"),
         ),
         Patch(
             "accounts",
@@ -173,6 +195,10 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             ("_store.variables",),
             "Stores data in `handoff_*` Variables.",
             "Persists delegations, link revocations and early callbacks without additional tables.",
+            requires=(
+                "airflow.models.variable:Variable.val",
+                "airflow.models.variable:Variable.get_variable_from_secrets(key)",
+            ),
         ),
     ),
     "Dag processor and workers": (
@@ -254,12 +280,14 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             ("compat.standard",),
             "Registers Handoff's operators as virtual subclasses of the standard HITL operators.",
             "Keeps `isinstance` checks working.",
+            requires=("airflow.sdk:BaseOperator.register(subclass)",),
         ),
         Patch(
             "signals",
             ("compat.suspension", "coordinators.attempt"),
             "Temporarily replaces signal handlers and pauses the `execution_timeout` timer.",
             "Limits notifier run time, and terminates programs with the worker.",
+            requires=("airflow.sdk.execution_time.timeout:TimeoutPosix.handle_timeout(signum)",),
         ),
         Patch(
             "private-calls",

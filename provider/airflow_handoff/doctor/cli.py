@@ -45,5 +45,9 @@ def doctor(as_json: bool, no_probe: bool, everything: bool) -> None:
             click.echo(f"{one.level:<7}  {one.check:<{width}}  {one.subject}: {one.said}")
             if one.advice:
                 click.echo(f"{'':<7}  {'':<{width}}  -> {one.advice}")
-        click.echo(f"{len(findings)} checks: {errors} errors, {warnings} warnings.")
+        click.echo(f"{len(findings)} checks: {_counted(errors, 'error')}, {_counted(warnings, 'warning')}.")
     raise SystemExit(1 if errors else 0)
+
+
+def _counted(number: int, noun: str) -> str:
+    return f"{number} {noun}{'' if number == 1 else 's'}"

@@ -11,10 +11,9 @@ from airflow_handoff._airflow import accounts, assignees
 from airflow_handoff._store import inbox, keys, variables
 from airflow_handoff.compat.versions import HAS_PARAM_SCHEMAS, IS_UNTESTED, LATEST_TESTED
 from airflow_handoff.coordinators.languages import Language
-from airflow_handoff.doctor import deployment, runtimes
+from airflow_handoff.doctor import deployment, patches, runtimes
 from airflow_handoff.doctor.finding import Finding
 from airflow_handoff.doctor.imports import check_imports
-from airflow_handoff.doctor.patches import check_dag_parsers, check_patches
 from airflow_handoff.doctor.probe import probe
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import delegation, revocations
@@ -46,6 +45,7 @@ def server() -> Iterator[Finding]:
     found = ", ".join(f"{name} {version}" for name, version in deployment.versions().items())
     yield Finding("versions", "ok", "Airflow", found)
     yield from _limits(deployment.versions())
+    yield from patches.check_guards()
     if not deployment.plugin_registered():
         advice = "install Handoff from its repository on the API server"
         yield Finding(
@@ -134,14 +134,16 @@ def examine(*, probing: bool = True, progress: Callable[[str], None] = lambda li
     """
     Run every check that is possible on this host.
 
-    :param probing: Whether to start each bundle and wait for it to connect.
+    :param probing: Whether to start each bundle and wait for it to connect, and to call the execution API.
     :param progress: Called with a progress message before each slow step.
     """
     findings, made = configuration()
     routes, _ = runtimes.load("sdk", "queue_to_coordinator")
     progress("reading task queues")
     findings += runtimes.used_queues(routes, made)
-    findings += [*check_imports(), *check_patches(), *check_dag_parsers(), *runtimes.left_behind()]
+    findings += [*check_imports(), *patches.check_patches(), *patches.check_routes()]
+    findings += [*patches.check_dag_parsers(), *runtimes.left_behind()]
+    findings += patches.check_execution_api() if probing else ()
     for name, coordinator in made.items():
         findings += runtimes.interpreters(name, coordinator)
         findings += runtimes.modules(name, coordinator)

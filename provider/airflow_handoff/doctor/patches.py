@@ -3,15 +3,23 @@
 from __future__ import annotations
 
 import json
+import ssl
+import urllib.error
+import urllib.request
+import warnings
 from collections.abc import Iterator, Mapping
+from http.client import HTTPException
 from itertools import chain
 
-from airflow_handoff._airflow.patches import PATCHES
+from airflow_handoff._airflow import routes
+from airflow_handoff._airflow.patches import PATCHES, Patch
 from airflow_handoff._airflow.supervisor.native import unmapped_bundles
 from airflow_handoff._airflow.supervisor.probe import incompatibilities
 from airflow_handoff.compat.settings import switch
+from airflow_handoff.doctor import deployment
 from airflow_handoff.doctor.finding import Finding
 
+_UPGRADE = "upgrade Handoff, or use a supported Airflow version"
 #: What is possible while each setting is off.
 _PROTECTIONS = {
     "start_check": "a user can get past an approval by marking the next task as successful",
@@ -20,22 +28,82 @@ _PROTECTIONS = {
 
 
 def check_patches() -> Iterator[Finding]:
-    """Report each patch that applies here, and whether Airflow still has the members that it needs."""
+    """Report each patch that applies here, and whether Airflow still has the members and routes it needs."""
     for patch in chain.from_iterable(PATCHES.values()):
         if not patch.applies():
             continue
+        if patch.setting and not switch(patch.setting):
+            yield Finding("airflow-change", "ok", patch.name, f"disabled by [handoff] {patch.setting}")
+        elif problems := _problems(patch):
+            yield Finding("airflow-incompatible", "error", patch.name, "; ".join(problems), _UPGRADE)
+        else:
+            yield Finding("airflow-change", "ok", patch.name, patch.change)
+
+
+def _problems(patch: Patch) -> list[str]:
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")  # Airflow's own dependencies warn when they are imported.
+        problems = incompatibilities(patch.requires)
+    try:
+        return problems + [f"{one} does not exist" for one in patch.routes if one not in routes.installed()]
+    except (ImportError, AttributeError) as error:
+        return [*problems, f"Airflow's routes cannot be listed: {error}"]
+
+
+def check_routes() -> Iterator[Finding]:
+    """Report the state-changing routes that this release of Handoff does not know."""
+    try:
+        unknown = routes.unreviewed()
+    except (ImportError, AttributeError):  # check_patches reports this.
+        return
+    for route in unknown:
+        message = "Handoff does not know this route, so users might get past an approval with it"
+        yield Finding("unreviewed-route", "warning", route, message, _UPGRADE)
+
+
+def check_guards() -> Iterator[Finding]:
+    """Report the protections that the configuration of this process disables."""
+    for patch in chain.from_iterable(PATCHES.values()):
         if patch.setting in _PROTECTIONS and not switch(patch.setting):
             message = f"disabled by [handoff] {patch.setting}, so {_PROTECTIONS[patch.setting]}"
             yield Finding(
                 "guard-off", "warning", patch.name, message, f"set [handoff] {patch.setting} = True"
             )
-        elif patch.setting and not switch(patch.setting):
-            yield Finding("airflow-change", "ok", patch.name, f"disabled by [handoff] {patch.setting}")
-        elif problems := incompatibilities(patch.requires):
-            advice = "upgrade Handoff, or use a supported Airflow version"
-            yield Finding("airflow-incompatible", "error", patch.name, "; ".join(problems), advice)
-        else:
-            yield Finding("airflow-change", "ok", patch.name, patch.change)
+
+
+def check_execution_api() -> Iterator[Finding]:
+    """Ask the server in ``[core] execution_api_server_url``, if any, whether it checks task starts."""
+    subject, url = "[core] execution_api_server_url", deployment.text("core", "execution_api_server_url")
+    if not url.startswith(("http://", "https://")):
+        return
+    try:
+        is_active = _status_of(f"{url.rstrip('/')}/{routes.START_CHECK_PROBE}") == 204
+    except (OSError, ValueError, HTTPException) as error:
+        message = f"cannot tell whether this server runs the start check: {error}"
+        yield Finding(
+            "start-check-unknown", "warning", subject, message, "start it, and run this on a worker"
+        )
+        return
+    if is_active:
+        yield Finding("start-check-active", "ok", subject, "this server runs the start check")
+    else:
+        message = f"this server does not run the start check, so {_PROTECTIONS['start_check']}"
+        advice = "run it with `--apps all`, this version of Handoff and [handoff] start_check = True"
+        yield Finding("guard-off", "warning", subject, message, advice)
+
+
+def _status_of(url: str) -> int:
+    """Return the status of a GET request, unless it is a server error."""
+    context = ssl.create_default_context()
+    for path in filter(None, (deployment.text("api", name) for name in ("ssl_cert", "ssl_ca_file"))):
+        context.load_verify_locations(path)  # Workers trust these too.
+    try:
+        with urllib.request.urlopen(url, timeout=10, context=context) as response:  # noqa: S310
+            return int(response.status)
+    except urllib.error.HTTPError as error:
+        if error.code >= 500:
+            raise
+        return error.code
 
 
 def check_unchecked_starts(errors: Mapping[str, int]) -> Iterator[Finding]:

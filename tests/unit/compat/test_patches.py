@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import json
+import pkgutil
 import re
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
 import airflow_handoff
-from airflow_handoff._airflow.patches import PATCHES
-from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
-from airflow_handoff.doctor.patches import check_dag_parsers, check_patches
+from airflow_handoff._airflow import routes
+from airflow_handoff._airflow.patches import PATCHES, Patch
+from airflow_handoff.compat.versions import HAS_NATIVE_DAGS, IS_LATEST_OR_NEWER
+from airflow_handoff.doctor.patches import check_dag_parsers, check_patches, check_routes
+from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
 PACKAGE = Path(airflow_handoff.__file__).parent
 PATCHING = re.compile(
@@ -39,6 +43,51 @@ def test_doctor_reports_only_missing_members(monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.delattr("airflow.sdk.bases.xcom.BaseXCom._set_xcom_in_db")
     (error,) = [finding for finding in check_patches() if finding.level != "ok"]
     assert (error.check, error.subject) == ("airflow-incompatible", "private-calls")
+
+
+@pytest.mark.parametrize(
+    "patch", [one for group in PATCHES.values() for one in group], ids=lambda patch: patch.name
+)
+def test_every_check_can_fail(monkeypatch: pytest.MonkeyPatch, patch: Patch) -> None:
+    """Each entry depends on a route or a member of Airflow, and is an error without it."""
+    assert patch.routes or patch.requires
+    if patch.routes:
+        left = routes.installed() - {patch.routes[0]}
+        monkeypatch.setattr(routes, "installed", lambda: left)
+    else:
+        resolve, gone = pkgutil.resolve_name, patch.requires[0].partition("(")[0]
+        monkeypatch.setattr(pkgutil, "resolve_name", lambda name: resolve(name + "_gone" * (name == gone)))
+    errors = {finding.subject for finding in check_patches() if finding.level == "error"}
+    assert (patch.name in errors) == patch.applies()
+
+
+def test_state_changing_routes_are_reviewed(monkeypatch: pytest.MonkeyPatch) -> None:
+    """If this fails after an Airflow upgrade, review the new route as ``_airflow/routes.py`` describes."""
+    from airflow.api_fastapi.core_api.routes.public import public_router
+
+    assert list(check_routes()) == []
+    if IS_LATEST_OR_NEWER:
+        assert (routes.GUARDED | routes.UNGUARDED) - routes.installed() == set()
+    monkeypatch.setattr(public_router, "routes", list(public_router.routes))
+    monkeypatch.setattr(routes, "installed", routes.installed.__wrapped__)
+    public_router.post("/clearEverything", include_in_schema=False)(lambda: None)
+    assert [(one.level, one.subject) for one in check_routes()] == [
+        ("warning", "POST /api/v2/clearEverything")
+    ]
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize("route", sorted(routes.GUARDED))
+async def test_guards_wrap_the_routes_that_need_them(monkeypatch: pytest.MonkeyPatch, route: str) -> None:
+    """The middleware selects requests by path."""
+    guard, app = mock.AsyncMock(), mock.AsyncMock()
+    monkeypatch.setattr("airflow_handoff.server.middleware.marks.guard_state_changes", guard)
+    monkeypatch.setattr(
+        "airflow_handoff._airflow.apiserver.authenticated_user", mock.AsyncMock(return_value=None)
+    )
+    method, path = re.sub(r"{\w+}", "1", route).split()
+    await HandoffMiddleware(app)({"type": "http", "method": method, "path": path, "headers": []}, app, app)
+    assert (guard.await_count, app.await_count) == (1, 0)
 
 
 @pytest.mark.skipif(not HAS_NATIVE_DAGS, reason="Native Dags require Airflow 3.4")

@@ -9,6 +9,7 @@ import logging
 import re
 from typing import TYPE_CHECKING, Any
 
+from airflow_handoff._airflow.routes import START_CHECK_PROBE
 from airflow_handoff._store.keys import CALLS, XCom
 from airflow_handoff.server.scope import AIRFLOW, HIDDEN_QUERY, VALIDATED
 
@@ -40,6 +41,7 @@ class HandoffMiddleware:
     * ``GET /api/v2/.../hitlDetails`` from a browser is extended; see :mod:`.airflow_ui`.
     * Requests that mark, clear or delete task instances are guarded; see :mod:`.marks`.
     * ``PATCH /execution/task-instances/{ti_id}/run`` checks approvals; see :mod:`.start_check`.
+    * ``GET /execution/handoff-start-check`` tells the doctor that this check is active.
     * ``POST /execution/hitlDetails/{ti_id}`` updates the stored question.
     * ``GET /execution/xcoms/...`` serves virtual XComs; see :mod:`.worker_calls`.
     * A ``POST`` that creates Dag runs records the requester's account.
@@ -106,6 +108,9 @@ class HandoffMiddleware:
             from airflow_handoff.server.middleware.start_check import check_start
 
             await self._change(check_start, {200}, scope, receive, send)
+        elif method == "GET" and path == f"/execution/{START_CHECK_PROBE}" and self._is_on("start_check"):
+            await send({"type": "http.response.start", "status": 204, "headers": []})
+            await send({"type": "http.response.body"})
         elif method == "GET" and xcom.startswith(CALLS):
             from airflow_handoff.server.middleware.worker_calls import serve_read
 
