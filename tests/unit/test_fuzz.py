@@ -6,17 +6,21 @@ The same ones each time. By hand, an hour for each parser, or one of them, from 
 
 from __future__ import annotations
 
+import base64
 import hashlib
 import io
 import json
 import os
 import random
 import re
+import tempfile
 import time
 from collections.abc import Callable, Sequence
 from datetime import datetime, timezone
+from pathlib import Path
 from typing import Any
 
+import click
 import pytest
 from tests.unit.bundles.artifacts import jar, layout_bundle, metadata, write_node
 from tests.unit.wire.vectors import ALL, VECTORS, read
@@ -24,9 +28,20 @@ from tests.unit.wire.vectors import ALL, VECTORS, read
 from airflow_handoff.bundles.footer import read_footer, read_verified, write_tail
 from airflow_handoff.bundles.jar import parse_main_section, read_jar
 from airflow_handoff.bundles.metadata import InvalidBundle, parse_manifest, write_manifest
-from airflow_handoff.bundles.script import NODE_LAYOUT, read_node
+from airflow_handoff.bundles.script import NODE_LAYOUT, PYTHON_MANIFEST, read_node, read_python
+from airflow_handoff.capabilities.config import read_config
+from airflow_handoff.capabilities.evidence import Evidence, Proof, evidence_text, parse_evidence
+from airflow_handoff.capabilities.features import parse_runs
+from airflow_handoff.capabilities.versions import parse_version
+from airflow_handoff.client.errors import InvalidUse
+from airflow_handoff.client.profile import read_profiles
+from airflow_handoff.client.reference import RequestRef
+from airflow_handoff.client.times import RangeBound
+from airflow_handoff.exceptions import CapabilitiesError
+from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.token import InvalidLink, LinkClaim, LinkKeys
+from airflow_handoff.testing.answers import AnswersUnreadable, read_answers
 from airflow_handoff.wire.frames import encode_frame
 from airflow_handoff.wire.limits import Limits
 from airflow_handoff.wire.logs import LEVELS, RESERVED
@@ -35,6 +50,8 @@ from airflow_handoff.wire.session import RequestReceived, RequestRefused, Superv
 from airflow_handoff.wire.states import State, Violation
 
 INPUTS = 2000
+#: The most CPU time that one input may take.
+CPU_SECONDS = 5
 SECONDS = float(os.environ.get("HANDOFF_FUZZ_SECONDS", "0"))
 SEED = int(os.environ.get("HANDOFF_FUZZ_SEED", "20261130"))
 FRAMES = [vector.frame for vector in ALL if vector.from_task]
@@ -131,6 +148,33 @@ def read_link(rng: random.Random, token: bytes) -> None:
     assert token == TOKEN
 
 
+def as_text(parse: Callable[[str], Any]) -> Callable[[random.Random, bytes], Any]:
+    """Pass the input as Python decodes a command line argument."""
+    return lambda _, data: parse(data.decode(errors="surrogateescape"))
+
+
+def as_file(parse: Callable[[Path], Any]) -> Callable[[random.Random, bytes], Any]:
+    """Pass the input in a private file."""
+
+    def read_file(_: random.Random, data: bytes) -> Any:
+        with tempfile.NamedTemporaryFile(buffering=0) as file:
+            file.write(data)
+            return parse(Path(file.name))
+
+    return read_file
+
+
+ADDRESS = callback.Address("d", "r", "k")
+EVIDENCE = evidence_text(
+    Evidence(
+        sdk="go",
+        sdk_version="1.0",
+        supervisor_schema_version="2026-06-16",
+        supervisor="handoff",
+        dimensions={"a": Proof(passed=("b",), failed=())},
+    )
+).encode()
+RUNS = b'{"format": 1, "features": {"a": {"3.4": {"airflow": "3.4.0", "passed": ["b"], "failed": []}}}}'
 KEYS = LinkKeys(("a key of tests only",))
 TOKEN = KEYS.sign(
     LinkClaim("ti", "digest", Respondent(id="ada", name="Ada"), datetime(2027, 1, 1, tzinfo=timezone.utc))
@@ -161,23 +205,56 @@ PARSERS: dict[
         InvalidBundle,
     ),
     "token": ([TOKEN], read_link, InvalidLink),
+    "python": (
+        [PYTHON_MANIFEST + text + b"\n" for text in (json.dumps(JSON).encode(), base64.b64encode(MANIFEST))],
+        lambda _, data: read_python(io.BytesIO(data)),
+        InvalidBundle,
+    ),
+    "callback-signature": (
+        [callback.sign(callback.secret_of(KEYS, ADDRESS), b"{}", 1000).encode()],
+        as_text(lambda text: callback.verify(KEYS, ADDRESS, text, b"{}", 1000)),
+        callback.InvalidSignature,
+    ),
+    "request-name": ([b"d/r%2F1/t/12/iteration=345", b"d/r/t"], as_text(RequestRef.parse), InvalidUse),
+    "time": (
+        [b"2026-12-24", b"0001-01-01T00:00+01:00", b"9999-12-31T23:59Z", b"1798000000.5"],
+        as_text(lambda text: RangeBound(last=True).convert(text, None, None)),
+        click.BadParameter,
+    ),
+    "version": ([b"v1.20.300-beta.345+build", b"1.0.0rc1"], as_text(parse_version), ()),
+    "evidence": ([EVIDENCE], as_text(lambda text: parse_evidence(text, "e.json")), CapabilitiesError),
+    "feature-runs": ([RUNS], as_text(lambda text: parse_runs(text, "e.json")), CapabilitiesError),
+    "configuration": (
+        [b'style = "plain"\nfeatures = "f.yaml"\nsdks = [{manifest = "a.yaml"}]\ntargets = ["a.md"]\n'],
+        as_file(read_config),
+        CapabilitiesError,
+    ),
+    "answers": (
+        [b"- {task: ask, choose: [Approve], map_index: 1}\n- task: b\n  choose: OK\n"],
+        as_file(read_answers),
+        AnswersUnreadable,
+    ),
+    "profiles": ([b"default:\n  url: http://a\n  token: b\n"], as_file(read_profiles), InvalidUse),
 }
 
 
 @pytest.mark.parametrize("name", PARSERS)
 def test_parsers_raise_only_their_own_errors(name: str) -> None:
-    """The inputs are mutations of valid data."""
+    """Each mutation of valid data quickly gives a value or a one-line error."""
     samples, read, refusal = PARSERS[name]
     rng, number, until = random.Random(SEED), 0, time.monotonic() + SECONDS
     while number < INPUTS or time.monotonic() < until:
         data = b"".join(mutate(rng, rng.choice(samples)) for _ in range(rng.choice((1, 1, 2))))
         number += 1
+        began, problem = time.thread_time(), None
         try:
             read(rng, data)
-        except refusal:
-            pass
+        except refusal as error:
+            problem = repr(error) if "\n" in str(error) else None
         except Exception as error:
-            pytest.fail(f"input {number} of seed {SEED}, {data.hex()[:5000]}: {error!r}")
+            problem = repr(error)
+        if problem or time.thread_time() - began > CPU_SECONDS:
+            pytest.fail(f"input {number} of seed {SEED}, {data.hex()[:5000]}: {problem or 'too slow'}")
 
 
 @pytest.mark.parametrize(

@@ -157,7 +157,10 @@ def load_toml(text: str) -> dict[str, Any]:
         import tomllib
     else:
         import tomli as tomllib
-    return dict(tomllib.loads(text))
+    try:
+        return dict(tomllib.loads(text))
+    except RecursionError:
+        raise ValueError("the nesting is too deep") from None
 
 
 def _parsed(path: Path, parse: Any, text: str) -> Any:

@@ -35,7 +35,7 @@ def parse_version(text: str) -> Version | None:
     equal. Build metadata after ``+`` is ignored.
     """
     match = _VERSION.fullmatch(text.strip().split("+")[0])
-    if match is None:
+    if match is None or len(match[0]) > 1000:  # int() refuses thousands of digits.
         return None
     release = [int(part) for part in match["release"].split(".")]
     while len(release) > 1 and release[-1] == 0:

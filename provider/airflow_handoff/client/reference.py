@@ -37,7 +37,7 @@ class RequestRef:
             raise InvalidUse(f"The request name must be valid UTF-8, got {text!r}.") from None
         plain, looped, number = text.partition("/iteration=")
         if looped:
-            if not number.isdecimal() or not 0 < int(number) < 2**31:
+            if not number.isdecimal() or len(number) > 100 or not 0 < int(number) < 2**31:
                 raise InvalidUse(f"The iteration must be a positive integer, got {number!r}.")
             return replace(cls.parse(plain), iteration=int(number))
         parts = text.split("/")
