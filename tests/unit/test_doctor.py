@@ -395,6 +395,16 @@ def test_case_guard_killed_with_its_host(configure, tmp_path):
         os.kill(child, signal.SIGKILL)
 
 
+@pytest.mark.parametrize(
+    ("url", "key", "level"), [("", "", "ok"), ("", "k" * 32, "warning"), ("/airflow", "", "warning")]
+)
+def test_default_base_url_is_a_warning_only_with_signed_links(monkeypatch, url, key, level):
+    """The quick start uses Airflow's defaults."""
+    monkeypatch.setenv("AIRFLOW__API__BASE_URL", url)
+    monkeypatch.setenv("AIRFLOW__HANDOFF__SECRET_KEY", key)
+    assert [one.level for one in examination.server() if one.check == "base-url"] == [level]
+
+
 def test_documented_codes_exist():
     """Finding codes are public, so every documented one must still be in the source."""
     rows = re.findall(r"^\| (`.*?) \|", (ROOT / "docs/operations/doctor.md").read_text(), re.MULTILINE)

@@ -52,7 +52,10 @@ def server() -> Iterator[Finding]:
             "no-plugin", "error", "plugin", "the 'handoff' plugin is not registered with Airflow", advice
         )
     url = urlsplit(deployment.text("api", "base_url"))
-    if not url.scheme or not url.hostname:
+    if not url.geturl() and not deployment.link_key_texts():
+        # This is Airflow's default. A notification that fails without it is reported as nobody-told.
+        yield Finding("base-url", "ok", "[api] base_url", "not set; notifications and callback URLs need it")
+    elif not url.scheme or not url.hostname:
         message = "not an absolute URL, so links to requests will not work"
         yield Finding("base-url", "warning", "[api] base_url", message, "set it to the URL of the Airflow UI")
     for key in deployment.link_key_texts():
