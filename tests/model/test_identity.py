@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from datetime import timedelta
 
 import pytest
 from airflow.models import Log, Variable
@@ -13,6 +14,7 @@ from sqlalchemy import event, update
 from sqlalchemy.exc import OperationalError
 from tests.model.run import CHANNELS, Run
 from tests.model.scenarios import APPROVAL, QUORUM, USERS
+from tests.unit.notifications.receivers import mail_server, smtp_environment
 
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.hitl import ApprovalOperator
@@ -98,6 +100,26 @@ def test_revocation_while_the_task_is_notifying_the_delegate_applies(airflow):
     run.advance()
     assert run.answer("dan").status_code == 403
     assert {user["id"] for user in run.request()["assigned_users"]} & {"dan", "olaf"} == {"olaf"}
+
+
+def test_deleting_the_revocations_enables_links_again(airflow):
+    run = Run(airflow, APPROVAL)
+    run.advance()
+    link = run.links("ada")[-1]
+    run.ok("ada", "POST", "/handoff/v1/links/end", person="ada")
+    assert airflow.call(None, "GET", link).status_code in (403, 410)
+    run.ok("olaf", "DELETE", "/api/v2/variables/handoff_ended_links")
+    assert airflow.call(None, "GET", link).status_code == 200
+
+
+def test_later_links_go_to_the_changed_connection(airflow, monkeypatch):
+    run = Run(airflow, APPROVAL, remind_after=timedelta(hours=1))
+    run.advance()
+    with mail_server() as (port, emails):
+        monkeypatch.setenv(*smtp_environment(port).popitem())
+        airflow.clock.shift(timedelta(hours=2))
+        run.advance()
+    assert "/handoff/link?" in emails[0].get_body("plain").get_content()
 
 
 def test_links_are_disabled_if_the_revocations_cannot_be_decrypted(airflow):

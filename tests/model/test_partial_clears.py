@@ -97,7 +97,10 @@ def test_automatic_approval_is_protected(airflow):
 
 
 def test_op_is_exempt(airflow):
-    assert Payments(airflow, quoting()).clear("total", user="olaf").status_code == 200
+    run = Payments(airflow, quoting())
+    assert run.clear("total", user="olaf").status_code == 200
+    run.answer("approve", "Approve")
+    assert run.paid == [4200]
 
 
 @pytest.mark.parametrize("operator", [HITLEntryOperator, ExternalCallbackOperator])

@@ -113,6 +113,15 @@ def test_a_correction_in_a_modal_keeps_the_types(airflow, slack):
     assert run.received == [RESULT_QUORUM.values(5)]
 
 
+@pytest.mark.parametrize("comment", ["required", "required_on_reject", "optional"])
+def test_slack_requires_the_comment_only_if_every_answer_needs_it(airflow, slack, comment):
+    """Slack labels an optional block as such."""
+    Run(airflow, APPROVAL, comment=comment).advance()
+    view = slack.deliver(slack.click("UADA", slack.buttons(CHANNEL)["Approve"]))
+    (block,) = [block for block in view["blocks"] if block.get("block_id") == "comment"]
+    assert block["optional"] == (comment != "required")
+
+
 def test_choices_and_a_required_comment(airflow, slack):
     """Enums and booleans are menus."""
     params = {"tier": Param(1, enum=[1, 2]), "urgent": Param(False, type="boolean")}

@@ -73,6 +73,20 @@ def test_marking_the_next_task_does_not_start_the_payment(airflow, build, marked
         assert json.loads(session.scalar(query))["detail"] == run.note("pay")
 
 
+@pytest.mark.parametrize(
+    ("change", "state"), [("failed", "failed"), ("skipped", "skipped"), ("delete", "failed")]
+)
+def test_closing_the_request_does_not_start_the_payment(airflow, change, state):
+    run = Payments(airflow, chain)
+    if change != "delete":
+        assert run.mark("ask", change).status_code == 200
+    else:
+        airflow.call("bob", "DELETE", f"{run.path}/taskInstances/ask").raise_for_status()
+    airflow.call("bob", "PATCH", f"{run.path}/taskInstances/prepare", json={"new_state": "success"})
+    run.clear("pay")
+    assert (run.paid, run.state("pay"), "Handoff did not start" in run.note("pay")) == ([], state, True)
+
+
 def test_denied_task_runs_after_the_approval_and_a_clear(airflow):
     run = Payments(airflow, chain)
     run.mark("prepare")
@@ -129,6 +143,9 @@ def test_op_can_override_with_mark_success(airflow, rejected):
         run.answer("ask", "Reject")
     assert run.mark("ask", user="olaf").status_code == 200
     assert run.paid == ["A"]
+    with create_session() as session:
+        query = select(Log.owner).filter_by(dag_id=run.dag_id, event="patch_task_instance")
+        assert list(session.scalars(query)) == ["olaf"]
 
 
 def test_branch_around_the_approval_is_not_denied(airflow):

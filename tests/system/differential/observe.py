@@ -78,8 +78,10 @@ def _use(stack: Stack) -> Iterator[str]:
 
     tasks = f"/api/v2/dags/lookalikes/dagRuns/{RUN}/taskInstances"
     request = f"{tasks}/asked_twice/-1/hitlDetails"
-    ended = {"same_xcom_keys": ("success", "failed")}
+    ended = {"same_xcom_keys": ("success", "failed"), "ticket": "failed"}
     stack.wait_tasks("lookalikes", RUN, {"asked_twice": stack.parked_state, **ended})
+    _wait_for_log(stack, "lookalikes", "ticket")
+    yield from call("marked", "PATCH", f"{tasks}/ticket", json={"new_state": "success"})
     yield from call("pending", "GET", request)
     yield from call("invalid", "PATCH", request, json={"chosen_options": []})
     yield from _response("unassigned", stack.answer("lookalikes", RUN, "asked_twice", "Yes", user="bob"))
@@ -117,12 +119,17 @@ def _is_parsed(stack: Stack) -> bool:
 
 def _wait_for_exit(stack: Stack, dag_id: str, task_id: str, try_number: int = 1) -> None:
     """Wait until the scheduler knows that a task is suspended. Before 3.4, an earlier answer can fail it."""
+    _wait_for_log(stack, dag_id, task_id, try_number)
+    stack.wait_tasks(dag_id, RUN, {task_id: stack.parked_state})
+
+
+def _wait_for_log(stack: Stack, dag_id: str, task_id: str, try_number: int = 1) -> None:
+    """Wait until the scheduler has handled the exit of a task's process."""
     finished = re.compile(
         f"TaskInstance Finished: dag_id={dag_id}, task_id={task_id},.* try_number={try_number},"
     )
     log = stack.home / "scheduler.log"
-    stack.until(f"{task_id} to be suspended", lambda: finished.search(log.read_text(errors="replace")))
-    stack.wait_tasks(dag_id, RUN, {task_id: stack.parked_state})
+    stack.until(f"{task_id} to exit", lambda: finished.search(log.read_text(errors="replace")))
 
 
 def _response(label: str, response: Any) -> Iterator[str]:

@@ -683,6 +683,19 @@ def test_teams_url_as_a_connection_uri_keeps_its_query(monkeypatch: pytest.Monke
     assert caught[0]["path"].endswith("/workflows/1?api-version=1&sp=%2Frun&sig=abcdef123")
 
 
+@pytest.mark.parametrize("is_uri", [True, False])
+def test_teams_signature_is_masked(monkeypatch: pytest.MonkeyPatch, is_uri: bool) -> None:
+    """Airflow masks neither a connection's host nor an extra named ``sig``."""
+    masked: list[str] = []
+    monkeypatch.setattr("airflow_handoff.compat.secrets.mask", masked.append)
+    with web_server() as (url, _):
+        url += "/workflows/1?api-version=1&sig=abcdef123"
+        connection = url if is_uri else json.dumps({"conn_type": "http", "host": url})
+        monkeypatch.setenv("AIRFLOW_CONN_TEAMS_DEFAULT", connection)
+        RequestTeamsMessage()(context(BOB))
+    assert {"abcdef123", url} <= set(masked)
+
+
 def test_slack_uses_custom_text_and_stays_within_the_size_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     """Too many signed options fall back to one button."""
     pytest.importorskip("airflow.providers.slack")

@@ -1,7 +1,19 @@
 """A Dag that does not use Handoff, but comes close to what it looks for."""
 
 from airflow.providers.standard.operators.hitl import HITLOperator
-from airflow.sdk import DAG, task
+from airflow.sdk import DAG, BaseOperator, task
+
+
+class Ticket(BaseOperator):
+    """Has the template field that Handoff's operators have, and fails so that a user can mark it."""
+
+    template_fields = ("approval_key",)
+    approval_key = "T-1"
+
+    def execute(self, context):
+        """Fail."""
+        raise ValueError("No ticket.")
+
 
 with DAG("lookalikes"):
 
@@ -14,6 +26,7 @@ with DAG("lookalikes"):
         return [ti.xcom_pull(task_ids=ti.task_id, key=key) for key in ("handoff", "handoff_attempts")]
 
     same_xcom_keys()
+    Ticket(task_id="ticket")
     HITLOperator(
         task_id="asked_twice",
         subject="Attempt {{ ti.try_number }}",
