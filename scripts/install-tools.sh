@@ -14,6 +14,7 @@ have ps || wanted="$wanted procps"
 have promtool || wanted="$wanted prometheus"  # Evaluates the dashboard's queries.
 have chromium || wanted="$wanted chromium"
 have chromedriver || wanted="$wanted chromium-driver"
+have ssconvert || wanted="$wanted gnumeric"  # Opens the XLSX export.
 [ -n "$wanted" ] || exit 0
 
 give_up() {

@@ -5,17 +5,15 @@ from __future__ import annotations
 import html
 import re
 from datetime import datetime, timedelta, timezone
-from unittest import mock
 
 import pytest
 from airflow.providers.fab.auth_manager.models import Role
+from airflow.sdk import Param
 from airflow.utils.session import create_session
 from sqlalchemy import select
 from tests.model.run import Forms, Run
 from tests.model.scenarios import APPROVAL, QUORUM, TIMEOUT, Scenario
 
-from airflow_handoff._store import history
-from airflow_handoff._store.inbox import Filters
 from airflow_handoff.hitl import callback
 
 
@@ -50,7 +48,7 @@ def test_lists_all_approvers(airflow):
     assert rows(run) == []
     run.approve("bob")
     (row,) = rows(run)
-    assert "Approved by ada, bob" in row
+    assert "Approved by ada and bob" in row
 
 
 def test_rejection_does_not_hide_earlier_approval(airflow):
@@ -65,7 +63,7 @@ def test_rejection_does_not_hide_earlier_approval(airflow):
 
 def test_record_survives_run_deletion(deleted):
     (row,) = rows(deleted)
-    assert all(part in row for part in ("Pay Müller?", "Approved by ada, bob"))
+    assert all(part in row for part in ("Pay Müller?", "Approved by ada and bob"))
     assert (
         "rita" in row.lower()
     )  # Airflow records the display name or the username, depending on its version.
@@ -79,7 +77,7 @@ def test_record_survives_run_deletion(deleted):
 def test_deleted_run_can_be_searched_and_sorted(deleted):
     for order in ("newest", "oldest", "dag", "subject"):
         assert len(rows(deleted, text="müller invoice", order=order)) == 1
-    assert rows(deleted, text="absent") == rows(deleted, text="quantity") == []
+    assert rows(deleted, text="absent") == []
 
 
 @pytest.mark.parametrize(("body", "matches"), [(None, 0), ("Invoice 17", 0), ("Body is null", 1)])
@@ -90,32 +88,31 @@ def test_search_ignores_json_syntax_in_the_audit_log(airflow, body, matches):
     assert [len(rows(run, text=word)) for word in ("pay", "Body", "null")] == [1, matches, matches]
 
 
-@pytest.mark.parametrize("recent", [0, 2, 7])
-def test_newest_requests_do_not_depend_on_the_recent_period(airflow, monkeypatch, recent):
-    monkeypatch.setattr("airflow_handoff.server.services.history.MAX_COUNT", 2)
-    runs, times = [Run(airflow, APPROVAL) for _ in range(7)], []
-    for run in runs:
-        times.append(datetime.now(timezone.utc))
-        run.approve()
-    runs[-2].ok("rita", "DELETE", runs[-2].path)
-    period = datetime.now(timezone.utc) - times[-recent] if recent else timedelta(0)
-    monkeypatch.setattr("airflow_handoff._store.history._RECENT", period)
-
-    def dag_ids(**query):
-        markup = airflow.call("admin", "GET", "/handoff/history", params={"per_page": 2, **query}).text
-        return list(dict.fromkeys(re.findall(r"dag_id=(\w+)&", markup)))
-
-    assert dag_ids(page=1) + dag_ids(page=2) == [run.dag_id for run in reversed(runs[3:])]
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_search_finds_form_values(airflow, is_deleted):
+    run = Run(airflow, APPROVAL, params={"supplier": Param("Müller & Söhne GmbH", type="string")})
+    run.advance()
+    assert len(rows(run, "inbox", "ada", text="Söhne GmbH")) == 1
+    run.approve()
+    if is_deleted:
+        run.ok("rita", "DELETE", run.path)
+    words = ("Söhne GmbH", "SÖHNE", "müller", "Töchter", "string", "value")
+    assert [len(rows(run, text=word)) for word in words] == [1, 1, 1, 0, 0, 0]
 
 
-@pytest.mark.parametrize(("period", "sorts_table"), [(timedelta(days=1), False), (timedelta(0), True)])
-def test_table_is_sorted_only_without_enough_recent_answers(airflow, monkeypatch, period, sorts_table):
-    for _ in range(2):
-        Run(airflow, APPROVAL).approve()
-    monkeypatch.setattr(history, "_RECENT", period)
-    with mock.patch.object(history, "fetch", wraps=history.fetch) as fetch:
-        assert len(history._answered(Filters(), "newest", 1)) == 1
-    assert any("responded_at >=" not in str(call.args[0]) for call in fetch.call_args_list) == sorts_table
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_date_range_can_be_widened(airflow, is_deleted):
+    run = Run(airflow, APPROVAL)
+    run.approve()
+    day = datetime.now(timezone.utc).date()
+    if is_deleted:
+        run.ok("rita", "DELETE", run.path)
+    airflow.clock.shift(timedelta(days=92))
+    before = day - timedelta(days=2)
+    ranges = [{}, {"since": ""}, {"since": before, "until": day}, {"until": before}, {"run_id": "R"}]
+    assert [len(rows(run, **one)) for one in ranges] == [0, 1, 1, 0, 1]
+    response = airflow.call("admin", "GET", "/handoff/history", params={"since": day, "until": before})
+    assert (response.status_code, f'value="{before}"' in response.text) == (400, True)
 
 
 @pytest.mark.parametrize(

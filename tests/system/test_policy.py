@@ -55,7 +55,7 @@ def test_two_of_three(run: Any) -> None:
     assert first["progress"] == "1 of 2: alice approved. Needs one more."
     until_body(run, "Version 7\n\n**1 of 2: alice approved. Needs one more.**")
     for answer in (say(run, "ask", "alice"), run.answer("ask", "Approve", user="alice")):
-        assert (answer.status_code, answer.json()["detail"][:16]) == (409, "You approved at ")
+        assert (answer.status_code, answer.json()["detail"][:13]) == (409, "You approved;")
     assert run.answer("ask", "Approve", user="bob").status_code == 200
     assert run.wait_run() == "success"
     votes = [

@@ -177,10 +177,14 @@ def automatic_answer(state: RequestState, option: str) -> Answer:
 
 
 def voters(state: RequestState, answer: Answer | None) -> list[dict[str, Any]]:
-    """Return the user and options of each answer that counted, for the audit log."""
+    """Return the user, options and time of each answer that counted, for the audit log."""
     answers = state.votes or ([answer] if answer else [])
     return [
-        {"name": one.respondent.name, "options": list(one.chosen_options)}
+        {
+            "name": one.respondent.name,
+            "options": list(one.chosen_options),
+            "at": one.responded_at and one.responded_at.isoformat(),
+        }
         for one in answers
         if one.respondent
     ]

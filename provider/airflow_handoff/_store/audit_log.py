@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import json
+import operator
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
@@ -16,13 +17,13 @@ from airflow_handoff._store.records import (
     iteration_column,
     native,
 )
-from airflow_handoff._store.sql import equals, fetch
+from airflow_handoff._store.sql import equals, fetch, within
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 #: The size of text columns such as ``log.extra`` on MySQL.
 MYSQL_MAX_BYTES = 65_535
 #: The fields that are dropped from an oversized entry, in this order. They are listed in ``omitted``.
-_OPTIONAL = ("question", "params_input", "encrypted", "value", "votes", "note", "comment")
+_OPTIONAL = ("question", "params_input", "encrypted", "value", "votes", "changed", "note", "comment")
 
 
 @dataclass(frozen=True)
@@ -160,7 +161,9 @@ def read_audit(
     iteration: int | None = None,
     after_try: int | None = None,
     since: datetime | None = None,
+    until: datetime | None = None,
     after: tuple[datetime, int] | None = None,
+    where: Sequence[Any] = (),
     limit: int,
     offset: int = 0,
 ) -> list[LogEntry]:
@@ -171,6 +174,7 @@ def read_audit(
     :param iteration: The loop iteration. Defaults to all.
     :param after_try: Read only the entries of later attempts.
     :param after: Read only the entries after this time and ID.
+    :param where: Further SQL conditions.
     """
     from airflow.models.log import Log
     from sqlalchemy import and_, func, or_
@@ -178,7 +182,7 @@ def read_audit(
     readable: Any = Log.dag_id.is_not(None) if dag_ids is None else Log.dag_id.in_(dag_ids)
     if own is not None:
         readable = or_(readable, and_(Log.owner == own[0], Log.dag_id.in_(own[1])))
-    conditions = [Log.event.in_(events), readable]
+    conditions = [Log.event.in_(events), readable, *where]
     for column, value in ((Log.run_id, run_id), (Log.task_id, task_id)):
         conditions += [] if value is None else [equals(column, value)]
     for expression, number in (
@@ -188,11 +192,24 @@ def read_audit(
         conditions += [] if number is None else [expression == number]
     if after_try is not None:
         conditions.append(Log.try_number > after_try)
-    if since is not None:
-        conditions.append(Log.dttm >= since)
+    conditions += within(Log.dttm, since, until)
     if after is not None:
         conditions += [Log.dttm >= after[0], or_(Log.dttm > after[0], Log.id > after[1])]
     return read_where(*conditions, limit=limit, offset=offset)
+
+
+def read_of_same_tasks(entries: Sequence[LogEntry], events: Sequence[str]) -> list[LogEntry]:
+    """Read all entries of *events* for the task instances of *entries*, oldest first."""
+    from airflow.models.log import Log
+    from sqlalchemy import and_, or_
+
+    tasks = list({(one.dag_id, one.run_id, one.task_id, one.map_index) for one in entries})
+    columns, found = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index), list[LogEntry]()
+    # SQLite uses no index for a list of tuples, and limits the depth of an expression.
+    for start in range(0, len(tasks), 200):
+        same = (and_(*map(operator.eq, columns, task)) for task in tasks[start : start + 200])
+        found += (one for one in read_where(or_(*same)) if one.event in events)
+    return sorted(found, key=lambda entry: (entry.when, entry.id))
 
 
 def read_where(*conditions: Any, limit: int | None = None, offset: int = 0) -> list[LogEntry]:

@@ -52,6 +52,16 @@ def read_run_timeout(dag_id: str, dag_version_id: str) -> timedelta | None:
     return timedelta(seconds=seconds) if isinstance(seconds, (int, float)) else None
 
 
+@functools.lru_cache(maxsize=512)
+def read_version_number(dag_version_id: str) -> int | None:
+    """Return the number under which the Airflow UI shows a Dag version."""
+    from airflow.models.dag_version import DagVersion
+    from sqlalchemy import select
+
+    query = select(DagVersion.version_number).where(DagVersion.id == native(DagVersion.id, dag_version_id))
+    return next((number for (number,) in fetch(query)), None)
+
+
 def read_task(attempt: str) -> Any:
     """Return the deserialized task of a task instance, at the Dag version that it runs."""
     from airflow.models.serialized_dag import SerializedDagModel

@@ -32,10 +32,14 @@ class Format(NamedTuple):
 #: Version 3 adds ``result_round``, and is written only for a revised result.
 REQUEST_STATE = Format("request state", 3)
 #: Version 2 adds the attempt ID to every entry, and the requester and the question to answers.
+#: The history searches the JSON text, so the spacing and the position of ``question`` are part of it.
 AUDIT_ENTRY = Format("audit log entry", 2)
 #: Version 1 has six claims and version 2 has seven. Later versions must be objects with a ``version``.
 LINK_TOKEN = Format("signed link", 2)
 DELEGATIONS = Format("list of delegations", 1)
+#: An item of that list. Version 2 starts in the future. It has ``end`` instead of ``until``, so that earlier
+#: releases skip it as invalid instead of applying it at once.
+DELEGATION = Format("delegation", 2)
 REVOKED_LINKS = Format("list of revoked links", 1)
 EARLY_CALLBACKS = Format("queue of early callbacks", 1)
 ONCE_RESULT = Format("result of once()", 1)

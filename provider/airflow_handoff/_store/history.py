@@ -9,25 +9,30 @@ from __future__ import annotations
 
 import functools
 import heapq
-import json
 from collections.abc import Sequence
-from datetime import datetime, timedelta, timezone
+from datetime import datetime
 from typing import Any, NamedTuple
 
 from airflow_handoff._store import audit_log
 from airflow_handoff._store.inbox import ACTIVE_STATES, Filters, Order, select_requests
 from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import iteration_column, map_index_column
-from airflow_handoff._store.sql import contains, dialect, fetch, json_between, text_after
+from airflow_handoff._store.sql import (
+    contains,
+    contains_json,
+    dialect,
+    fetch,
+    json_between,
+    text_after,
+    within,
+)
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 #: The events whose entries describe the request.
-_DESCRIBED = (Event.REQUESTED, Event.ANSWER, Event.OUTCOME)
+_DESCRIBED = (Event.REQUESTED, Event.ANSWER, Event.OUTCOME, Event.MARKED)
 EVENTS = (*_DESCRIBED, Event.WITHDRAWN, Event.REASSIGNED)
 #: The text that precedes the subject in an entry.
 _SUBJECT = '"question": {"subject": "'
-#: The newest requests are first looked for in this period. It affects only speed, not the result.
-_RECENT = timedelta(days=30)
 
 
 class Key(NamedTuple):
@@ -47,25 +52,14 @@ class Key(NamedTuple):
     is_active: bool
 
 
-def keys(filters: Filters, order: Order, limit: int, displayed: int) -> list[Key]:
-    """Return up to *limit* keys in the given order.
-
-    :param displayed: How many closed requests at the start of the list the caller displays. If the limit is
-        reached, the remaining keys can have gaps, and are useful only for counting.
-    """
-    answered, query = _answered(filters, order, limit), _select_logged(filters)
-    if len(answered) == limit:
-        # The audit log is expensive to search, so skip the entries that sort after the displayed requests.
-        closed = [key for key in answered if not key.is_active]
-        query = query.where(
-            _up_to(query, order, closed[displayed] if displayed < len(closed) else answered[-1])
-        )
+def keys(filters: Filters, order: Order, limit: int) -> list[Key]:
+    """Return up to *limit* keys in the given order."""
 
     def sort_key(key: Key) -> tuple[str, datetime]:
         return {"dag": key.dag_id, "subject": key.subject}.get(order, ""), key.at
 
-    logged = _sorted(query, order, limit)
-    return list(heapq.merge(answered, logged, key=sort_key, reverse=order == "newest"))[:limit]
+    found = (_sorted(select(filters), order, limit) for select in (_select_answered, _select_logged))
+    return list(heapq.merge(*found, key=sort_key, reverse=order == "newest"))[:limit]
 
 
 def dag_ids() -> set[str]:
@@ -86,37 +80,27 @@ def entries(attempts: Sequence[Key]) -> list[audit_log.LogEntry]:
     return audit_log.read_where(Log.event.in_(EVENTS), tasks, ids) if attempts else []
 
 
-def _answered(filters: Filters, order: Order, limit: int) -> list[Key]:
-    query = _select_answered(filters)
-    if order == "newest" and filters == Filters():
-        # Allow for rows of earlier attempts, which the query excludes.
-        found = _sorted(_among_latest(query, 2 * limit), order, limit, parallel=False)
-        if len(found) == limit:
-            return found
-    return _sorted(query, order, limit)
-
-
-def _among_latest(query: Any, count: int) -> Any:
-    """Restrict a query to the latest answers, to avoid sorting the table. ``responded_at`` has no index."""
-    from airflow.models.hitl import HITLDetail
+def entry_conditions(filters: Filters) -> list[Any]:
+    """Match the audit log entries of the requests that the history lists for *filters*."""
+    from airflow.models.log import Log
+    from airflow.models.taskinstance import TaskInstance as TI
     from sqlalchemy import select
+    from sqlalchemy.orm import aliased
 
-    recent = select(HITLDetail.ti_id).where(HITLDetail.responded_at >= datetime.now(timezone.utc) - _RECENT)
-    latest = recent.order_by(HITLDetail.responded_at.desc(), HITLDetail.ti_id).limit(count).subquery()
-    return query.join(latest, latest.c.ti_id == HITLDetail.ti_id)
+    if not filters.words:
+        return filters.conditions(Log)
+    other = aliased(Log)
+    logged = select(other.id).where(*_same_attempt(other), *(_has_word(other, one) for one in filters.words))
+    row = select_requests(filters, TI.id).where(*_same_task(TI, Log), map_index_column() == Log.map_index)
+    row = row.where(TI.try_number == Log.try_number)
+    return [*filters.conditions(Log), logged.exists() | row.correlate(Log).exists()]
 
 
-def _sorted(query: Any, order: Order, limit: int, *, parallel: bool = True) -> list[Key]:
+def _sorted(query: Any, order: Order, limit: int) -> list[Key]:
     ti_id, dag_id, _, _, at, subject, _ = query.selected_columns
     first = {"dag": [dag_id], "subject": [subject]}.get(order, [])
     query = query.order_by(*first, at.desc() if order == "newest" else at, ti_id).limit(limit)
-    return [Key._make(row) for row in fetch(query, parallel=parallel)]
-
-
-def _up_to(query: Any, order: Order, last: Key) -> Any:
-    _, dag_id, _, _, at, subject, _ = query.selected_columns
-    bounds = {"newest": at >= last.at, "dag": dag_id <= last.dag_id, "subject": subject <= last.subject}
-    return bounds.get(order, at <= last.at)
+    return [Key._make(row) for row in fetch(query)]
 
 
 def _select_answered(filters: Filters) -> Any:
@@ -126,23 +110,26 @@ def _select_answered(filters: Filters) -> Any:
 
     task = (HITLDetail.ti_id, TI.dag_id, TI.run_id, TI.task_id)
     rest = (HITLDetail.responded_at, func.substr(HITLDetail.subject, 1, 100), TI.state.in_(ACTIVE_STATES))
-    return select_requests(filters, *task, *rest).where(HITLDetail.responded_at.is_not(None))
+    return select_requests(filters, *task, *rest).where(
+        HITLDetail.responded_at.is_not(None), *within(HITLDetail.responded_at, filters.since, filters.until)
+    )
 
 
 def _select_logged(filters: Filters) -> Any:
     from airflow.models.log import Log
-    from sqlalchemy import Text, func, or_
 
-    query = _last_entries(dialect()).where(*filters.conditions(Log))
-    question = json_between(Log.extra, _SUBJECT, '"values": ')  # The subject and body, as for existing runs.
-    text = func.replace(func.replace(question, '"body": null', ""), '"body": ', "", type_=Text)
-    for word in filters.words:
-        # Escaped characters have no case in SQL, so try the common spellings.
-        escaped = (json.dumps(one)[1:-1].lower() for one in (word, word.lower(), word.capitalize()))
-        searched = text if word.lower() in '"body": null' else question  # Removing the key is slow.
-        matches = [contains(searched, spelling) for spelling in sorted({word, *escaped})]
-        query = query.where(or_(*matches, contains(Log.dag_id, word), contains(Log.run_id, word)))
-    return query
+    return _last_entries(dialect()).where(
+        *filters.conditions(Log),
+        *within(Log.dttm, filters.since, filters.until),
+        *(_has_word(Log, word) for word in filters.words),
+    )
+
+
+def _has_word(log: Any, word: str) -> Any:
+    from sqlalchemy import or_
+
+    question = json_between(log.extra, _SUBJECT, '"responded_at": ')
+    return or_(contains_json(question, word), contains(log.dag_id, word), contains(log.run_id, word))
 
 
 @functools.cache
@@ -154,11 +141,8 @@ def _last_entries(database: str) -> Any:
 
     other = aliased(Log)
     superseded = select(other.id).where(
-        *_same_task(other, Log),
-        other.map_index == Log.map_index,
-        other.event.in_(_DESCRIBED),
-        _attempt(other) == _attempt(Log),
-        # A withdrawal has no question, so it is used only if an older version recorded nothing else.
+        *_same_attempt(other),
+        # A withdrawal may have no question, so it is used only if an older version recorded nothing else.
         (other.id > Log.id) | (Log.event == Event.WITHDRAWN),
     )
     subject = text_after(Log.extra, _SUBJECT, 100)
@@ -191,6 +175,14 @@ def _has_row(database: str) -> Any:
 
 def _same_task(one: Any, other: Any) -> tuple[Any, ...]:
     return one.dag_id == other.dag_id, one.run_id == other.run_id, one.task_id == other.task_id
+
+
+def _same_attempt(other: Any) -> tuple[Any, ...]:
+    """Match the entries that describe the same attempt as the entry of the enclosing query."""
+    from airflow.models.log import Log
+
+    same = (other.map_index == Log.map_index, _attempt(other) == _attempt(Log))
+    return *_same_task(other, Log), other.event.in_(_DESCRIBED), *same
 
 
 def _attempt(log: Any) -> Any:

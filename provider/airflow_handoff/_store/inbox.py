@@ -19,7 +19,7 @@ from airflow_handoff._store.records import (
     native,
     request_columns,
 )
-from airflow_handoff._store.sql import contains, equals, fetch
+from airflow_handoff._store.sql import ascii_json, contains, contains_json, equals, fetch
 
 Order = Literal["oldest", "newest", "deadline", "dag", "subject"]
 #: Further search terms are ignored.
@@ -34,8 +34,10 @@ class Filters:
 
     :param dag_ids: The allowed Dags, or ``None`` for all.
     :param dag: A case-insensitive part of the Dag ID.
-    :param text: Case-insensitive words, each of which must occur in the subject, body, Dag ID or run ID.
+    :param text: Case-insensitive words, each of which must occur in the subject, body, form, Dag ID or run
+        ID.
     :param started_by: The allowed names of the user who triggered the run.
+    :param since: For closed requests, the earliest time of the last activity. *until* is the latest.
     """
 
     dag_ids: Collection[str] | None = None
@@ -44,6 +46,8 @@ class Filters:
     task_id: str = ""
     text: str = ""
     started_by: Sequence[str] | None = None
+    since: datetime | None = None
+    until: datetime | None = None
 
     def conditions(self, table: Any) -> list[Any]:
         """Return the conditions on the Dag, run and task columns of a model."""
@@ -76,16 +80,26 @@ def select_requests(filters: Filters, *columns: Any) -> Any:
     from airflow.models.dagrun import DagRun
     from airflow.models.hitl import HITLDetail
     from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import or_, select
+    from sqlalchemy import select
 
     query = select(*columns).select_from(TI).join(HITLDetail, HITLDetail.ti_id == TI.id)
     if filters.started_by is not None:
         run = select(DagRun.id).where(DagRun.dag_id == TI.dag_id, DagRun.run_id == TI.run_id)
         run = run.where(DagRun.triggering_user_name.in_(filters.started_by)).correlate(TI)
         query = query.where(run.exists())
-    searched = (HITLDetail.subject, HITLDetail.body, TI.dag_id, TI.run_id)
-    words = (or_(*(contains(column, word) for column in searched)) for word in filters.words)
-    return query.where(*filters.conditions(TI), *words)
+    return query.where(*filters.conditions(TI), *map(_has_word, filters.words))
+
+
+def _has_word(word: str) -> Any:
+    from airflow.models.hitl import HITLDetail
+    from airflow.models.taskinstance import TaskInstance as TI
+    from sqlalchemy import or_
+
+    texts = (HITLDetail.subject, HITLDetail.body, TI.dag_id, TI.run_id)
+    forms = (HITLDetail.params, HITLDetail.params_input)
+    return or_(
+        *(contains(one, word) for one in texts), *(contains_json(ascii_json(one), word) for one in forms)
+    )
 
 
 def keys(filters: Filters, order: Order, *, active: bool = True) -> list[Key]:

@@ -19,6 +19,7 @@ class Event:
     CALLBACK = "handoff_callback"
     REASSIGNED = "handoff_handed_over"
     WITHDRAWN = "handoff_withdrawn"
+    MARKED = "handoff_marked_success"
     DELEGATION = "handoff_delegation"
     LINKS_REVOKED = "handoff_links_ended"
     INVALID_ANSWER = "handoff_refused"

@@ -113,6 +113,7 @@ class RequestRecord:
     :param triggered_by: What triggered the run, such as ``ui``, ``rest_api`` or ``cli``.
     :param times_out_at: When Airflow resumes the suspended task.
     :param plain_kwargs: Whether *next_kwargs* is known to have no serialization envelopes.
+    :param bundle_version: The bundle version to which the run is pinned, if any.
     """
 
     dag_id: str
@@ -140,6 +141,7 @@ class RequestRecord:
     dag_paused: bool = False
     triggered_by: str | None = None
     plain_kwargs: bool = False
+    bundle_version: str | None = None
 
     @property
     def coordinates(self) -> Coordinates:
@@ -341,6 +343,7 @@ def as_record(result: Any) -> RequestRecord:
         started_at=found.started_at,
         operator=found.custom_operator_name,
         times_out_at=found.trigger_timeout,
+        bundle_version=found.bundle_version,
     )
 
 

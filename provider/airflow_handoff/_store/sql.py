@@ -3,9 +3,20 @@
 from __future__ import annotations
 
 import json
+from datetime import datetime
 from typing import Any
 
 from pydantic_core import from_json
+
+_KEYS = (
+    "body values value description source schema type title format const items properties required comment"
+)
+#: The JSON in which questions and forms are stored, which a search must not find.
+_SYNTAX = (
+    *(f'"{key}":' for key in _KEYS.split()),
+    *(f'"{name}"' for name in ("string", "integer", "number", "boolean", "array", "object", "null", "task")),
+    *(f": {literal}" for literal in ("null", "true", "false")),
+)
 
 
 def dialect() -> str:
@@ -15,17 +26,11 @@ def dialect() -> str:
     return str(settings.engine.dialect.name) if settings.engine else ""
 
 
-def fetch(query: Any, *, parallel: bool = True) -> list[Any]:
-    """Return all rows of a query, using a separate session.
-
-    :param parallel: Whether PostgreSQL may start worker processes, which can cost more than a short query.
-    """
+def fetch(query: Any) -> list[Any]:
+    """Return all rows of a query, using a separate session."""
     from airflow.utils.session import create_session
-    from sqlalchemy import text
 
     with create_session(scoped=False) as session:
-        if not parallel and dialect() == "postgresql":
-            session.execute(text("SET LOCAL max_parallel_workers_per_gather = 0"))
         return list(session.execute(query).all())
 
 
@@ -46,9 +51,12 @@ def is_storable(column: Any, text: str) -> bool:
 
 def contains(column: Any, text: str) -> Any:
     """Match a case-insensitive substring."""
-    from sqlalchemy import false
+    from sqlalchemy import false, or_
 
-    return column.icontains(text, autoescape=True) if is_storable(column, text) else false()
+    # SQLite ignores the case of ASCII letters only.
+    spellings = _cases(text) if dialect() == "sqlite" and not text.isascii() else (text,)
+    matches = (column.icontains(one, autoescape=True) for one in spellings)
+    return or_(*matches) if is_storable(column, text) else false()
 
 
 def equals(column: Any, text: str) -> Any:
@@ -58,12 +66,40 @@ def equals(column: Any, text: str) -> Any:
     return column == text if is_storable(column, text) else false()
 
 
+def within(column: Any, since: datetime | None, until: datetime | None) -> list[Any]:
+    """Return the conditions for a time range, whose bounds are inclusive and optional."""
+    return ([column >= since] if since else []) + ([column <= until] if until else [])
+
+
+def contains_json(text: Any, word: str) -> Any:
+    """Match a case-insensitive substring of the strings in JSON text, whether or not they are escaped."""
+    from sqlalchemy import Text, func, or_
+
+    for token in _SYNTAX:
+        if word.lower() in token.lower():  # Removing all of them would be slow.
+            text = func.replace(text, token, "", type_=Text)
+    # Escaped characters have no case in SQL, so try the common spellings.
+    escaped = (json.dumps(one)[1:-1].lower() for one in _cases(word))
+    return or_(*(contains(text, spelling) for spelling in sorted({word.lower(), *escaped})))
+
+
+def _cases(word: str) -> tuple[str, ...]:
+    return word, word.lower(), word.capitalize(), word.upper()
+
+
 def text_after(column: Any, marker: str, *length: int) -> Any:
     """Select the text after the first *marker*, or an empty string. Invalid JSON cannot make this fail."""
     from sqlalchemy import Text, case, func
 
     position = (func.strpos if dialect() == "postgresql" else func.instr)(column, marker)
     return case((position > 0, func.substr(column, position + len(marker), *length, type_=Text)), else_="")
+
+
+def ascii_json(column: Any) -> Any:
+    """Select a JSON column as text for :func:`contains_json`."""
+    from sqlalchemy import Text, cast
+
+    return cast(column, Text).collate("C") if dialect() == "postgresql" else cast(column, Text)
 
 
 def json_between(column: Any, start: str, end: str) -> Any:

@@ -1,27 +1,36 @@
-"""Read answers from the audit endpoint and stream them as JSON or CSV."""
+"""Read answers from the audit endpoint and stream them as JSON, CSV or XLSX."""
 
 from __future__ import annotations
 
 import csv
 import json
+import shutil
 import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping
+import tempfile
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
+from airflow_handoff import workbook
 from airflow_handoff.client.calls import NO_ROUTES, Call, ask, part
 from airflow_handoff.client.client import HandoffClient
-from airflow_handoff.client.errors import RequestNotFound
+from airflow_handoff.client.errors import RequestNotFound, ServerUnreachable
 from airflow_handoff.client.reference import RequestRef
 
 #: Entries per page.
 PAGE = 1000
 Page = list[dict[str, Any]]
+_OUTDATED = "--full, --until, --search and XLSX exports require a newer Handoff on the API server."
 
 COLUMNS = (
     *("when", "who", "request", "dag_id", "run_id", "task_id", "map_index", "try_number", "approval_key"),
     *("chosen_options", "params_input", "comment", "channel", "digest", "for_whom"),
     "door",  # The former name of "channel", retained for existing scripts.
     *("requester", "question"),
+)
+FULL_COLUMNS = (
+    *COLUMNS,
+    *("iteration", "decision", "subject", "body", "values", "counted", "outcome"),
+    *("dag_version", "bundle_version"),
 )
 
 
@@ -43,6 +52,8 @@ def pages(
         except RequestNotFound:
             raise RequestNotFound(NO_ROUTES, status=404) from None
         entries = [_named(entry) for entry in part(page, "entries", list) if isinstance(entry, Mapping)]
+        if page.get("full") is None and {"full", "until", "search"} & set(filters):
+            raise ServerUnreachable(_OUTDATED)  # It has ignored them.
         if page.get("withheld") and not warned:
             warn(str(page["withheld"]))
             warned = True
@@ -61,14 +72,28 @@ def write_json(pages: Iterable[Page]) -> None:
     sys.stdout.write("[]\n" if separator == "[" else "\n]\n")
 
 
-def write_csv(pages: Iterable[Page]) -> None:
+def write_csv(pages: Iterable[Page], columns: Sequence[str] = COLUMNS) -> None:
     """Print CSV, starting when the first page has arrived."""
-    writer = csv.DictWriter(sys.stdout, COLUMNS)
+    writer = csv.DictWriter(sys.stdout, columns)
     for number, page in enumerate(pages):
         if number == 0:
             writer.writeheader()
-        writer.writerows(map(flat, page))
+        writer.writerows(flat(entry, columns) for entry in page)
         sys.stdout.flush()
+
+
+def write_xlsx(pages: Iterable[Page], filters: Mapping[str, Any], warnings: Sequence[str]) -> None:
+    """Write a workbook to standard output once the last page has arrived, so an error leaves it empty.
+
+    :param warnings: Read after the last page.
+    """
+    with tempfile.TemporaryFile() as file:
+        with workbook.writing(file) as book:
+            for page in pages:
+                book.add(page)
+            book.describe(filters, " ".join(warnings))
+        file.seek(0)
+        shutil.copyfileobj(file, sys.stdout.buffer)
 
 
 def _named(entry: Mapping[str, Any]) -> dict[str, Any]:
@@ -79,12 +104,12 @@ def _named(entry: Mapping[str, Any]) -> dict[str, Any]:
     return {"request": str(ref), "channel": entry.get("door"), "door": entry.get("channel"), **entry}
 
 
-def flat(entry: Mapping[str, Any]) -> dict[str, str]:
+def flat(entry: Mapping[str, Any], columns: Sequence[str] = COLUMNS) -> dict[str, str]:
     """Return one entry as text cells for CSV.
 
     Comments and form values are user input, so cells that look like formulas get a leading apostrophe.
     """
-    return {name: _cell(entry.get(name)) for name in COLUMNS}
+    return {name: _cell(entry.get(name)) for name in columns}
 
 
 def _cell(value: Any) -> str:
@@ -93,7 +118,7 @@ def _cell(value: Any) -> str:
     if isinstance(value, list) and all(isinstance(item, str) for item in value):
         text = " | ".join(value)
     elif isinstance(value, (dict, list)):
-        text = json.dumps(value, sort_keys=True)
+        text = json.dumps(value, sort_keys=True, ensure_ascii=False)
     else:
         return str(value) if isinstance(value, int) else _safe(str(value))
     return _safe(text)

@@ -417,17 +417,28 @@ def print_result(result: Any, as_json: bool, sentence: str = "") -> None:
   handoff audit expense_approval/manual__1/manager_approval
   handoff audit --since 2026-01-01T00:00:00Z
   handoff audit --dag-id expense_approval --format csv > answers.csv
+  handoff audit --since 2026-01-01T00:00Z --until 2026-03-31T23:59:59Z --format xlsx > q1.xlsx
 """,
         *WRITE_ERRORS,
     )
 )
 @click.argument("request_name", metavar="[REQUEST]", required=False)
 @click.option("--since", type=times.RangeBound(), help="Earliest answer time, as ISO 8601 or Unix time.")
+@click.option("--until", type=times.RangeBound(last=True), help="Latest answer time. A date is inclusive.")
 @click.option("--dag-id", help="Filter by Dag ID.")
 @click.option("--run-id", help="Filter by run ID.")
 @click.option("--task-id", help="Filter by task ID.")
+@click.option("--search", help="Search the requests for words, as the History page does.")
 @click.option(
-    "--format", "form", type=click.Choice(["table", "json", "csv"]), default="table", show_default=True
+    "--full", is_flag=True, help="Add the other decisions, whether each vote counted, and outcomes."
+)
+@click.option(
+    "--format",
+    "form",
+    type=click.Choice(["table", "json", "csv", "xlsx"]),
+    default="table",
+    show_default=True,
+    help="xlsx implies --full.",
 )
 @click.option("--json", "as_json", is_flag=True, help="Same as --format json.")
 @with_connection
@@ -435,12 +446,13 @@ def audit(
     connection: profile.Connection,
     *,
     request_name: str | None,
-    since: str | None,
     dag_id: str | None,
     run_id: str | None,
     task_id: str | None,
+    full: bool,
     form: str,
     as_json: bool,
+    **filters: str | None,
 ) -> None:
     """List every answer and vote, with its user, time, comment, channel and digest.
 
@@ -454,10 +466,25 @@ def audit(
         ref = RequestRef.parse(request_name)
         chosen = {"dag_id": ref.dag_id, "run_id": ref.run_id, "task_id": ref.task_id}
         chosen |= ref.instance
+    form, warnings = "json" if as_json else form, list[str]()
+    if form == "xlsx" and sys.stdout.isatty():
+        raise InvalidUse("Redirect the workbook to a file: handoff audit --format xlsx > decisions.xlsx")
+    chosen |= {**filters, "full": full or form == "xlsx" or None}
+
+    def warn(text: str) -> None:
+        warnings.append(text)
+        _warn(text)
+
     with client_of(connection) as client:
-        pages = _with_progress(audit_trail.pages(client, since=since, **chosen, warn=_warn))
-        writers = {"json": audit_trail.write_json, "csv": audit_trail.write_csv, "table": present.audit}
-        writers["json" if as_json else form](pages)
+        pages = _with_progress(audit_trail.pages(client, **chosen, warn=warn))
+        if form == "xlsx":
+            audit_trail.write_xlsx(pages, chosen, warnings)
+        elif form == "csv":
+            audit_trail.write_csv(pages, audit_trail.FULL_COLUMNS if full else audit_trail.COLUMNS)
+        elif form == "json":
+            audit_trail.write_json(pages)
+        else:
+            present.audit(pages, full)
 
 
 def _with_progress(pages: Iterable[audit_trail.Page]) -> Iterator[audit_trail.Page]:
@@ -467,6 +494,6 @@ def _with_progress(pages: Iterable[audit_trail.Page]) -> Iterator[audit_trail.Pa
         yield page
         count += len(page)
         if visible:
-            click.echo(f"\rExported {count:,} answers", err=True, nl=False)
+            click.echo(f"\rExported {count:,} rows", err=True, nl=False)
     if visible:
         click.echo(err=True)

@@ -18,7 +18,7 @@ PATH = "/handoff/v1/delegations"
 
 
 def list_delegations() -> Operation[list[dict[str, Any]]]:
-    """Return the active delegations.
+    """Return the active and scheduled delegations.
 
     :raises RequestNotFound: If the plugin is not loaded.
     """
@@ -29,9 +29,12 @@ def list_delegations() -> Operation[list[dict[str, Any]]]:
     return [dict(entry) for entry in part(page, "delegations", list) if isinstance(entry, Mapping)]
 
 
-def create_delegation(delegator: str | None, receiver: str, until: str) -> Operation[dict[str, Any]]:
+def create_delegation(
+    delegator: str | None, receiver: str, until: str, start: str | None = None
+) -> Operation[dict[str, Any]]:
     """Delegate from *delegator*, who defaults to the caller, to *receiver*."""
     body = {**({"from": delegator} if delegator else {}), "to": receiver, "until": until}
+    body |= {"start": start} if start else {}
     result = yield from ask(Call("POST", PATH, json=body))
     return dict(result)
 
@@ -57,6 +60,7 @@ def reassign_request(
     epilog=epilog(
         """\
   handoff delegate --to bob --until 2026-12-24
+  handoff delegate --to bob --start 2026-12-20 --until 2026-12-24
   handoff delegate --from ada --to bob --until 2026-12-24T18:00+01:00
   handoff delegate --to bob --revoke
   handoff delegate --list --json
@@ -65,9 +69,10 @@ def reassign_request(
 )
 @click.option("--from", "delegator", help="ID or name of the user who is away. Defaults to you.")
 @click.option("--to", "receiver", help="ID or name of the delegate.")
+@click.option("--start", type=times.Timestamp(), help="Start date or time, in local time. Defaults to now.")
 @click.option("--until", type=times.Timestamp(last=True), help="End date (inclusive) or time, in local time.")
 @click.option("--revoke", "--end", "end", is_flag=True, help="Revoke the delegation.")
-@click.option("--list", "show", is_flag=True, help="List active delegations.")
+@click.option("--list", "show", is_flag=True, help="List active and scheduled delegations.")
 @json_option
 @with_connection
 def delegate(
@@ -75,6 +80,7 @@ def delegate(
     *,
     delegator: str | None,
     receiver: str | None,
+    start: str | None,
     until: str | None,
     end: bool,
     show: bool,
@@ -90,16 +96,16 @@ def delegate(
             found = client.run(list_delegations())
             print_result(found, as_json, _table(found))
             return
-        if receiver is None or (until is None) is not end:
+        if receiver is None or (until is None) is not end or (end and start):
             raise InvalidUse("Specify --to USER --until TIME, --to USER --revoke, or --list.")
         if end:
             result = client.run(revoke_delegation(delegator, receiver))
             summary = f"{receiver} can no longer answer for {delegator or 'you'}"
         else:
             assert until is not None  # noqa: S101 - checked above
-            result = client.run(create_delegation(delegator, receiver, until))
+            result = client.run(create_delegation(delegator, receiver, until, start))
             known = result.get("delegation") or {}
-            summary = f"{receiver} can answer for {known.get('from')} until {times.local(known.get('until'))}"
+            summary = f"{receiver} can answer for {known.get('from')} {_period(known)}"
             _warn_if_unverified(result, receiver, f"run `handoff delegate --to {receiver} --revoke`")
     print_result(result, as_json, f"{summary}. Pending requests affected: {result.get('open_requests')}.")
 
@@ -110,13 +116,18 @@ def _warn_if_unverified(result: Mapping[str, Any], receiver: str, otherwise: str
         click.echo(f"handoff: {text} {otherwise}.", err=True)
 
 
+def _period(delegation: Mapping[str, Any]) -> str:
+    start = f"from {times.local(delegation['start'])} " if delegation.get("start") else ""
+    return f"{start}until {times.local(delegation.get('until'))}"
+
+
 def _table(found: list[dict[str, Any]]) -> str:
     if not found:
         return "No active delegations."
     lines = []
     for one in found:
         who = f"{one.get('to')} for {one.get('from')}"
-        lines.append(f"{who} until {times.local(one.get('until'))}, created by {one.get('by')}")
+        lines.append(f"{who} {_period(one)}, created by {one.get('by')}")
     return "\n".join(lines)
 
 

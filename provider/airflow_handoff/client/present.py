@@ -13,7 +13,7 @@ from rich.table import Table
 
 from airflow_handoff.client import times
 from airflow_handoff.client.request import Request
-from airflow_handoff.hitl import CALLBACK_ID, typed
+from airflow_handoff.hitl import CALLBACK_ID, channels, typed
 from airflow_handoff.hitl.markdown import as_text
 
 #: Rich's layout is too slow for longer tables.
@@ -140,20 +140,23 @@ def _unchecked(request: Request) -> str | None:
     return "Assignees were not verified because the auth manager cannot list users."
 
 
-def audit(pages: Iterable[Sequence[Mapping[str, Any]]]) -> None:
-    """Print a table of answers, page by page."""
+def audit(pages: Iterable[Sequence[Mapping[str, Any]]], full: bool = False) -> None:
+    """Print a table of answers, page by page. With *full*, they include other decisions and their effects."""
     headings = ("time", "user", "request", "answer", "comment", "channel", "try")
+    more = ("decision", "counted", "outcome") if full else ()
     for number, page in enumerate(pages):
-        _print_table(headings, map(_audit_cells, page), header=number == 0)
+        _print_table((*headings, *more), (_audit_cells(entry, more) for entry in page), header=number == 0)
 
 
-def _audit_cells(entry: Mapping[str, Any]) -> list[str]:
+def _audit_cells(entry: Mapping[str, Any], more: Sequence[str]) -> list[str]:
+    entry = {**entry, "channel": channels.label(entry.get("channel") or "")}
+    entry["counted"] = {True: "yes", False: "no"}.get(entry.get("counted", ""))
     cells = (
         times.clock(entry.get("when")),
         f"{entry.get('who')} for {entry['for_whom']}" if entry.get("for_whom") else entry.get("who"),
         entry.get("request"),
         " | ".join(entry.get("chosen_options") or ()),
-        *(entry.get(name) for name in ("comment", "channel", "try_number")),
+        *(entry.get(name) for name in ("comment", "channel", "try_number", *more)),
     )
     return [_on_one_line(str("" if cell is None else cell)) for cell in cells]
 

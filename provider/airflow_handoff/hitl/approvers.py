@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import datetime, timedelta, timezone
+from datetime import datetime, timedelta
 from typing import Literal
 
 import msgspec
@@ -15,6 +15,7 @@ from airflow_handoff.hitl.state import Delegation, RequestState
 
 #: Minimum interval between resolver calls triggered by an unlisted user trying to answer.
 LOOK_UP_EVERY = timedelta(minutes=1)
+_UNITS = ((24 * 60, "day"), (60, "hour"), (1, "minute"))
 
 Because = Literal["excluded", "not_assigned", "person"]
 
@@ -201,7 +202,10 @@ def _objection(state: RequestState, user: Respondent, now: datetime) -> MayNot |
         return None
     when = "later"
     if state.asked_at is not None:
-        when = f"from {rules.due(state.asked_at, later[0].after).astimezone(timezone.utc):%Y-%m-%d %H:%M} UTC"
+        # The reader's time zone is unknown here.
+        minutes = max(1, round((rules.due(state.asked_at, later[0].after) - now) / timedelta(minutes=1)))
+        size, unit = next(one for one in _UNITS if minutes >= 2 * one[0] or one[0] == 1)
+        when = f"in about {round(minutes / size)} {unit}{'s' * (minutes > 1)}"
     text = f"{user.name} cannot answer yet, but may answer {when} if the request is still pending."
     return MayNot(text, "person")
 

@@ -35,6 +35,7 @@ class Delegated(BaseModel):
     :param delegator: The ID or name of the delegator.
     :param delegator_id: The delegator's ID, if they created the delegation. A request may list them by ID or
         name.
+    :param start: When it takes effect, if that is later than its creation.
     :param by: The user who created the delegation.
     :param at: When it was created.
     """
@@ -44,6 +45,7 @@ class Delegated(BaseModel):
     delegator: str = Field(alias="from", min_length=1, max_length=250)
     receiver: str = Field(alias="to", min_length=1, max_length=250)
     until: AwareDatetime
+    start: AwareDatetime | None = None
     delegator_id: str | None = Field(None, alias="from_id")
     delegator_email: str | None = Field(None, alias="from_email")
     by: str | None = None
@@ -53,6 +55,15 @@ class Delegated(BaseModel):
     def delegator_names(self) -> list[str]:
         """Each way in which a request can refer to the delegator."""
         return list(filter(None, (self.delegator, self.delegator_id, self.delegator_email)))
+
+    def is_active(self, now: datetime) -> bool:
+        """Return whether it is in effect."""
+        return (self.start or now) <= now < self.until
+
+    def stored(self) -> dict[str, Any]:
+        """Serialize it in the oldest format that fits."""
+        item = self.model_dump(mode="json", by_alias=True, exclude=None if self.start else {"start"})
+        return {"version": 2, "end": item.pop("until"), **item} if self.start else item
 
     def within(self, state: RequestState) -> tuple[Delegation, ...]:
         """Return the entries to store in *state*, identifying the delegator the same way as the request.
@@ -82,8 +93,12 @@ def read(stored: Any) -> tuple[Delegated, ...]:
     found = []
     for item in items if isinstance(items, Sequence) else ():
         try:
-            found.append(Delegated.model_validate(item))
-        except ValidationError as error:
+            formats.DELEGATION.check(item)
+            is_scheduled = isinstance(item, dict) and item.get("version") == 2 and item.get("start")
+            found.append(
+                Delegated.model_validate({**item, "until": item.get("end")} if is_scheduled else item)
+            )
+        except (ValidationError, formats.FormatTooNew) as error:
             log.warning("Ignoring an invalid delegation in Variable %s: %s", VARIABLE, error)
     return tuple(found)
 
@@ -98,11 +113,11 @@ def read_reassignments(given: Any) -> tuple[Delegation, ...]:
 
 def written(delegations: Iterable[Delegated]) -> str:
     """Serialize delegations for the Variable."""
-    return json.dumps([one.model_dump(mode="json", by_alias=True) for one in delegations])
+    return json.dumps([one.stored() for one in delegations])
 
 
 def concerning(
     delegations: Iterable[Delegated], state: RequestState, now: datetime
 ) -> tuple[Delegation, ...]:
     """Return the delegations that are active at *now* and whose delegator is assigned to the request."""
-    return tuple(found for one in delegations if one.until > now for found in one.within(state))
+    return tuple(found for one in delegations if one.is_active(now) for found in one.within(state))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from datetime import datetime, timezone
+from datetime import datetime
 from itertools import chain
 from typing import Any
 
@@ -13,7 +13,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from airflow_handoff.hitl.approvers import at_level, level_at, listed
 from airflow_handoff.hitl.fields import CANONICAL, Formats, display
 from airflow_handoff.hitl.policy import Rules, needed_approvals, unfilled
-from airflow_handoff.hitl.question import Respondent, Vote
+from airflow_handoff.hitl.question import APPROVE, Respondent, Vote
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.values import shortened
 
@@ -74,11 +74,23 @@ def progress(state: RequestState, now: datetime | None = None) -> VoteProgress |
 def tally(state: RequestState) -> str:
     """Describe the votes so far: ``1 of 2: ada approved.``"""
     who = ", ".join(f"{_by(vote)} {vote.verb}{_changes(vote)}" for vote in state.votes) or "no votes yet"
-    return f"{count(state.votes, 'approved')} of {needed_approvals(state.policy or Rules())}: {who}."
+    rules = state.policy or Rules()
+    return f"{filled(rules, state.votes)} of {needed_approvals(rules)}: {who}."
+
+
+def filled(rules: Rules, votes: Sequence[Vote]) -> int:
+    """Count the filled quorum slots. An approval fills none if only other groups' slots are left."""
+    approved = [vote.counts_for for vote in votes if vote.approved]
+    return min(len(approved), needed_approvals(rules) - sum(unfilled(rules.groups, approved).values()))
+
+
+def can_fill(rules: Rules, votes: Sequence[Vote], user: Respondent) -> bool:
+    """Return whether an approval by *user* would bring the request closer to its quorum."""
+    return filled(rules, (*votes, Vote(chosen_options=(APPROVE,), respondent=user))) > filled(rules, votes)
 
 
 def describe_vote(state: RequestState, user: Respondent) -> str | None:
-    """Describe a user's vote to them: ``you approved at 10:02 UTC; one more is needed.``"""
+    """Describe a user's vote to them: ``you approved; one more is needed.``"""
     vote = state.vote_of(user)
     if vote is None or state.policy is None:
         return None
@@ -86,11 +98,10 @@ def describe_vote(state: RequestState, user: Respondent) -> str | None:
     if vote.respondent and vote.respondent.is_same_as(user):
         who = "you"
     for_whom = f" for {vote.on_behalf_of.name}" if who == "you" and vote.on_behalf_of else ""
-    when = f" at {vote.responded_at.astimezone(timezone.utc):%H:%M} UTC" if vote.responded_at else ""
     still = missing(state.policy, state.votes)
     verb = "is" if len(still) == 1 and still[0].startswith("one") else "are"
     needed = f"{listed(still)} {verb} needed" if still else "it is decided"
-    return f"{who} {vote.verb}{for_whom}{when}; {needed}."
+    return f"{who} {vote.verb}{for_whom}; {needed}."
 
 
 def count(votes: Sequence[Vote], verb: str) -> int:

@@ -123,6 +123,7 @@ class NewDelegation(EndedDelegation):
     model_config = _example(**{"from": "ada", "to": "bob", "until": "2026-12-24T18:00:00Z"})
 
     until: datetime = Field(description="Interpreted as UTC if it has no time zone.")
+    start: datetime | None = Field(None, description="Interpreted in the same way. Defaults to now.")
 
 
 class DelegationShown(BaseModel):
@@ -131,12 +132,13 @@ class DelegationShown(BaseModel):
     delegator: str = Field(alias="from")
     receiver: str = Field(alias="to")
     until: datetime
+    start: datetime | None = Field(None, description="Null if it took effect when it was created.")
     by: str | None = Field(description="The user who created the delegation.")
     at: datetime | None
 
 
 class Delegations(BaseModel):
-    """The active delegations."""
+    """The active and scheduled delegations."""
 
     delegations: list[DelegationShown]
 
@@ -350,14 +352,28 @@ class AuditEntry(_InLoop):
         return self.channel
 
 
+class AuditDecision(AuditEntry):
+    """A vote or other decision, with its effect. A field is null if its audit log entry cannot supply it."""
+
+    decision: Literal["answer", "timeout", "rule", "withdrawal", "mark_success", "superseded", "refused"]
+    subject: str | None
+    body: str | None = Field(description="The recorded body as plain text.")
+    values: dict[str, Any] | str | None = Field(description="The result and form values. Text if truncated.")
+    counted: bool | None = Field(description="False for a vote that was replaced, cancelled or invalid.")
+    outcome: str | None = Field(description="The request's outcome, such as approved or pending.")
+    dag_version: int | None
+    bundle_version: str | None
+
+
 class Audit(BaseModel):
     """Answers, oldest first."""
 
-    entries: list[AuditEntry]
+    entries: list[AuditDecision | AuditEntry]
     next_offset: int | None = Field(description="The offset of the next page, or null on the last page.")
     next_cursor: str | None = Field(
         None, description="A faster alternative to the offset. Pages read by cursor can be short or empty."
     )
+    full: bool = Field(False, description="Whether `full` was requested. Older servers omit this field.")
     withheld: str | None = Field(
         None, description="Names the Dags for which only the caller's answers are listed."
     )

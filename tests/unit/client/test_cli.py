@@ -16,6 +16,7 @@ import httpx
 import pytest
 from click.testing import CliRunner, Result
 from tests.unit.client.scripted_server import ScriptedServer, detail
+from tests.unit.spreadsheets import read_sheets
 
 from airflow_handoff import cli as root
 from airflow_handoff.client import audit
@@ -514,6 +515,35 @@ def test_case_csv_column(server: ScriptedServer, sent: str) -> None:
     server.script("GET", "/handoff/v1/audit", page)
     (row,) = csv.DictReader(io.StringIO(run("audit", "--format", "csv").output))
     assert (row["channel"], row["door"]) == ("approve", "approve")
+
+
+def test_full_audit_in_every_format(server: ScriptedServer) -> None:
+    """The CSV keeps the order of its earlier columns, and the workbook notes what is withheld."""
+    entry = {
+        **ENTRY,
+        "run_id": "0018",
+        "values": {"supplier": "Müller"},
+        "counted": False,
+        "outcome": "approved",
+    }
+    page = {"entries": [entry], "next_cursor": None, "full": True, "withheld": "Only yours."}
+    server.script("GET", "/handoff/v1/audit", *(httpx.Response(200, json=page) for _ in range(3)))
+    (row,) = csv.DictReader(io.StringIO(run("audit", "--full", "--format", "csv").stdout))
+    assert (tuple(row)[: len(audit.COLUMNS)], row["values"]) == (audit.COLUMNS, '{"supplier": "Müller"}')
+    assert re.search(r"REST API .* no +approved", run("audit", "--full").stdout)
+    sheets = read_sheets(io.BytesIO(run("audit", "--format", "xlsx", "--search", "Müller").stdout_bytes))
+    cells = dict(zip(*sheets["Decisions"], strict=False))
+    assert (cells["Run"], cells["Comment"], cells["Counted"]) == ("0018", "=HYPERLINK(1)", "no")
+    assert sheets["About"][1:] == [["Search", "Müller"], ["Incomplete", "Only yours."]]
+    assert {call.url.params["full"] for call in server.calls} == {"true"}
+
+
+@pytest.mark.parametrize("option", ["--full", "--until=2026-01-01T00:00Z", "--search=x", "--format=xlsx"])
+def test_audit_fails_if_the_server_ignores_an_option(server: ScriptedServer, option: str) -> None:
+    """Older servers ignore unknown parameters."""
+    server.script("GET", "/handoff/v1/audit", httpx.Response(200, json={"entries": [ENTRY]}))
+    result = run("audit", option)
+    assert (result.exit_code, result.stdout) == (7, "")
 
 
 def test_audit_reports_missing_plugin(server: ScriptedServer) -> None:

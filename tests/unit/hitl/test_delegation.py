@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from datetime import datetime, timedelta, timezone
 
 from airflow_handoff.hitl.delegation import Delegated, concerning, read, written
@@ -53,3 +54,15 @@ def test_excluded_user_cannot_delegate() -> None:
     assert delegators(asking(BY_ID, out="ada")) == []
     assert delegators(asking(BY_ID, out="cleo")) == ["2"]
     assert delegators(asking(BY_NAME, out="ada")) == ["ada"], "the answer is refused, with the reason"
+
+
+def test_earlier_releases_ignore_a_scheduled_delegation() -> None:
+    """They require ``until`` and ignore unknown keys, so they would otherwise apply it at once."""
+    scheduled = AWAY.model_copy(update={"start": NOW + HOUR / 2})
+    stored, immediate = json.loads(text := written([scheduled, AWAY]))
+    assert (stored["version"], "until" in stored) == (2, False)
+    assert set(immediate) == {"from", "to", "until", "from_id", "from_email", "by", "at"}
+    assert read(text) == (scheduled, AWAY)
+    active = [bool(concerning([scheduled], asking(BY_NAME), NOW + HOUR * part)) for part in (0, 0.5, 1)]
+    assert active == [False, True, False]
+    assert read([{**immediate, "version": 3}, immediate]) == (AWAY,)

@@ -22,6 +22,7 @@ from airflow_handoff.hitl.state import InvalidAnswer, RequestState, unwrapped
 from airflow_handoff.hitl.token import LinkKeys
 from airflow_handoff.operators import callback, taskflow
 from airflow_handoff.operators.conversation import AskedAnswer, Conversation
+from airflow_handoff.server.models import AuditEntry
 from airflow_handoff.server.services import audit
 from airflow_handoff.server.services.recovery import _from_entry
 from airflow_handoff.triggers.hitl import HITLTrigger
@@ -174,7 +175,7 @@ def test_audit_lines(rows: Rows) -> None:
         }
         line = LogEntry(when=_time(row["dttm"]), who=row["owner"], **named)
         stored = json.loads(row["extra"])
-        for read in (_from_entry(line), dumped(audit._entry(line))):
+        for read in (_from_entry(line), dumped(AuditEntry(**audit.fields_of(line)))):
             assert read is not None
             known = {name: value for name, value in stored.items() if name in read}
             assert {"chosen_options", "params_input", "digest"} <= known.keys()

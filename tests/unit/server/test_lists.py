@@ -222,7 +222,7 @@ async def test_bulk_answer_reports_duplicate_vote(api: Api, dag_id: str) -> None
     assert "1 answered with Approve.</strong> 1 counted" in sent.text
     rows.count(dag_id, "run", "both")
     again = await batch(api, path, page, "Approve", ticked, user="alice")
-    assert re.search(r"both \([^)]*\): You approved at \d\d:\d\d UTC; one more is needed\.", again.text)
+    assert re.search(r"both \([^)]*\): You approved; one more is needed\.", again.text)
 
 
 async def test_ineligible_requests_cannot_be_selected(api: Api, dag_id: str) -> None:
@@ -404,7 +404,7 @@ async def test_case_quorum_on_one_thing_in_the_history(api: Api, dag_id: str) ->
     for user, data in (("bob", {}), ("alice", {"amount": 300})):
         assert (await api.approve(dag_id, "pay", user=user, data=data)).status_code == 200
         rows.count(dag_id, "run", "pay")
-    found = r"(?s)(\w+)</strong> approved.*?via approve(?: · attempt 1)?(?: · ([^<]*))?</p>"
+    found = r"(?s)(\w+)</strong> approved.*?via REST API(?: · attempt 1)?(?: · ([^<]*))?</p>"
     page = await page_of(api, dag_id, "pay")
     trail = page[page.index("Timeline") :]
     assert re.findall(found, trail) == [("bob", "asked again after a change"), ("alice", "")]

@@ -106,7 +106,7 @@ async def test_a_page_is_answered_by_its_form_without_a_script(api: Api, dag_id:
     assert late.status_code in (403, 409)
     again = await send(api, address(dag_id), values)
     assert again.status_code == 409
-    assert "answered by admin at" in again.text
+    assert "answered by admin." in again.text
 
 
 @pytest.mark.asyncio
@@ -302,7 +302,7 @@ async def test_a_link_is_answered_without_a_login_once(api: Api, dag_id: str) ->
     assert answered(dag_id) == ("mona", ["Approve"], {"n": 4})
     replayed = await send(api, "/handoff/link", values, user=None)
     assert replayed.status_code == 409
-    assert "answered by mona at" in replayed.text
+    assert "answered by mona." in replayed.text
 
 
 @pytest.mark.full
@@ -372,7 +372,7 @@ async def test_link_shows_own_vote(api: Api, dag_id: str) -> None:
     assert sent.status_code == 200, sent.text
     rows.count(dag_id, "run", "ask")
     page = await api.call("GET", link, user=None)
-    reported = r"You approved at \d\d:\d\d UTC; one more is needed\."
+    reported = r"You approved; one more is needed\."
     assert re.search(reported + " You may still change your mind", page.text)
     again = await send(api, "/handoff/link", {**form_of(page), "option": "Approve"}, user=None)
     assert again.status_code == 409
@@ -483,7 +483,7 @@ async def test_case_quorum_on_one_thing_on_our_page(api: Api, dag_id: str) -> No
     shut = r"<button [^>]*disabled[^>]*>Approve"
     for before, amount, said in (
         (None, "300", "alice changed Amount: 500 → 300"),
-        (r"You approved at \d\d:\d\d UTC; two more are needed\.", "200", "500 → 200"),
+        (r"You approved; two more are needed\.", "200", "500 → 200"),
     ):
         page = await api.call("GET", address(dag_id), cookie=True, user="alice")
         assert bool(re.search(before or "You approved", page.text)) is bool(before)
@@ -499,7 +499,7 @@ async def test_case_quorum_on_one_thing_on_our_page(api: Api, dag_id: str) -> No
     same = await send(
         api, address(dag_id), {**form_of(page), "option": "Approve", "field-0": "200"}, user="alice"
     )
-    assert (same.status_code, "You approved at" in same.text) == (409, True)
+    assert (same.status_code, "You approved;" in same.text) == (409, True)
 
 
 @pytest.mark.asyncio

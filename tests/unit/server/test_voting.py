@@ -65,10 +65,10 @@ async def test_duplicate_vote_error(api, dag_id):
     ):
         assert response.status_code == 409
         said = response.json()["detail"]
-        assert said.startswith("You approved at ")
-        assert said.endswith(" UTC; one more is needed.")
+        assert said.startswith("You approved; ")
+        assert said.endswith("; one more is needed.")
     known = await facts(api, dag_id, "alice")
-    assert known["voted"].startswith("you approved at ")
+    assert known["voted"].startswith("you approved; ")
     assert known["progress"]["waiting_for"] == [{"id": "bob", "name": "bob"}]
     assert known["votes"][0]["channel"] == "approve"
     assert (await facts(api, dag_id, "bob"))["voted"] is None
@@ -100,7 +100,7 @@ async def test_a_page_shows_a_vote_that_is_being_counted(api, dag_id):
             assert "alice</strong> approved" in page
             assert ("is being processed" in page) is not counted
             assert "status approved" not in page
-        assert "You approved at " in voter
+        assert "You approved; " in voter
         assert "one more is needed. You may still change your mind." in voter
         assert 'disabled aria-describedby="why">Approve' in voter
         assert 'class="danger">Reject' in voter
@@ -131,7 +131,7 @@ async def test_escalation_assignee_must_wait(api, dag_id):
     assert page.count(' disabled aria-describedby="why"') == 2
     early = await api.approve(dag_id, "gate", user="bob")
     assert early.status_code == 403
-    assert "may answer from " in early.json()["detail"]
+    assert "may answer in about " in early.json()["detail"]
     rows.add_task(
         dag_id, "run", "due", age=3700.0, asked=rows.question(assigned_users=(ALICE, BOB)),
         policy=Rules(first=(ALICE,), levels=(Level(after=timedelta(hours=1), people=(BOB,)),)),

@@ -23,7 +23,7 @@ from airflow_handoff.server.caller import JSON_ONLY, Client, Index, InLoop, Name
 from airflow_handoff.server.errors import ApiError, handle_errors
 from airflow_handoff.server.limits import Limits
 from airflow_handoff.server.pages import app as pages
-from airflow_handoff.server.services import audit, callbacks, delegations, listing, runs
+from airflow_handoff.server.services import audit, callbacks, decisions, delegations, listing, runs
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.request import OpenRequest, TaskKey
 from airflow_handoff.server.services.runs import RequestRef, Run
@@ -261,19 +261,19 @@ def hand_over(
 @router.get("/audit", responses=_READ)
 def read_audit(user: User, query: Annotated[audit.AuditQuery, Query()]) -> models.Audit:
     """List the answers and votes of all tries, oldest first."""
-    return audit.read(user, query)
+    return (decisions.read if query.full else audit.read)(user, query)
 
 
 @router.get("/delegations", responses=_SERVICE)
 def list_delegations(_user: User) -> models.Delegations:
-    """List the active delegations."""
+    """List the active and scheduled delegations."""
     return models.Delegations(delegations=[_delegated(one) for one in delegations.listed()])
 
 
 @router.post("/delegations", responses=_PROBLEMS, dependencies=[JSON_ONLY])
 def delegate(user: User, body: models.NewDelegation) -> models.DelegationMade:
     """Create a temporary delegation. It also applies to pending requests."""
-    made, written = delegations.delegate(user, body.delegator, body.receiver, body.until)
+    made, written = delegations.delegate(user, body.delegator, body.receiver, body.until, body.start)
     checked = delegations.can_verify_user(made.receiver)
     return models.DelegationMade(delegation=_delegated(made), open_requests=written, checked=checked)
 

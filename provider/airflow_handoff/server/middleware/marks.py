@@ -20,7 +20,7 @@ from starlette.requests import Request
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff._airflow import apiserver, mark_success
-from airflow_handoff._store import clears, dags, keys
+from airflow_handoff._store import clears, dags, keys, marked
 from airflow_handoff.hitl import clearing
 from airflow_handoff.hitl.graph import Graph
 from airflow_handoff.server.exchanges import BufferedResponse, hold
@@ -37,6 +37,8 @@ async def guard_state_changes(
     """Run *app* with the guards that are enabled."""
     guard = _Guard(await apiserver.authenticated_user(scope))
     with contextlib.ExitStack() as guards:
+        if scope["method"] == "PATCH":
+            guards.enter_context(marked.recording(guard.mark_entry))
         if partial_clears:
             guards.enter_context(clears.observing(guard.restricts, functools.partial(_check_clears, guard)))
         if marks and scope["method"] == "PATCH":
@@ -86,6 +88,14 @@ class _Guard:
             f"Marking {ti.task_id} as successful would run its downstream tasks without an answer. "
             "Answer the request, or ask a user with permission to edit Variables to mark it."
         )
+
+    def mark_entry(self, ti: Any) -> Any:
+        """Return the audit log entry for marking a request as successful, or ``None`` for any other task."""
+        if not approval_keys.is_handoff_task(ti):
+            return None
+        from airflow_handoff.server.services import audit
+
+        return audit.mark_entry(str(ti.id), self.user)
 
     def run_denial(self, dag_id: str, run_id: str) -> str | None:
         """Return why the user may not mark a run. Airflow itself reports a missing permission."""

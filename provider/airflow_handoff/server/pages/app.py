@@ -22,7 +22,7 @@ from airflow_handoff._store import records
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.server.caller import Client, InLoop, User
 from airflow_handoff.server.errors import ApiError, handle_database_errors
-from airflow_handoff.server.pages import forms, history, link, lists, users, view
+from airflow_handoff.server.pages import export, forms, history, link, lists, out_of_office, users, view
 from airflow_handoff.server.pages.html import SecurityHeaders, home, page_of, render
 from airflow_handoff.server.pages.localization import formats_of
 from airflow_handoff.server.scope import RETURN_COOKIE
@@ -69,7 +69,7 @@ def _page(request: Request, asked: OpenRequest, user: Any, status: int = 200, **
     action = "&".join(filter(None, (page_of(request, asked.record), navigation.get("list"))))
     formats = formats_of(request)
     page = view.build(asked, user, formats, action=action, mark=mark, navigation=navigation, **rest)
-    page |= view.for_account(page, user, formats)
+    page |= view.for_account(page, user)
     return render(request, "answer.html", status, page=page, **users.header(user))
 
 
@@ -248,7 +248,7 @@ def build() -> ASGIApp:
     app.add_exception_handler(HTTPException, _http)
     app.add_exception_handler(HandoffError, _unreadable)
     app.add_exception_handler(RequestValidationError, _malformed)
-    for part in (router, link.router, lists.router):
+    for part in (router, link.router, lists.router, export.router, out_of_office.router):
         app.include_router(part)
     app.mount("/static", StaticFiles(directory=Path(__file__).parent / "static"))
     return SecurityHeaders(app)

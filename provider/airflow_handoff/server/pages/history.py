@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from fastapi import Request, Response
@@ -10,6 +11,7 @@ from fastapi import Request, Response
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
 from airflow_handoff._store.keys import Event
+from airflow_handoff.hitl.approvers import listed
 from airflow_handoff.hitl.links import request_query
 from airflow_handoff.hitl.text import starter
 from airflow_handoff.server.errors import ApiError
@@ -23,8 +25,8 @@ from airflow_handoff.server.pages.status import (
     verb,
     why_closed,
 )
-from airflow_handoff.server.pages.timeline import Entry, via
-from airflow_handoff.server.services import history
+from airflow_handoff.server.pages.timeline import action, logged
+from airflow_handoff.server.services import decisions, history
 from airflow_handoff.server.services.history import Attempt
 from airflow_handoff.server.services.request import TaskKey
 from airflow_handoff.server.services.runs import outcomes_of
@@ -85,6 +87,8 @@ def _summary(attempt: Attempt) -> dict[str, Any]:
 def _status(attempt: Attempt) -> Status:
     if withdrawals := attempt.events(Event.WITHDRAWN):
         return Status("closed", f"Withdrawn by {withdrawals[-1].who}")
+    if marks := attempt.events(Event.MARKED):
+        return Status("closed", f"Marked as successful by {marks[-1].who}")
     if attempt.outcome:
         return _outcome_status(attempt.outcome)
     if not (attempt.request and (row := attempt.request.record.row)):
@@ -103,42 +107,37 @@ def _outcome_status(facts: Mapping[str, Any]) -> Status:
         return Status(kind, text if outcome == "timed_out" else f"{text} on timeout")
     if kind == "closed" and voters and facts.get("kind") != "callback":
         return answer_status(voters[-1]["options"], voters[-1]["name"])
-    names = ", ".join(voter["name"] for voter in voters if verb(voter["options"]) == kind)
-    return Status(kind, f"{text} by {names}" if names else text)
+    names = [voter["name"] for voter in voters if verb(voter["options"]) == kind]
+    return Status(kind, f"{text} by {listed(names)}" if names else text)
 
 
 def _notes(attempt: Attempt) -> Iterator[str]:
     """Yield the answers and reassignments that the status line does not mention."""
-    answers = attempt.events(Event.ANSWER)
-    credited = _status(attempt).text.partition(" by ")[2].partition(":")[0].split(", ")
-    if any(entry.who not in credited for entry in answers):
-        yield "Answers: " + ", ".join(f"{entry.who} {_action(entry.facts)}" for entry in answers)
+    answers, status = attempt.events(Event.ANSWER), _status(attempt)
+    effects = decisions.effects_within(attempt.entries)
+    void = {entry_id for entry_id, effect in effects.items() if effect.counted is False}
+    is_decided = status.kind != "closed" and not attempt.outcome.get("timedout")
+    options = {tuple(entry.facts.get("chosen_options") or ()) for entry in answers}
+    if answers and (void or len(options) > 1 or not is_decided):
+        yield "Answers: " + ", ".join(
+            f"{entry.who} {action(entry)}{' (not counted)' * (entry.id in void)}" for entry in answers
+        )
     for entry in attempt.events(Event.REASSIGNED):
         yield f"Reassigned to {entry.facts.get('to')} by {entry.who}"
-
-
-def _action(facts: Mapping[str, Any]) -> str:
-    action, delegator = verb(facts.get("chosen_options") or ()), facts.get("on_behalf_of")
-    return f"{action} on behalf of {delegator['name']}" if delegator else action
 
 
 def _details(attempt: Attempt, only: str | None) -> dict[str, Any]:
     """Return the question and timeline. With *only*, other users' comments and channels are omitted."""
     question, timeline = attempt.fact("question") or {}, []
-    for entry in attempt.entries:
-        facts, visible = entry.facts, only in (None, entry.who)
-        actions = {
-            Event.ANSWER: _action(facts),
-            Event.WITHDRAWN: "withdrew the request",
-            Event.REASSIGNED: f"reassigned the request to {facts.get('to')}",
-        }
-        if entry.event not in actions:
-            continue
-        subject = (facts.get("question") or question).get("subject")
-        notes = [via(facts["channel"])] if visible and facts.get("channel") else []
-        notes += [f"in answer to: {subject}"] if subject != question.get("subject") else []
-        comment = facts.get("note") or (facts.get("comment") if visible else None)
-        timeline.append(Entry(entry.when, entry.who or "", actions[entry.event], comment, notes=notes))
+    effects = decisions.effects_within(attempt.entries)
+    for line in filter(action, attempt.entries):
+        entry = logged(line)
+        if line.event == Event.ANSWER and only not in (None, line.who):
+            entry = replace(entry, comment=None, notes=())
+        subject = (line.facts.get("question") or question).get("subject")
+        notes = [f"in answer to: {subject}"] if subject != question.get("subject") else []
+        notes += ["not counted"] if line.id in effects and effects[line.id].counted is False else []
+        timeline.append(replace(entry, notes=[*entry.notes, *notes]))
     return {
         "id": attempt.ti_id,
         "try_number": attempt.entries[0].try_number,

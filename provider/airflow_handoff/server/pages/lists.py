@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, replace
-from datetime import datetime, timedelta, timezone
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta, timezone, tzinfo
 from typing import Any
 from urllib.parse import urlencode
 
@@ -14,6 +14,7 @@ from fastapi.routing import APIRouter
 from starlette.datastructures import QueryParams
 from starlette.responses import RedirectResponse
 
+from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.assignees import have_left
 from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store.inbox import Filters, Order
@@ -22,10 +23,11 @@ from airflow_handoff.hitl.markdown import preview
 from airflow_handoff.hitl.values import shortened
 from airflow_handoff.hitl.votes import corrections
 from airflow_handoff.server.caller import Client, User
+from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import batch, forms, users
 from airflow_handoff.server.pages.history import rows as history_rows
 from airflow_handoff.server.pages.html import home, markdown, page_of, render, render_template
-from airflow_handoff.server.pages.localization import formats_of
+from airflow_handoff.server.pages.localization import days, formats_of
 from airflow_handoff.server.pages.status import answer_status, requester, status_of, task_result
 from airflow_handoff.server.services import history, inbox
 from airflow_handoff.server.services.access import Viewer
@@ -35,7 +37,7 @@ from airflow_handoff.server.services.validation import obstacle
 
 router = APIRouter()
 
-_TITLES: Mapping[inbox.View, str] = {
+TITLES: Mapping[inbox.View, str] = {
     "mine": "For me",
     "votes": "Partly voted",
     "all": "All",
@@ -49,6 +51,8 @@ _ORDERS: Mapping[Order, str] = {
     "dag": "Dag",
     "subject": "Title",
 }
+#: Searching older requests is slow on a large database, so users widen the range themselves.
+_HISTORY_DAYS = 90
 #: Deadlines within this time are highlighted.
 _URGENT = timedelta(days=1)
 
@@ -64,11 +68,16 @@ class ListQuery:
     order: Order = "oldest"
     per_page: int = 25
     page: int = 1
+    #: The first and last day of the history, as ISO dates in *zone*. ``None`` stands for the default.
+    since: str | None = None
+    until: str = ""
+    zone: tzinfo = timezone.utc
 
     @property
     def filters(self) -> Filters:
         """The filters for the database query."""
-        return Filters(dag=self.dag, run_id=self.run_id, text=self.text)
+        since, until = days(self.since or "", self.until, self.zone)
+        return Filters(dag=self.dag, run_id=self.run_id, text=self.text, since=since, until=until)
 
     @property
     def offset(self) -> int:
@@ -77,7 +86,8 @@ class ListQuery:
 
     def encode(self, **changed: Any) -> str:
         """Return the query of this list, with some values changed."""
-        values = {**asdict(self), **changed}
+        values = {**vars(self), **changed}
+        del values["zone"]
         # The order is always included, because the history has a different default.
         retained = {name for name in values if name == "order" or values[name] != getattr(ListQuery, name)}
         return urlencode({name: value for name, value in values.items() if name in retained})
@@ -104,7 +114,15 @@ def show_inbox(request: Request, user: User, sent: str = "", results: str = "") 
 @router.get("/history")
 def show_history(request: Request, user: User) -> Response:
     """Show the closed requests."""
-    return _list(request, user, _read(request.query_params, view="history"))
+    return _list(request, user, history_query(request))
+
+
+def history_query(request: Request) -> ListQuery:
+    """Parse the history's query string. Without a first day, it covers the last :data:`_HISTORY_DAYS`."""
+    given, zone = request.query_params, formats_of(request).zone
+    query, until = _read(given, view="history", zone=zone), given.get("until", "")
+    recent = datetime.now(zone).date() - timedelta(days=_HISTORY_DAYS)
+    return replace(query, since=given.get("since", "" if query.run_id or until else str(recent)), until=until)
 
 
 @router.get("/next")
@@ -153,12 +171,15 @@ def _found(user: Any, query: ListQuery) -> inbox.Listed:
 
 
 def _list(request: Request, user: Any, query: ListQuery, **content: Any) -> Response:
+    if query.view == "history" and query.since is None:
+        query = history_query(request)
     content |= _closed(request, user, query) if query.view == "history" else _current(request, user, query)
     return render(
         request,
         "list.html",
+        400 if content.get("invalid") else 200,
         **users.header(user),
-        titles=_TITLES,
+        titles=TITLES,
         orders=_ORDERS,
         query=query,
         first=query.offset + 1,
@@ -168,8 +189,17 @@ def _list(request: Request, user: Any, query: ListQuery, **content: Any) -> Resp
 
 
 def _closed(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
-    found = history.listed(user, query.filters, query.order, query.per_page, query.offset)
-    return {"rows": list(history_rows(request, found.attempts)), "total": found.total, "capped": found.capped}
+    try:
+        filters = query.filters
+    except ApiError as error:
+        return {"rows": [], "total": 0, "invalid": True, "notice": {"kind": "bad", "title": error.detail}}
+    found = history.listed(user, filters, query.order, query.per_page, query.offset)
+    return {
+        "rows": list(history_rows(request, found.attempts)),
+        "total": found.total,
+        "capped": found.capped,
+        "is_auditor": apiserver.may_access(user, "GET", "AUDIT_LOG", None),
+    }
 
 
 def _current(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import zoneinfo
 from contextlib import suppress
-from datetime import datetime, timezone, tzinfo
+from datetime import date, datetime, time, timezone, tzinfo
 
 from babel import Locale, UnknownLocaleError
 from babel.dates import format_date
@@ -13,6 +13,7 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
 from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.server.errors import ApiError
 
 #: Set by the pages' script. Without JavaScript, times are in UTC.
 ZONE_COOKIE = "handoff-zone"
@@ -44,6 +45,25 @@ def _zone(name: str | None) -> tzinfo:
     with suppress(ValueError, OSError, zoneinfo.ZoneInfoNotFoundError):
         return zoneinfo.ZoneInfo(name) if name else timezone.utc
     return timezone.utc
+
+
+def days(first: str, last: str, zone: tzinfo) -> tuple[datetime | None, datetime | None]:
+    """Return the start of the first day and the end of the last. An empty date input means no limit.
+
+    :raises ApiError: If a date is invalid, or they are in the wrong order.
+    """
+
+    def at(text: str, clock: time) -> datetime | None:
+        try:
+            day = datetime.combine(date.fromisoformat(text), clock, zone) if text else None
+            return day and day.astimezone(timezone.utc)
+        except (ValueError, OverflowError):
+            raise ApiError(400, f"Expected a date such as 2027-01-31, got “{text[:40]}”.") from None
+
+    start, end = at(first, time.min), at(last, time.max)
+    if start and end and end < start:
+        raise ApiError(400, "The last day must not be before the first day.")
+    return start, end
 
 
 def relative(at: datetime, now: datetime | None = None) -> str:

@@ -7,9 +7,10 @@ from datetime import datetime, timezone
 from typing import NamedTuple
 
 from airflow_handoff.hitl.approvers import listed, turns
+from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.question import APPROVE, REJECT, Vote
 from airflow_handoff.hitl.text import starter
-from airflow_handoff.hitl.votes import progress
+from airflow_handoff.hitl.votes import can_fill, filled
 from airflow_handoff.server.pages.users import Names
 from airflow_handoff.server.services import approval_keys, withdrawal
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
@@ -84,23 +85,24 @@ def _waiting_for(request: OpenRequest, display_names: Names) -> str:
     state, now = request.state, datetime.now(timezone.utc)
     if state is None:
         names = [user.name for user in request.question.assigned_users]
-    elif state.callback is not None:
+        return f"Waiting for {_names(names, 'or', display_names)}"
+    if state.callback is not None:
         return "Waiting for a callback"
-    else:
-        names = [
-            user.name for user, delegator in turns(state, now).items() if not state.vote_of(delegator or user)
-        ]
-    votes = progress(state, now) if state else None
-    needed = votes.required_approvals - votes.approvals if votes else 1
-    joiner = "and" if needed >= len(names) else "or"
-    names[:_MAX_NAMES] = [display_names[name] for name in names[:_MAX_NAMES]]
+    slots = {user: delegator or user for user, delegator in turns(state, now).items()}
+    slots = {user: slot for user, slot in slots.items() if not state.vote_of(slot)}
+    rules = state.policy if state.kind == "approval" else None
+    done, needed = (filled(rules, state.votes), needed_approvals(rules)) if rules else (0, 1)
+    if rules is not None and rules.groups:
+        slots = {user: slot for user, slot in slots.items() if can_fill(rules, state.votes, slot)} or slots
+    who = _names([user.name for user in slots], "and" if needed - done >= len(slots) else "or", display_names)
+    return f"Waiting for {who}, {done} of {needed}" if needed > 1 else f"Waiting for {who}"
+
+
+def _names(names: list[str], joiner: str, display_names: Names) -> str:
+    shown = [display_names[name] for name in names[:_MAX_NAMES]]
     if len(names) > _MAX_NAMES:
-        names[_MAX_NAMES - 1 :] = [f"{len(names) - _MAX_NAMES + 1} others"]
-    who = f"{', '.join(names[:-1])} {joiner} {names[-1]}" if names[1:] else "".join(names) or "an answer"
-    count = (
-        f", {votes.approvals} of {votes.required_approvals}" if votes and votes.required_approvals > 1 else ""
-    )
-    return f"Waiting for {who}{count}"
+        shown[-1] = f"{len(names) - _MAX_NAMES + 1} others"
+    return f"{', '.join(shown[:-1])} {joiner} {shown[-1]}" if shown[1:] else "".join(shown) or "an answer"
 
 
 def why_closed(request: OpenRequest) -> str:

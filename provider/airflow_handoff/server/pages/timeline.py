@@ -2,23 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
-from airflow_handoff._store import attempts, keys
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._store import attempts
+from airflow_handoff._store.audit_log import LogEntry
+from airflow_handoff._store.keys import Event
+from airflow_handoff.hitl import channels
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.question import COMMENT, REJECT, Vote
-from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.models import AuditEntry
 from airflow_handoff.server.pages.status import requester, verb
-from airflow_handoff.server.services import audit, recovery
+from airflow_handoff.server.services import audit, decisions
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.runs import Outcome
+from airflow_handoff.server.services.runs import Outcome, outcomes_of
 
 #: An audit log entry may be timestamped slightly before its answer.
 _CLOCK_SLACK = timedelta(seconds=1)
+_WITHHELD = "Showing only your own answers to earlier attempts. Others require permission to read audit logs."
 
 
 @dataclass(frozen=True)
@@ -35,66 +38,110 @@ class Entry:
     changes: Sequence[display.Change] = ()
     notes: Sequence[str] = ()
 
-    def is_logged_as(self, other: Entry) -> bool:
-        """Return whether *other* can be a later record of this event."""
-        in_order = not (self.at and other.at) or other.at >= self.at - _CLOCK_SLACK
-        return in_order and self.user == other.user and other.action.startswith(self.action)
+    def is_logged_as(self, line: LogEntry) -> bool:
+        """Return whether *line* can be the audit log's record of this answer."""
+        # A request may refer to the user by email address, but the audit log has the username.
+        names = (line.who, (line.facts.get("respondent") or {}).get("name"))
+        if self.user not in names or not action(line).startswith(self.action):
+            return False
+        if self.at and "responded_at" in line.facts:
+            return abs(decisions.answered_at(line) - self.at) < _CLOCK_SLACK
+        return self.at is None or line.when >= self.at - _CLOCK_SLACK
 
 
-def basic_timeline(request: OpenRequest, formats: Formats) -> list[Entry]:
-    """Return the events that anyone who can see the request may see."""
-    return _sorted([*_started(request), *_visible_answers(request, formats)])
+def timeline(request: OpenRequest, formats: Formats, user: Any = None) -> tuple[list[Entry], str | None]:
+    """Return the events of a request. Blocks on the database.
 
+    Everyone who can see a request sees its votes, both while it is pending and afterwards.
 
-def full_timeline(
-    request: OpenRequest, user: Any, outcome: Outcome | None, formats: Formats
-) -> tuple[list[Entry], str | None]:
-    """Add the audit log entries that *user* may read. Blocks on the database.
-
+    :param user: A logged-in user, who may be permitted to see more of the audit log.
     :returns: The events, and a message if some are hidden from the user.
     """
+    started = request.record.started_at
+    entries, withheld = answers(request, formats, user)
+    return _sorted(
+        [Entry(started, requester(request), "started the run"), *entries]
+    ) if started else entries, withheld
+
+
+def answers(request: OpenRequest, formats: Formats, user: Any = None) -> tuple[list[Entry], str | None]:
+    """Like :func:`timeline`, but without the start of the run."""
     record = request.record
-    visible = _visible_answers(request, formats)
-    # The outcome is an XCom, so it only annotates entries that the user may read anyway.
-    recorded = list(_stored_votes(request, outcome or {}, formats))
-    logged, withheld = _audit_entries(request, user)
-    asked_again = request.state is not None or any(one.try_number == record.try_number for one in logged)
-    entries = list(_started(request))
-    for one in logged:
-        entry = Entry(one.when, one.who or "", _action(one.chosen_options, one.for_whom), one.comment)
-        shown = _pop_match(visible, entry)
-        match = _pop_match(recorded, entry) or shown
-        notes = [*([via(one.channel)] if one.channel else ()), *(match.notes if match else ())]
-        if one.try_number and one.try_number < record.try_number:
-            notes.append(f"attempt {one.try_number}")
-            # With a custom XCom backend, the outcome does not show which answers counted.
-            if not (match and match.notes) and (
-                match or (asked_again and "answer" in (outcome or ["answer"]))
-            ):
-                notes.append(f"{'counted' if match else 'asked again'} in attempt {record.try_number}")
-        entries.append(
-            replace(entry, changes=(match and match.changes) or (shown.changes if shown else ()), notes=notes)
-        )
-    has_more = record.try_number > 1 or len((outcome or {}).get("votes") or ()) > 1
-    return _sorted([*entries, *visible, *_reassignments(request)]), withheld if has_more else None
+    # Entries of a deleted run with the same ID are not part of this request.
+    since = attempts.run_created_at(record.dag_id, record.run_id)
+    lines = audit.read_entries(
+        request.task_key, Event.REASSIGNED, *decisions.EVENTS, since=since, limit=5_000
+    )
+    outcome = {} if request.status is RequestStatus.OPEN else outcomes_of([request]).get(record.ti_id, {})
+    # Users can edit the outcome XCom, so it only annotates entries of the audit log.
+    visible, recorded = _visible_answers(request, formats), list(_stored_votes(request, outcome, formats))
+    effects = decisions.effects_within(lines)
+    current = {one.id for one in attempts.read(record).current} if record.try_number > 1 else {record.ti_id}
+    is_auditor = user is not None and apiserver.may_access(user, "GET", "AUDIT_LOG", record.dag_id)
+    asked_again = request.state is not None or any(one.try_number == record.try_number for one in lines)
+    entries, withheld = list(_other_events(lines, user)), None
+    for line in (line for line in lines if line.event == Event.ANSWER):
+        shown = _pop_match(visible, line)
+        match = _pop_match(recorded, line) or shown
+        is_vote = "changed" in line.facts and line.facts.get("ti_id") in current
+        if not (match or is_vote or is_auditor or (user is not None and line.who == user.get_name())):
+            withheld = _WITHHELD
+            continue
+        is_void = line.id in effects and effects[line.id].counted is False
+        notes = list(match.notes if match and match.notes else ["not counted"] if is_void else ())
+        if line.try_number and line.try_number < record.try_number:
+            counted = match or (line.id in effects and line.facts.get("ti_id") in current)
+            again = [f"{'counted' if counted else 'asked again'} in attempt {record.try_number}"]
+            notes += [
+                f"attempt {line.try_number}",
+                *(again if not notes and (counted or asked_again) else ()),
+            ]
+        changes = (match and match.changes) or (shown and shown.changes)
+        entry = logged(line)
+        changes = changes or _changes(request, line.facts.get("changed") or {}, formats)
+        entries.append(replace(entry, changes=changes, notes=[*entry.notes, *notes]))
+    return _sorted([*entries, *visible]), withheld if user is not None else None
+
+
+def action(line: LogEntry) -> str:
+    """Describe what the user of an audit log entry did."""
+    facts = line.facts
+    if line.event == Event.ANSWER:
+        return _action(facts.get("chosen_options") or (), (facts.get("on_behalf_of") or {}).get("name"))
+    return {
+        Event.WITHDRAWN: "withdrew the request",
+        Event.MARKED: "marked the task as successful",
+        Event.REASSIGNED: f"reassigned from {facts.get('from')} to {facts.get('to')}",
+    }.get(line.event, "")
+
+
+def logged(line: LogEntry) -> Entry:
+    """Convert an audit log entry."""
+    facts = line.facts
+    channel = facts.get("channel", facts.get("door")) if line.event == Event.ANSWER else None
+    notes = [f"via {channels.label(channel)}"] if channel else []
+    return Entry(
+        line.when, line.who or "", action(line), facts.get("comment") or facts.get("note"), (), notes
+    )
+
+
+def _other_events(lines: Sequence[LogEntry], user: Any) -> Iterator[Entry]:
+    """Yield withdrawals, marks and, for logged-in users, reassignments."""
+    events = (Event.WITHDRAWN, Event.MARKED, *([Event.REASSIGNED] if user is not None else ()))
+    return (logged(line) for line in lines if line.event in events)
 
 
 def _sorted(entries: list[Entry]) -> list[Entry]:
     return sorted(entries, key=lambda entry: entry.at or datetime.now(timezone.utc))
 
 
-def _pop_match(entries: list[Entry], logged: Entry) -> Entry | None:
-    index = next((index for index, entry in enumerate(entries) if entry.is_logged_as(logged)), None)
+def _pop_match(entries: list[Entry], line: LogEntry) -> Entry | None:
+    index = next((index for index, entry in enumerate(entries) if entry.is_logged_as(line)), None)
     return None if index is None else entries.pop(index)
 
 
 def _action(options: Sequence[str], delegator: str | None) -> str:
     return f"{verb(options)} on behalf of {delegator}" if delegator else verb(options)
-
-
-def _started(request: OpenRequest) -> Iterator[Entry]:
-    if request.record.started_at:
-        yield Entry(request.record.started_at, requester(request), "started the run")
 
 
 def _visible_answers(request: OpenRequest, formats: Formats) -> list[Entry]:
@@ -120,44 +167,16 @@ def _stored_votes(request: OpenRequest, stored: Outcome, formats: Formats) -> It
     counted = stored.get("votes") or ([stored["answer"]] if stored.get("answer") else ())
     for votes, notes in ((stored.get("earlier") or (), ["asked again after a change"]), (counted, [])):
         for vote in map(Vote.model_validate, votes):
-            before, after = ({name: pair[side] for name, pair in vote.changed.items()} for side in (0, 1))
             yield Entry(
                 vote.responded_at,
                 vote.respondent.name if vote.respondent else "",
                 _action(vote.chosen_options, vote.on_behalf_of.name if vote.on_behalf_of else None),
                 vote.comment,
-                display.changes(request.question.form if request.record.row else {}, before, after, formats),
+                _changes(request, vote.changed, formats),
                 notes,
             )
 
 
-def _audit_entries(request: OpenRequest, user: Any) -> tuple[list[AuditEntry], str | None]:
-    record = request.record
-    query = audit.AuditQuery(
-        dag_id=record.dag_id,
-        run_id=record.run_id,
-        task_id=record.task_id,
-        iteration=record.iteration,
-        limit=1000,
-    )
-    try:
-        found = audit.read(user, query)
-    except ApiError:
-        return [], None
-    # Entries of a deleted run with the same ID are not part of this request.
-    since = attempts.run_created_at(record.dag_id, record.run_id)
-    return [
-        one for one in found.entries if one.map_index == record.map_index and one.when >= since
-    ], found.withheld
-
-
-def _reassignments(request: OpenRequest) -> Iterator[Entry]:
-    for line in recovery.entries_of(request.record, keys.Event.REASSIGNED):
-        facts = line.facts
-        action = f"reassigned from {facts.get('from')} to {facts.get('to')}"
-        yield Entry(line.when, line.who or "", action, facts.get("note"))
-
-
-def via(channel: str) -> str:
-    """Describe the channel of an answer."""
-    return "via REST API" if channel == "answer" else f"via {channel}"
+def _changes(request: OpenRequest, changed: Mapping[str, Any], formats: Formats) -> Sequence[display.Change]:
+    before, after = ({name: pair[side] for name, pair in changed.items()} for side in (0, 1))
+    return display.changes(request.question.form if request.record.row else {}, before, after, formats)

@@ -41,6 +41,11 @@ def candidates(request: OpenRequest) -> list[Account]:
     return [user for user in users if not Respondent(id=user.id, name=user.username).is_one_of(taken)]
 
 
+def colleagues(user: Any) -> list[Account]:
+    """Return the other active users."""
+    return [one for one in accounts.search("", _MAX_LISTED) if one.id != str(user.get_id())]
+
+
 def resolve(text: str) -> str:
     """Return the username for a username, email address or full name, ignoring case.
 

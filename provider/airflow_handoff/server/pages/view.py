@@ -22,7 +22,7 @@ from airflow_handoff.hitl.question import COMMENT
 from airflow_handoff.hitl.values import shortened
 from airflow_handoff.hitl.votes import corrections, progress
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.pages import forms, timeline, users
+from airflow_handoff.server.pages import forms, stages, timeline, users
 from airflow_handoff.server.pages.controls import Form
 from airflow_handoff.server.pages.html import markdown
 from airflow_handoff.server.pages.localization import submitted_formats
@@ -30,6 +30,7 @@ from airflow_handoff.server.pages.status import final_status, requester, status_
 from airflow_handoff.server.services import delegations, superseding, withdrawal
 from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.answer import AnswerService
+from airflow_handoff.server.services.identity import SignedUser
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.runs import outcomes_of
 from airflow_handoff.server.services.validation import obstacle, sentence
@@ -61,9 +62,13 @@ def build(
     names = page["names"] = users.Names()
     row, state, status = request.record.row, request.state, status_of(request, names)
     page |= {"request": request, "requester": names.with_username(requester(request)), "status": status}
-    page["timeline"] = timeline.basic_timeline(request, formats)
+    login = None if isinstance(user, SignedUser) else user
+    page["timeline"], page["withheld"] = timeline.timeline(request, formats, login)
+    page["stages"] = stages.earlier(request, user, formats)
     if error is not None:
-        page["notice"] = {"kind": "bad", "title": error.detail}
+        # The message has the answer's time in UTC, which the timeline shows in the user's time zone.
+        answered = error.code == "answered" and f"{error.detail.rpartition(' at ')[0]}."
+        page["notice"] = {"kind": "bad", "title": answered or error.detail}
     if row is None:
         return page
     question = request.question
@@ -85,10 +90,7 @@ def _pending(request: OpenRequest, user: Any, formats: Formats, only: str | None
     offered = tuple(option for option in question.options if only in (None, option))
     pick = "checkbox" if question.multiple and only is None else "radio"
     disabled = obstacle(request, Viewer(user))
-    state = request.state
-    newer = (
-        superseding.newer(request.record, state.approval_key) if state and state.kind == "approval" else None
-    )
+    newer = superseding.warning(request)
     return {
         "newer": newer,
         "newer_query": newer and links.request_query(*newer.record.coordinates[:4], newer.record.iteration),
@@ -145,13 +147,12 @@ def confirmation(request: OpenRequest, options: Sequence[str]) -> str:
     return f"You {action}{' for' if ' ' in action else ''} “{shortened(request.question.subject, 120)}”"
 
 
-def for_account(page: dict[str, Any], user: Any, formats: Formats) -> dict[str, Any]:
+def for_account(page: dict[str, Any], user: Any) -> dict[str, Any]:
     """Return the additional content that a logged-in user has permission to see."""
     request = page["request"]
     record = request.record
     outcome = None if page["status"].kind == "pending" else outcomes_of([request]).get(record.ti_id)
-    entries, withheld = timeline.full_timeline(request, user, outcome, formats)
-    content = {"timeline": entries, "withheld": withheld, "result": task_result(request, outcome)}
+    content = {"result": task_result(request, outcome)}
     if not apiserver.may_access(user, "GET", "RUN", record.dag_id):
         return content
     task = links.task_path(*record.coordinates[:4])

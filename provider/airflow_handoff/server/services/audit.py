@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import functools
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
 from pydantic import BaseModel, Field
+from pydantic_core import to_jsonable_python
 
+from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import permitted_dags
-from airflow_handoff._store import audit_log, dags, keys, requesters
+from airflow_handoff._store import attempts, audit_log, dags, history, keys, records, requesters
+from airflow_handoff._store.inbox import Filters
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import secrets, settings
 from airflow_handoff.hitl import callback
@@ -26,7 +29,7 @@ from airflow_handoff.server.services.identity import require_session
 from airflow_handoff.server.services.request import OpenRequest, TaskKey
 from airflow_handoff.server.services.validation import Submission
 
-ANSWER = keys.Event.ANSWER
+ANSWER, _OUTCOME = keys.Event.ANSWER, keys.Event.OUTCOME
 #: The size limits of a snapshot's subject, and of its body and its values.
 MAX_SUBJECT_CHARS, MAX_SNAPSHOT_CHARS = 500, 4_000
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
@@ -43,6 +46,10 @@ class AuditQuery(BaseModel):
         None, ge=1, le=2**31 - 1, description="Only answers in this iteration of a loop."
     )
     since: datetime | None = Field(None, description="Interpreted as UTC if it has no time zone.")
+    until: datetime | None = Field(None, description="Inclusive. Interpreted as UTC if it has no time zone.")
+    search: str = Field("", max_length=1000, description="Words to search for, as in the history.")
+    dag_id_contains: str = Field("", max_length=1000)
+    full: bool = Field(False, description="Add the other decisions, and each entry's effect and Dag version.")
     limit: int = Field(100, ge=1, le=1000)
     offset: int = Field(0, ge=0, le=2**31 - 1)
     cursor: str | None = Field(
@@ -62,33 +69,51 @@ def facts_of(line: audit_log.LogEntry) -> Mapping[str, Any]:
 
 
 def read(user: Any, query: AuditQuery) -> Audit:
-    """List answers. Without audit log permission on a Dag, callers see only their own."""
+    """List answers."""
+    lines, page = select(user, query, (ANSWER,))
+    page.entries = [AuditEntry(**fields_of(line)) for line in lines]
+    return page
+
+
+def select(user: Any, query: AuditQuery, events: Sequence[str]) -> tuple[list[audit_log.LogEntry], Audit]:
+    """Read a page of entries. Without audit log permission on a Dag, callers see only their own.
+
+    :returns: The entries, and a response to add them to.
+    """
     name, after = str(user.get_name()), _position(query.cursor)
-    select = functools.partial(
+    since, until = _utc(query.since, "since"), _utc(query.until, "until")
+    if since and until and until < since:
+        raise ApiError(400, "until must not be earlier than since.")
+    if query.search and not apiserver.may_access(user, "GET", "HITL_DETAIL", query.dag_id):
+        raise ApiError(403, "Searching requires permission to read requests.")
+    read_lines = functools.partial(
         audit_log.read_audit,
-        (ANSWER,),
+        events,
+        where=history.entry_conditions(Filters(dag=query.dag_id_contains, text=query.search)),
         run_id=query.run_id,
         task_id=query.task_id,
         iteration=query.iteration,
-        since=_utc(query.since),
+        since=since,
+        until=until,
         after=after,
         limit=query.limit + 1,
         offset=query.offset,
     )
     if after and query.dag_id is None:
         # Listing the Dags scans all answers. Authorize only this page's, so that an export takes linear time.
-        lines = select(dag_ids=None)
+        lines = read_lines(dag_ids=None)
         dag_ids, others = _readable(user, {line.dag_id or "" for line in lines})
     else:
-        named = audit_log.read_audited_dags((ANSWER,)) if query.dag_id is None else {query.dag_id}
+        named = audit_log.read_audited_dags(events) if query.dag_id is None else {query.dag_id}
         dag_ids, others = _readable(user, named)
         if query.dag_id is not None and not dag_ids | others:
             raise ApiError(403, f"You do not have permission to read Dag {query.dag_id}.")
-        lines = select(dag_ids=sorted(dag_ids), own=(name, sorted(others)))
+        lines = read_lines(dag_ids=sorted(dag_ids), own=(name, sorted(others)))
     page, has_more = lines[: query.limit], len(lines) > query.limit
-    visible = (one for one in page if one.dag_id in dag_ids or (one.dag_id in others and one.who == name))
-    return Audit(
-        entries=[_entry(line) for line in visible],
+    own = {one.id for one in page if one.dag_id in others and one.who == name and one.event != _OUTCOME}
+    return [one for one in page if one.dag_id in dag_ids or one.id in own], Audit(
+        entries=[],
+        full=query.full,
         next_offset=query.offset + query.limit if has_more and not after else None,
         next_cursor=f"{(page[-1].when - _EPOCH) // _MICROSECOND}-{page[-1].id}" if has_more else None,
         withheld=_withheld(sorted(others)) if others else None,
@@ -116,38 +141,38 @@ def _withheld(dag_ids: list[str]) -> str:
     return f"Showing only your own answers for {few}. Other answers require permission to read audit logs."
 
 
-def _utc(since: datetime | None) -> datetime | None:
-    if since is None:
+def _utc(given: datetime | None, name: str) -> datetime | None:
+    if given is None:
         return None
     try:
-        at = since.replace(tzinfo=timezone.utc) if since.tzinfo is None else since.astimezone(timezone.utc)
+        at = given.replace(tzinfo=timezone.utc) if given.tzinfo is None else given.astimezone(timezone.utc)
     except OverflowError:
-        raise ApiError(400, "since is out of range.") from None
+        raise ApiError(400, f"{name} is out of range.") from None
     return max(at, _EPOCH)
 
 
-def _entry(line: audit_log.LogEntry) -> AuditEntry:
-    facts = facts_of(line)
-    return AuditEntry(
-        when=line.when,
-        who=line.who,
-        dag_id=line.dag_id or "",
-        run_id=line.run_id,
-        task_id=line.task_id,
-        map_index=-1 if line.map_index is None else line.map_index,
-        iteration=line.iteration or facts.get("iteration"),
-        try_number=line.try_number,
-        approval_key=facts.get("approval_key"),
-        chosen_options=facts.get("chosen_options") or [],
-        params_input=facts.get("params_input") or {},
-        comment=facts.get("comment"),
-        # 0.1 wrote "door".
-        channel=facts.get("channel", facts.get("door")),
-        digest=facts.get("digest"),
-        for_whom=(facts.get("on_behalf_of") or {}).get("name"),
-        requester=(facts.get("requester") or {}).get("name"),
-        question=facts.get("question"),
-    )
+def fields_of(line: audit_log.LogEntry) -> dict[str, Any]:
+    """Return the fields of an :class:`AuditEntry`."""
+    facts = line.facts
+    return {
+        "when": line.when,
+        "who": line.who,
+        "dag_id": line.dag_id or "",
+        "run_id": line.run_id,
+        "task_id": line.task_id,
+        "map_index": -1 if line.map_index is None else line.map_index,
+        "iteration": line.iteration or facts.get("iteration"),
+        "try_number": line.try_number,
+        "approval_key": facts.get("approval_key"),
+        "chosen_options": facts.get("chosen_options") or [],
+        "params_input": facts.get("params_input") or {},
+        "comment": facts.get("comment"),
+        "channel": facts.get("channel", facts.get("door")),  # 0.1 wrote "door".
+        "digest": facts.get("digest"),
+        "for_whom": (facts.get("on_behalf_of") or {}).get("name"),
+        "requester": (facts.get("requester") or {}).get("name"),
+        "question": facts.get("question"),
+    }
 
 
 def answer_facts(request: OpenRequest, given: Submission, decided: Decision | None) -> dict[str, Any]:
@@ -163,17 +188,17 @@ def answer_facts(request: OpenRequest, given: Submission, decided: Decision | No
         "comment": values.get(COMMENT),
         "level": state.level if state else 0,
         "respondent": user.model_dump(),
-        **_context(request.record, request.question, values),
     }
     delegator = None
     if isinstance(decided, Counted):
-        delegator, facts["level"] = decided.vote.on_behalf_of, decided.vote.level
+        delegator = decided.vote.on_behalf_of
+        facts = {"changed": to_jsonable_python(decided.vote.changed), **facts, "level": decided.vote.level}
     elif state is not None:
         found = eligibility(state, user, datetime.now(timezone.utc), admitted=True)
         delegator = found.on_behalf_of if isinstance(found, MayAnswer) else None
     if delegator is not None:
         facts["on_behalf_of"] = delegator.model_dump()
-    return {**facts, **given.facts}
+    return {**facts, **given.facts, **_context(request.record, request.question, values)}
 
 
 def record_request(record: RequestRecord) -> None:
@@ -198,9 +223,34 @@ def record_outcome(record: RequestRecord, pushed: Any) -> None:
     kind = outcome.get("kind") or (request.state and request.state.kind)
     values = {} if kind == "callback" else answer.get("params_input") or {}
     facts = {name: outcome.get(name) for name in ("approval_key", "outcome", "code", "timedout", "voters")}
-    audit_log.append(
-        keys.Event.OUTCOME, record, "handoff", {**facts, "kind": kind, **_context(record, question, values)}
-    )
+    facts |= {"kind": kind, "chosen_options": answer.get("chosen_options"), **_retries(record)}
+    audit_log.append(keys.Event.OUTCOME, record, "handoff", {**facts, **_context(record, question, values)})
+
+
+def closing_facts(request: OpenRequest) -> dict[str, Any]:
+    """Build the details of an entry with which a user closes a request without answering it."""
+    record, state = request.record, request.once_counted().state
+    question = request.question if state or record.row else None
+    voters = [
+        {"name": vote.respondent.name, "options": vote.chosen_options, "at": vote.responded_at}
+        for vote in (state.votes if state else ())
+        if vote.respondent
+    ]
+    facts = {"approval_key": state and state.approval_key, "voters": to_jsonable_python(voters)}
+    return {**facts, **_retries(record), **_context(record, question, {})}
+
+
+def mark_entry(ti_id: str, user: Any) -> Any:
+    """Build the entry for Mark Success, from the task instance as it is before the transaction."""
+    if (record := records.read_attempt(ti_id)) is None or record.state == "success":
+        return None
+    facts = {"channel": "airflow", **closing_facts(OpenRequest.leniently(record))}
+    return audit_log.entry(keys.Event.MARKED, record, str(user.get_name()) if user else "", facts)
+
+
+def _retries(record: RequestRecord) -> dict[str, Any]:
+    """List the attempts whose answers this one has taken over, which is unknown once the run is deleted."""
+    return {"attempts": [one.id for one in attempts.read(record).current]} if record.try_number > 1 else {}
 
 
 def masked(values: Mapping[str, Any]) -> dict[str, Any]:
@@ -230,7 +280,7 @@ def _audited_body(record: RequestRecord, question: Question) -> str:
 
 
 def _context(record: RequestRecord, question: Question | None, values: Mapping[str, Any]) -> dict[str, Any]:
-    """Return what makes an entry readable after its run is deleted."""
+    """Return what makes an entry readable after its run is deleted. The history's search needs it last."""
     account = requesters.recorded(record) if record.started_by else None
     facts: dict[str, Any] = {
         "requester": {
@@ -239,6 +289,8 @@ def _context(record: RequestRecord, question: Question | None, values: Mapping[s
             "run_type": record.run_type,
         },
         "iteration": record.iteration,
+        "dag_version": record.dag_version_id and dags.read_version_number(record.dag_version_id),
+        "bundle_version": record.bundle_version,
     }
     if question is not None and settings.switch("audit_snapshots"):
         form = {

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
@@ -16,7 +16,7 @@ from airflow_handoff._airflow import accounts, apiserver
 from airflow_handoff._store import answers, audit_log, keys, variables
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl import delegation, revocations
-from airflow_handoff.hitl.approvers import open_to
+from airflow_handoff.hitl.approvers import open_to, turns
 from airflow_handoff.hitl.delegation import Delegated
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import NOTIFY, Delegation, RequestState
@@ -33,7 +33,7 @@ log = logging.getLogger(__name__)
 
 
 def listed() -> list[Delegated]:
-    """Return the current delegations."""
+    """Return the current and scheduled delegations."""
     return _holding(variables.stored(delegation.VARIABLE))
 
 
@@ -42,16 +42,22 @@ def _holding(stored: str | None) -> list[Delegated]:
     return [one for one in without_inherited(delegation.read(stored)) if one.until > now]
 
 
-def delegate(user: Any, delegator: str | None, receiver: str, until: datetime) -> tuple[Delegated, int]:
+def delegate(
+    user: Any, delegator: str | None, receiver: str, until: datetime, start: datetime | None = None
+) -> tuple[Delegated, int]:
     """Let *receiver* answer on behalf of *delegator*, which defaults to the caller.
 
+    It replaces the delegations between these users that overlap it.
+
+    :param start: Defaults to now.
     :returns: The delegation, and the number of pending requests that were updated.
     """
     now, approver = datetime.now(timezone.utc), respondent(user)
     delegator, delegator_id = _resolve_delegator(user, delegator)
-    until = until.replace(tzinfo=timezone.utc) if until.tzinfo is None else until
-    if until <= now:
-        raise ApiError(400, f"until must be in the future, got {until.isoformat()}.")
+    until, start = _aware(until), max(_aware(start or now), now)
+    if until <= start:
+        expected = "in the future" if start == now else "after start"
+        raise ApiError(400, f"until must be {expected}, got {until.isoformat()}.")
     to = Respondent.of(receiver)
     if unknown_users([to]):
         raise ApiError(400, f"Unknown user {receiver}. Check the username.")
@@ -70,12 +76,19 @@ def delegate(user: Any, delegator: str | None, receiver: str, until: datetime) -
         delegator_email=email,
         receiver=receiver,
         until=until,
+        start=start if start > now else None,
         by=approver.name,
         at=now,
     )
 
     def add(known: list[Delegated]) -> list[Delegated]:
-        retained = [one for one in known if (one.delegator, one.receiver) != (delegator, receiver)]
+        retained = [
+            one
+            for one in known
+            if (one.delegator, one.receiver) != (delegator, receiver)
+            or one.until <= start
+            or (one.start or now) >= until
+        ]
         if len(retained) >= delegation.MOST:
             raise ApiError(409, f"The limit of {len(retained)} delegations is reached. End one first.")
         if sum(one.delegator == delegator for one in retained) >= delegation.MAX_PER_USER:
@@ -84,21 +97,59 @@ def delegate(user: Any, delegator: str | None, receiver: str, until: datetime) -
             )
         return [*retained, made]
 
-    return made, _change(approver, add, made.model_dump(mode="json", by_alias=True))
+    facts = made.model_dump(mode="json", by_alias=True, exclude=None if made.start else {"start"})
+    updated = _change(approver, add, facts)
+    if made.start is None:
+        _notify_delegate(made, updated)
+    return made, len(updated)
 
 
-def end(user: Any, delegator: str | None, receiver: str) -> int:
-    """End a delegation, and return how many open requests it changed."""
+def _aware(at: datetime) -> datetime:
+    return at.replace(tzinfo=at.tzinfo or timezone.utc)
+
+
+def _notify_delegate(made: Delegated, updated: Sequence[RequestRecord]) -> None:
+    """Send one notification for all pending requests: that of the most urgent one, which counts the rest."""
+    now, receiver, waiting = datetime.now(timezone.utc), Respondent.of(made.receiver), []
+    for request in map(OpenRequest.leniently, updated):
+        if (state := request.state) is not None:
+            state = state.model_copy(update={"delegations": made.within(state)})
+            slots = (slot for one, slot in turns(state, now).items() if slot and one.is_one_of([receiver]))
+            if any(state.vote_of(slot) is None for slot in slots):
+                waiting.append((state, request.record.ti_id))
+    inbox = f"{apiserver.base_url().rstrip('/')}/handoff/inbox"
+    note = f"You now answer {len(waiting)} pending requests for {made.delegator}. See all of them at {inbox}"
+    waiting.sort(key=lambda one: (one[0].deadline or delegation.NO_EXPIRY, one[0].asked_at or now))
+    any(_notify_assignees(state, ti_id, note if len(waiting) > 1 else "") for state, ti_id in waiting)
+
+
+def concerning(user: Any) -> tuple[list[Delegated], list[Delegated]]:
+    """Return the current and scheduled delegations from *user* and those to them, earliest first."""
+    approver, now = respondent(user), datetime.now(timezone.utc)
+    known = sorted(listed(), key=lambda one: (one.start or now, one.until))
+    given = [one for one in known if one.delegator in approver.known_by]
+    return given, [one for one in known if one.receiver in approver.known_by]
+
+
+def end(user: Any, delegator: str | None, receiver: str, until: datetime | None = None) -> int:
+    """End the delegations between two users, and return how many open requests that changed.
+
+    :param until: End only the one with this expiry.
+    """
     delegator, _ = _resolve_delegator(user, delegator)
 
     def remove(known: list[Delegated]) -> list[Delegated]:
-        retained = [one for one in known if (one.delegator, one.receiver) != (delegator, receiver)]
+        retained = [
+            one
+            for one in known
+            if (one.delegator, one.receiver) != (delegator, receiver) or until not in (None, one.until)
+        ]
         if len(retained) == len(known):
             raise ApiError(404, f"There is no delegation from {delegator} to {receiver}.")
         return retained
 
     ended = {"from": delegator, "to": receiver, "ended": datetime.now(timezone.utc).isoformat()}
-    return _change(respondent(user), remove, ended)
+    return len(_change(respondent(user), remove, ended))
 
 
 def reassignable(request: OpenRequest, user: Any) -> tuple[list[Respondent], list[Respondent]]:
@@ -156,16 +207,13 @@ def reassign(request: OpenRequest, user: Any, delegator: str | None, receiver: s
     return given
 
 
-def _notify_assignees(state: RequestState, ti_id: str, note: str = "") -> None:
-    """Resume the task to notify new assignees, if it has sent notifications before.
+def _notify_assignees(state: RequestState, ti_id: str, note: str) -> bool:
+    """Resume the task to notify new assignees, if it has sent notifications before. Return whether it was.
 
     Notifiers are Dag code, so they must run in the task.
     """
-    if state.notified:
-        wake(
-            ti_id,
-            {"error": "The assignees have changed.", "error_type": "timeout", NOTIFY: True, "note": note},
-        )
+    event = {"error": "The assignees have changed.", "error_type": "timeout", NOTIFY: True, "note": note}
+    return bool(state.notified) and wake(ti_id, event)
 
 
 def can_verify_user(name: str) -> bool:
@@ -184,6 +232,11 @@ def _against(state: RequestState, dag_id: str, user: Respondent) -> str | None:
     if not _may_answer(identity.find_account(user), dag_id):
         return f"{user.name} may not answer requests of the Dag {dag_id}. Choose another user."
     return None
+
+
+def may_delegate(user: Any) -> bool:
+    """Return whether *user* may answer the requests of any Dag, and so has something to delegate."""
+    return _may_answer(user, None)
 
 
 def _may_answer(account: Any, dag_id: str | None) -> bool:
@@ -230,8 +283,8 @@ def revoke_links(user: Any, approver: str) -> tuple[datetime, int]:
 
 def _change(
     who: Respondent, changed: Callable[[list[Delegated]], list[Delegated]], facts: dict[str, Any]
-) -> int:
-    """Change the delegations, and return the number of pending requests that were updated."""
+) -> list[RequestRecord]:
+    """Change the delegations, and return the pending requests that were updated."""
     affected: set[Delegated] = set()
 
     def update(stored: str | None) -> str:
@@ -248,7 +301,7 @@ def _change(
     while any(_is_suspending(one, changed_at) for one in answers.pending(names, running=True)):
         time.sleep(POLL_INTERVAL)
     active = listed()
-    return sum(_update_request(record, active, who.name) for record in answers.pending(names))
+    return [record for record in answers.pending(names) if _update_request(record, active, who.name)]
 
 
 def _is_suspending(record: RequestRecord, changed_at: datetime) -> bool:
@@ -269,12 +322,9 @@ def _update_request(record: RequestRecord, active: list[Delegated], who: str) ->
         return False
     try:
         kwargs = RequestState.amended(record.next_kwargs, delegations=current)
-        updated = answers.reassign(
+        return answers.reassign(
             record, kwargs, users, keys.Event.DELEGATION, who, {"detail": _sentence(current)}
         )
-        if updated and current:
-            _notify_assignees(state, record.ti_id)
     except Exception:
         log.exception("Could not update the delegations of %s, run %s", record.task_id, record.run_id)
         return False
-    return updated

@@ -68,12 +68,12 @@ class Page(NamedTuple):
 def listed(user: Any, filters: inbox.Filters, order: inbox.Order, limit: int, offset: int) -> Page:
     """List the closed requests that *user* may read."""
     cap = max(MAX_COUNT, offset + limit)
-    keys = _closed(filters, order, cap + 1, offset + limit)
+    keys = _closed(filters, order, cap + 1)
     dag_ids = {key.dag_id for key in keys}
     if permitted_dags(user, dag_ids, READ) != dag_ids:
         # Listing all Dags with requests is expensive, so it is done only for users with restricted access.
         readable = replace(filters, dag_ids=permitted_dags(user, history.dag_ids(), READ))
-        keys = _closed(readable, order, cap + 1, offset + limit)
+        keys = _closed(readable, order, cap + 1)
     page = keys[offset : offset + limit]
     entries = _by_attempt(history.entries(page))
     records = inbox.load([str(key.ti_id) for key in page if key.ti_id])
@@ -99,11 +99,11 @@ def recorded(user: Any, task_key: TaskKey) -> list[Attempt]:
     ]
 
 
-def _closed(filters: inbox.Filters, order: inbox.Order, limit: int, displayed: int) -> list[history.Key]:
+def _closed(filters: inbox.Filters, order: inbox.Order, limit: int) -> list[history.Key]:
     """Return up to *limit* keys, excluding requests that reopen once their latest vote is counted."""
     wanted = limit
     while True:
-        keys = history.keys(filters, order, wanted, displayed)
+        keys = history.keys(filters, order, wanted)
         active = inbox.load([str(key.ti_id) for key in keys if key.is_active])
         pending = {ti_id for ti_id, record in active.items() if is_pending(OpenRequest.leniently(record))}
         closed = [key for key in keys if str(key.ti_id) not in pending]

@@ -15,7 +15,7 @@ from airflow_handoff.hitl.question import APPROVED
 from airflow_handoff.hitl.state import NOTIFY
 from airflow_handoff.server.services.answer import AnswerService, wake
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.runs import outcomes_of
+from airflow_handoff.server.services.runs import Outcome, outcomes_of
 
 #: The number of other runs that are examined.
 MAX_RUNS = 200
@@ -28,13 +28,23 @@ class Newer(NamedTuple):
     approved: bool
 
 
-def newer(record: RequestRecord, key: str) -> Newer | None:
+def warning(request: OpenRequest) -> Newer | None:
+    """Return the newer request to warn about. Without ``supersede``, it must have the same subject."""
+    if (state := request.state) is None or state.kind != "approval":
+        return None
+    supersedes = state.policy is not None and state.policy.supersede
+    return newer(request.record, state.approval_key, None if supersedes else state.question.subject)
+
+
+def newer(record: RequestRecord, key: str, subject: str | None = None) -> Newer | None:
     """Return the newest approved request after *record*, or else the newest pending one."""
     states = (*SUSPENDED_STATES, "scheduled", "queued", "running", "success")
     requests = [
         OpenRequest.leniently(one) for one in other_runs.read(record, states, newer=True, limit=MAX_RUNS)
     ]
     outcomes = outcomes_of(requests)
+    if subject is not None:
+        requests = [one for one in requests if _subject(one, outcomes.get(one.record.ti_id, {})) == subject]
     for one in requests:
         outcome = outcomes.get(one.record.ti_id, {})
         if outcome.get("approval_key") == key and outcome["outcome"] in APPROVED:
@@ -62,6 +72,13 @@ def resume_older(record: RequestRecord, key: str) -> None:
             threading.Thread(target=wake, args=(one.record.ti_id, event), daemon=True).start()
         else:
             wake(one.record.ti_id, event)
+
+
+def _subject(request: OpenRequest, outcome: Outcome) -> str | None:
+    """Return the subject. After ``approve_if``, only the outcome has it."""
+    return outcome.get("subject") or (
+        request.question.subject if request.state or request.record.row else None
+    )
 
 
 def _has_key(request: OpenRequest, key: str) -> bool:

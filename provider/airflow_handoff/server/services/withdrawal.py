@@ -48,6 +48,7 @@ async def withdraw(request: OpenRequest, ti_id: str, note: str, user: Any, airfl
         raise ApiError(403, f"Only the user who triggered this run ({who}) can withdraw its requests.")
     name = str(user.get_name())
     event = {"error": f"{name} has withdrawn it.", "error_type": WITHDRAWN, "by": name, "note": note}
+    facts = {"note": note, "channel": "page", **await run_in_threadpool(audit.closing_facts, request)}
     notified = request.state is not None and bool(request.state.notified)
     if not (notified and await run_in_threadpool(wake, ti_id, event)):
         reply = await airflow.call(
@@ -58,7 +59,7 @@ async def withdraw(request: OpenRequest, ti_id: str, note: str, user: Any, airfl
         )
         if reply.status != 200:
             raise ApiError(502, "Airflow could not stop the task. Check the API server log.")
-    await run_in_threadpool(audit_log.append, keys.Event.WITHDRAWN, record, name, {"note": note})
+    await run_in_threadpool(audit_log.append, keys.Event.WITHDRAWN, record, name, facts)
 
 
 def withdrawn(request: OpenRequest) -> str | None:
@@ -67,5 +68,5 @@ def withdrawn(request: OpenRequest) -> str | None:
         facts = audit.facts_of(line)
         if facts.get("ti_id") == request.record.ti_id:
             note = f" Note: {facts['note']}" if facts.get("note") else ""
-            return f"{line.who} withdrew this request on {line.when:%Y-%m-%d at %H:%M} UTC.{note}"
+            return f"{line.who} withdrew this request.{note}"
     return None

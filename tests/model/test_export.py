@@ -1,0 +1,211 @@
+"""The export for auditors has every decision, and says which votes counted."""
+
+from __future__ import annotations
+
+import io
+import json
+from datetime import datetime, timedelta, timezone
+
+import pytest
+from airflow.models import Log
+from airflow.sdk import DAG, Param, task
+from airflow.utils.session import create_session
+from sqlalchemy import delete, select
+from tests.model.run import Forms, Run
+from tests.model.scenarios import APPROVAL, CALLBACK, QUORUM, RESULT_QUORUM, TIMEOUT, Scenario
+from tests.unit.spreadsheets import read_sheets
+
+from airflow_handoff.decorators import ask
+
+
+def entries(run, user="admin", **query):
+    """Return all entries, read in pages so short that most requests span several."""
+    query, found = {"dag_id": run.dag_id, "full": True, "limit": 2, **query}, []
+    while query.get("cursor", "") is not None:
+        response = run.airflow.call(user, "GET", "/handoff/v1/audit", params=query)
+        assert response.status_code == 200, response.text
+        found += response.json()["entries"]
+        query["cursor"] = response.json()["next_cursor"]
+    return found
+
+
+def effects(run, **query):
+    return [(one["decision"], one["who"], one["counted"], one["outcome"]) for one in entries(run, **query)]
+
+
+def vote(run, user, option="Approve", **body):
+    run.advance()
+    run.ok(user, "POST", f"{run.handoff_path}/answer/ask", options=[option], **body)
+    run.advance()
+
+
+def download(run, user="admin", **query):
+    response = run.airflow.call(user, "GET", "/handoff/history/export", params={"dag": run.dag_id, **query})
+    assert response.status_code == 200, response.text
+    sheets = read_sheets(io.BytesIO(response.content))
+    headings, *rows = sheets["Decisions"]
+    rows = [dict(zip(headings, row, strict=False)) for row in rows]
+    return [row for row in rows if row["Dag"] == run.dag_id], dict(sheets["About"])
+
+
+def test_correction_cancels_earlier_votes(airflow):
+    run = Run(airflow, RESULT_QUORUM)
+    vote(run, "ada")
+    vote(run, "bob", data={"quantity": 2})
+    assert effects(run) == [("answer", "ada", False, "pending"), ("answer", "bob", True, "pending")]
+    vote(run, "ada", data={"quantity": 2})
+    expected = [
+        ("answer", name, counted, "approved")
+        for name, counted in [("ada", False), ("bob", True), ("ada", True)]
+    ]
+    assert effects(run) == effects(run, limit=100) == expected
+    run.ok("rita", "DELETE", run.path)
+    assert effects(run) == expected
+    assert [(one["values"]["quantity"], one["dag_version"]) for one in entries(run)] == [
+        (3, 1),
+        (2, 1),
+        (2, 1),
+    ]
+
+
+def test_default_response_has_only_answers_and_no_new_fields(airflow):
+    run = Run(airflow, QUORUM, retries=0)
+    vote(run, "ada")
+    airflow.clock.shift(TIMEOUT * 2)
+    run.advance()
+    (answer,) = entries(run, full=False)
+    assert not {"decision", "counted", "outcome", "subject"} & set(answer)
+    assert effects(run) == [("answer", "ada", True, "timed_out"), ("timeout", None, True, "timed_out")]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "decision", "outcome"),
+    [
+        ({"approve_if": lambda result: True}, "rule", "approved_by_rule"),
+        ({"on_timeout": "auto_approve"}, "timeout", "auto_approved"),
+    ],
+)
+def test_automatic_approval(airflow, arguments, decision, outcome):
+    run = Run(airflow, Scenario("task.approval", "Approve"), **arguments)
+    run.advance()
+    airflow.clock.shift(TIMEOUT * 2)
+    run.advance()
+    assert effects(run) == [(decision, None, True, outcome)]
+    assert [(one["subject"], one["chosen_options"]) for one in entries(run)] == [("Pay?", ["Approve"])]
+
+
+@pytest.mark.parametrize("notifies", [True, False])
+def test_withdrawal(airflow, notifies):
+    run = Run(airflow, QUORUM, retries=0, **({} if notifies else {"notifiers": []}))
+    vote(run, "ada")
+    page = airflow.call("rita", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask").text
+    action, values = next(form for form in Forms(page).forms if "withdraw" in form[0])
+    assert airflow.call("rita", "POST", action, data=values | {"note": "Duplicate"}).status_code == 303
+    run.advance()
+    assert effects(run) == [("answer", "ada", True, "withdrawn"), ("withdrawal", "rita", True, "withdrawn")]
+    assert (entries(run)[1]["comment"], entries(run)[1]["subject"]) == ("Duplicate", "Pay?")
+    assert len(entries(run, search="pay?")) == 2
+
+
+@pytest.mark.parametrize("target", ["task", "run"])
+def test_mark_success(airflow, target):
+    run = Run(airflow, QUORUM)
+    vote(run, "ada")
+    path, body = (
+        (f"{run.path}/taskInstances/ask", {"new_state": "success"})
+        if target == "task"
+        else (run.path, {"state": "success"})
+    )
+    assert airflow.call("bob", "PATCH", path, json=body).status_code == 403
+    for _ in range(2):
+        airflow.call("olaf", "PATCH", path, json=body)
+    assert effects(run) == [
+        ("answer", "ada", True, "marked_success"),
+        ("mark_success", "olaf", True, "marked_success"),
+    ]
+    history = airflow.call("ada", "GET", f"/handoff/history?dag={run.dag_id}").text
+    assert "Marked as successful by olaf" in history
+
+
+def test_clear_cancels_votes(airflow):
+    run = Run(airflow, QUORUM)
+    vote(run, "ada")
+    run.clear()
+    run.approve("ada", "bob")
+    assert [one[2:] for one in effects(run)] == [(False, "cancelled"), *[(True, "approved")] * 2]
+
+
+def test_vote_counts_after_a_retry(airflow):
+    run = Run(airflow, QUORUM)
+    run.advance()
+    assert run.answer("ada").is_success
+    assert run.advance(kill_after=1)
+    assert effects(run) == [("answer", "ada", True, "pending")]
+    vote(run, "bob")
+    run.ok("rita", "DELETE", run.path)
+    assert [(one["try_number"], one["counted"]) for one in entries(run)] == [(1, True), (2, True)]
+
+
+def test_callback_counts(airflow):
+    run = Run(airflow, CALLBACK)
+    run.approve()
+    assert [(one["channel"], one["counted"]) for one in entries(run)] == [("callback", True)]
+
+
+def test_each_question_of_a_task_has_its_outcome(airflow):
+    def two_questions():
+        ask("First?", options=["A"])
+        ask("Second?", options=["B"])
+
+    run = Run(airflow, APPROVAL)
+    with DAG(run.dag_id) as dag:
+        task.asking(task_id="ask")(two_questions)()
+    airflow.deploy(dag)
+    run.recreate()
+    vote(run, "ada", "A")
+    vote(run, "ada", "B")
+    assert [(one["subject"], one["counted"]) for one in entries(run)] == [("First?", True), ("Second?", True)]
+
+
+def test_cells_that_old_entries_cannot_supply_are_empty(airflow):
+    run = Run(airflow, APPROVAL)
+    run.approve()
+    with create_session() as session:
+        session.execute(delete(Log).where(Log.dag_id == run.dag_id, Log.event != "handoff_answer"))
+        entry = session.scalars(select(Log).filter_by(dag_id=run.dag_id)).unique().one()
+        entry.extra = json.dumps({"door": "link", "chosen_options": ["Approve"]})
+    ((row,), _) = download(run)
+    assert (row["Approver"], row["Channel"], row["Option"]) == ("ada", "signed link", "Approve")
+    assert {row.get(name) for name in ("Subject", "Counted", "Outcome", "Dag version")} == {None}
+
+
+def test_download_follows_the_history_filters(airflow):
+    run = Run(airflow, QUORUM, params={"supplier": Param("Müller & Söhne GmbH", type="string")})
+    vote(run, "ada", comment="=1/2")
+    airflow.clock.shift(timedelta(days=2))
+    run.advance()
+    today = datetime.now(timezone.utc).date()
+    rows, about = download(run, text="söhne gmbh")
+    assert [(row["Decision"], row.get("Comment")) for row in rows] == [("answer", "=1/2"), ("timeout", None)]
+    assert json.loads(rows[0]["Values"]) == {"supplier": "Müller & Söhne GmbH"}
+    assert (about["Search"], "Incomplete" in about) == ("söhne gmbh", False)
+    yesterday = today - timedelta(days=1)
+    assert [row["Decision"] for row in download(run, since=yesterday)[0]] == ["timeout"]
+    assert [row["Outcome"] for row in download(run, until=yesterday)[0]] == ["timed_out"]
+    assert download(run, text="absent")[0] == []
+    assert airflow.call("admin", "GET", "/handoff/history/export?since=31.1.2027").status_code == 400
+
+
+def test_download_without_audit_permission_says_that_it_is_incomplete(airflow):
+    run = Run(airflow, QUORUM)
+    run.approve()
+    rows, about = download(run, "bob")
+    assert [(row["Approver"], row["Counted"]) for row in rows] == [("bob", "yes")]
+    assert "Incomplete" in about
+
+
+def test_search_finds_requests_without_snapshots(airflow, monkeypatch):
+    monkeypatch.setenv("AIRFLOW__HANDOFF__AUDIT_SNAPSHOTS", "False")
+    run = Run(airflow, APPROVAL, subject="Pay Söhne?")
+    run.approve()
+    assert [one["subject"] for one in entries(run, search="Söhne")] == [None]

@@ -1,0 +1,98 @@
+"""The out-of-office page, and delegations that start later."""
+
+from __future__ import annotations
+
+import html
+import re
+from datetime import datetime, timedelta, timezone
+
+import pytest
+from tests.model.run import Forms, Run
+from tests.model.scenarios import APPROVAL
+
+PAGE = "/handoff/out-of-office"
+WEEK = timedelta(days=7)
+
+
+def day(offset):
+    return str(datetime.now(timezone.utc).date() + timedelta(days=offset))
+
+
+def submit(airflow, user="ada", **values):
+    _, fields = Forms(airflow.call(user, "GET", PAGE).text).forms[-1]
+    return airflow.call(user, "POST", PAGE, data=fields | values)
+
+
+def delegations(run):
+    return run.ok("ada", "GET", "/handoff/v1/delegations")["delegations"]
+
+
+@pytest.mark.parametrize("channel", ["rest", "airflow"])
+def test_delegate_answers_only_from_the_first_day(airflow, channel):
+    run = Run(airflow, APPROVAL, response_timeout=None)
+    run.advance()
+    assert submit(airflow, to="Dan Example", first=day(6), last=day(9)).status_code == 303
+    run.advance()
+    inbox = f"/handoff/inbox?dag={run.dag_id}"
+    assert (run.answer("dan", channel=channel).status_code, run.links("dan")) == (403, [])
+    assert "Pay?" not in airflow.call("dan", "GET", inbox).text
+    airflow.clock.shift(WEEK)
+    assert "Pay?" in airflow.call("dan", "GET", inbox).text
+    assert run.answer("dan", channel=channel).status_code == 200
+    run.advance()
+    assert run.state("pay") == "success"
+
+
+def test_days_are_in_the_users_time_zone(airflow):
+    run = Run(airflow, APPROVAL)
+    submit(airflow, to="dan", first="2090-01-10", last="2090-01-10", zone="Asia/Tokyo")
+    ((start, until),) = [(one["start"], one["until"]) for one in delegations(run)]
+    assert (start, until) == ("2090-01-09T15:00:00Z", "2090-01-10T14:59:59.999999Z")
+
+
+def test_two_absences_are_revoked_separately(airflow):
+    run = Run(airflow, APPROVAL)
+    for first in (0, 20):
+        submit(airflow, to="dan", first=day(first), last=day(first + 3))
+    current, _ = re.findall(r'name="revoke" value="([^"]+)"', airflow.call("ada", "GET", PAGE).text)
+    assert "(ada)" in airflow.call("dan", "GET", PAGE).text
+    assert submit(airflow, "bob", revoke=html.unescape(current)).status_code == 404
+    assert submit(airflow, revoke=html.unescape(current)).status_code == 303
+    assert [one["start"][:10] for one in delegations(run)] == [day(20)]
+
+
+def test_invalid_input_is_kept(airflow):
+    run, valid = Run(airflow, APPROVAL), {"to": "dan", "first": day(1), "last": day(2)}
+    wrong = [("to", "nobody"), ("to", "ada"), ("to", "viewer"), ("to", "x" * 300), ("first", day(3))]
+    for name, value in [*wrong, ("first", "soon"), ("last", ""), ("last", day(-1))]:
+        response = submit(airflow, **valid | {name: value})
+        assert response.status_code == 400, (name, value)
+        assert Forms(response.text).forms[-1][1].items() >= (valid | {name: value}).items()
+    assert submit(airflow, **valid, mark="forged").status_code == 403
+    assert delegations(run) == []
+    assert "<datalist" not in airflow.call("viewer", "GET", PAGE).text
+
+
+def test_delegate_gets_one_email_for_all_pending_requests(airflow):
+    airflow.user_ids["away"] = airflow.add_user("away", "User")
+    runs = [
+        Run(
+            airflow,
+            APPROVAL,
+            assigned_users=["away", "bob"],
+            subject=f"Invoice {n}",
+            response_timeout=WEEK * n,
+        )
+        for n in (2, 1, 3)
+    ]
+    for run in runs:
+        run.advance()
+    if airflow.task_instance(runs[0].dag_id, "ask").state == "deferred":
+        pytest.skip("Before Airflow 3.3, a task on SQLite is not resumed to send notifications.")
+    submit(airflow, "away", to="dan", first=day(0), last=day(3))
+    for run in runs:
+        run.advance()
+    (email,) = (email for email in airflow.emails if "dan@" in email["To"])
+    assert "Invoice 1" in email["Subject"]
+    assert all(part in email.get_body("plain").get_content() for part in ("3 pending", "/handoff/inbox"))
+    assert [run.answer("dan").status_code for run in runs] == [200] * 3

@@ -1,0 +1,118 @@
+"""What a request's page says about its votes, the earlier stages of its run, and newer runs."""
+
+from __future__ import annotations
+
+import re
+from datetime import timedelta
+
+import pytest
+from airflow.sdk import DAG
+from tests.model.run import Run
+from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM
+from tests.model.test_history import rows, text
+
+from airflow_handoff.notifications.smtp import RequestMail
+from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Group
+
+
+def page(run, user="rita", task_id="ask", zone="UTC"):
+    path = f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id={task_id}"
+    return run.airflow.call(user, "GET", path, headers={"cookie": f"handoff-zone={zone}"}).text
+
+
+def events(markup):
+    """Return the timeline's answers, without their times."""
+    side = re.sub(r"<time.*?</time>", "", markup.partition("<h2>Timeline")[2])
+    return [text(item) for item in re.findall(r"<li.*?</li>", side, re.DOTALL)][1:]
+
+
+def vote(run, user, approved=True, task_id="ask", **body):
+    run.advance()
+    run.ok(user, "POST", f"{run.handoff_path}/approve/{task_id}", approved=approved, **body)
+    run.advance()
+
+
+@pytest.mark.parametrize("suffix", ["", "@example.org"])
+def test_closed_request_keeps_its_votes(airflow, suffix):
+    mail = RequestMail(addresses={f"ada{suffix}": "ada@example.org"})
+    users = [f"{name}{suffix}" for name in ("ada", "bob", "cleo")]
+    run = Run(airflow, RESULT_QUORUM, assigned_users=users, notifiers=[mail])
+    vote(run, "cleo", comment="Looks right")
+    vote(run, "bob", data={"quantity": 2}, comment="One was returned")
+    pending = events(page(run))
+    assert run.answer("ada", channel="link").status_code == 200
+    run.advance()
+    closed = events(page(run))
+    assert (closed[:2], len(closed)) == (pending, 3)
+    assert ("Looks right" in closed[0], "3 → 2 One was returned" in closed[1]) == (True, True)
+    assert (
+        events(page(run, "admin")) == events(airflow.call(None, "GET", run.links("ada")[-1]).text) == closed
+    )
+    run.delete_xcoms()  # A custom XCom backend also hides the outcome from the API server.
+    assert events(page(run))[1:] == closed[1:]
+    assert "not counted" in events(page(run))[0]
+
+
+def test_rejection_does_not_mention_the_approve_endpoint(airflow):
+    run = Run(airflow, APPROVAL)
+    vote(run, "ada", approved=False)
+    assert events(page(run)) == ["Ada Example (ada) rejected · via REST API"]
+
+
+def test_times_are_in_one_zone(airflow):
+    steps = [EscalationStep(after=timedelta(hours=3), users=["dan"])]
+    run = Run(airflow, QUORUM, escalation=steps)
+    vote(run, "ada")
+    for user, phrase in [("ada", "You approved"), ("dan", "in about 3 hours")]:
+        shown = text(page(run, user, zone="Asia/Tokyo"))
+        assert (phrase in shown, "JST" in shown, "UTC" in shown) == (True, True, False)
+
+
+def test_status_names_only_the_missing_group(airflow):
+    groups = [Group(name="finance", users=["ada", "bob", "dan"]), Group(name="legal", users=["cleo"])]
+    run = Run(airflow, APPROVAL, assigned_users=None, groups=groups)
+    for user in ("ada", "dan"):
+        vote(run, user)
+        assert "Waiting for Cleo Example, 1 of 2" in page(run)
+    taken = run.ok("cleo", "POST", f"{run.handoff_path}/approve/ask", approved=True)
+    assert taken["progress"].startswith("2 of 2")
+    run.advance()
+    assert "Approved by ada, dan and cleo" in rows(run)[0]
+
+
+def test_later_stage_shows_earlier_approvals(airflow, monkeypatch):
+    run = Run(airflow, APPROVAL)
+    with DAG(run.dag_id) as dag:
+        mail = {"notifiers": [RequestMail(addresses={"bob": "bob@example.org"})], "signed_links": True}
+        manager = ApprovalOperator(task_id="manager", subject="Manager?")
+        manager >> ApprovalOperator(task_id="cfo", subject="CFO?", assigned_users=["bob"], **mail)
+    airflow.deploy(dag)
+    run.recreate()
+    vote(run, "ada", task_id="manager", comment="only after the credit note")
+    link = run.links("bob")[-1]
+    for markup in (page(run, "bob", "cfo"), airflow.call(None, "GET", link).text):
+        before_form = text(markup.partition('name="option"')[0])
+        assert all(
+            part in before_form for part in ("Manager?", "Approved by ada", "only after the credit note")
+        )
+    with monkeypatch.context() as patch:
+        patch.setattr("airflow_handoff._airflow.accounts.account", lambda *_: None)
+        without_account = airflow.call(None, "GET", link).text
+    assert ("1 earlier request" in without_account, "credit note" in without_account) == (True, False)
+    vote(run, "bob", task_id="cfo")
+    assert "Earlier in this run" not in page(run, "bob", "manager")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "warns"),
+    [
+        ({}, True),
+        ({"subject": "Pay {{ run_id }}?"}, False),
+        ({"subject": "{{ run_id }}", "supersede": True}, True),
+    ],
+)
+def test_newer_run_warning(airflow, arguments, warns):
+    run = Run(airflow, APPROVAL, **arguments)
+    run.ok("rita", "POST", run.path.removesuffix("/R"), dag_run_id="S", logical_date=None)
+    run.advance()
+    assert ("A newer run" in page(run)) == warns
