@@ -1,0 +1,107 @@
+"""The two roles of ``docs/operations/fab-roles.md`` can do their job, and only what that page says."""
+
+from __future__ import annotations
+
+import io
+import re
+import shlex
+from pathlib import Path
+
+import pytest
+from airflow.providers.fab.auth_manager.models import Action, Permission, Resource, Role
+from airflow.utils.session import create_session
+from sqlalchemy import select
+from tests.model.run import Run
+from tests.model.scenarios import APPROVAL, QUORUM
+from tests.unit.spreadsheets import read_sheets
+
+from airflow_handoff.notifications.smtp import RequestMail
+
+DOCS = (Path(__file__).parents[2] / "docs" / "operations" / "fab-roles.md").read_text()
+
+
+def add_user(airflow, name, documented_role, dags="DAGs"):
+    """Create a user whose role has the permissions that the documented commands grant."""
+    with create_session() as session:
+        role = Role(name=name)
+        for line in re.findall(rf"add-perms {documented_role} --action (.*)", DOCS):
+            action, _, *resources = shlex.split(line.replace("DAGs", dags))
+            query = select(Permission).join(Action).join(Resource).where(Action.name == action)
+            role.permissions += [
+                session.scalars(query.where(Resource.name == one)).unique().one() for one in resources
+            ]
+        session.add(role)
+    airflow.user_ids[name] = airflow.add_user(name, name)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _users(airflow):
+    add_user(airflow, "approver", "Approver")
+    add_user(airflow, "auditor", "Auditor")
+
+
+def permitted(run, user):
+    """Return which of the actions that the documentation mentions are not denied."""
+    dag, task = f"/api/v2/dags/{run.dag_id}", f"{run.path}/taskInstances/ask"
+    token = run.ok("admin", "GET", dag)["file_token"]
+    actions = {
+        "xcoms": ("GET", f"{task}/xcomEntries", None),
+        "logs": ("GET", f"{task}/logs/1", None),
+        "code": ("GET", f"/api/v2/dagSources/{run.dag_id}", None),
+        "variables": ("GET", "/api/v2/variables", None),
+        "connections": ("GET", "/api/v2/connections", None),
+        "audit log": ("GET", "/api/v2/eventLogs", None),
+        "trigger": ("POST", f"{dag}/dagRuns", {"logical_date": None}),
+        "clear task": ("POST", f"{dag}/clearTaskInstances", {"dry_run": False}),
+        "clear run": ("POST", f"{run.path}/clear", {"dry_run": False}),
+        "mark task": ("PATCH", task, {"new_state": "failed"}),
+        "mark run": ("PATCH", run.path, {"state": "failed"}),
+        "answer": ("PATCH", f"{task}/-1/hitlDetails", {"chosen_options": ["Approve"]}),
+        "pause": ("PATCH", dag, {"is_paused": True}),
+        "parse": ("PUT", f"/api/v2/parseDagFile/{token}", None),
+        "delete run": ("DELETE", run.path, None),
+        "delete Dag": ("DELETE", dag, None),
+    }
+    return {
+        name
+        for name, (method, path, body) in actions.items()
+        if run.airflow.call(user, method, path, json=body).status_code != 403
+    }
+
+
+@pytest.mark.parametrize("channel", ["rest", "airflow", "page", "link"])
+def test_approver_answers(airflow, channel):
+    mail = RequestMail(addresses={"approver": "approver@example.org"})
+    run = Run(airflow, APPROVAL, assigned_users=["approver"], notifiers=[mail])
+    run.advance()
+    assert "Pay?" in airflow.call("approver", "GET", f"/handoff/inbox?dag={run.dag_id}").text
+    assert run.answer("approver", channel=channel).status_code in (200, 303)
+    run.advance()
+    assert run.state("pay") == "success"
+
+
+def test_approver_can_be_limited_to_one_dag(airflow):
+    other, run = (Run(airflow, APPROVAL, assigned_users=None, signed_links=False) for _ in range(2))
+    add_user(airflow, "limited", "Approver", dags=f"DAG:{run.dag_id}")
+    for one in (other, run):
+        one.advance()
+    assert [one.answer("limited").status_code for one in (other, run)] == [403, 200]
+    run.delegate("limited", "approver")
+
+
+def test_auditor_exports_everything(airflow):
+    run = Run(airflow, QUORUM)
+    run.approve()
+    history = airflow.call("auditor", "GET", f"/handoff/history?dag={run.dag_id}").text
+    assert ("Approved by ada and bob" in history, "my answers" in history) == (True, False)
+    response = airflow.call("auditor", "GET", f"/handoff/history/export?dag={run.dag_id}")
+    sheets = read_sheets(io.BytesIO(response.content))
+    assert [row[7] for row in sheets["Decisions"] if row[1] == run.dag_id] == ["ada", "bob"]
+    assert "Incomplete" not in dict(sheets["About"])
+
+
+def test_roles_allow_nothing_else(airflow):
+    run = Run(airflow, APPROVAL, assigned_users=None, signed_links=False)
+    run.advance()
+    assert permitted(run, "auditor") == {"audit log"}
+    assert permitted(run, "approver") == {"answer", "pause", "parse"}
