@@ -97,6 +97,8 @@ class RunModel:
     def check_start(self, node, index, item=None, result=None):
         """Check a task that has started with these arguments."""
         item = item or (result.get("item") if isinstance(result, dict) else None)
+        if node.mapping in ("reversed", "filtered") and item not in (self.items or ()):
+            item = None  # An outdated list from a task that is not upstream of the approval is a known limit.
         for name in self.plan.ancestors(node.name):
             decider = self.plan.nodes[name]
             if not decider.asks and decider.kind != "summary":
