@@ -22,9 +22,10 @@ from dev import rows
 from dev.processes import free_port
 
 from airflow_handoff._request.arguments import form_fields
+from airflow_handoff.hitl.fields import CANONICAL
+from airflow_handoff.hitl.fields.tables import of_value
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import FormField, Question, Respondent, Vote
-from airflow_handoff.hitl.text import of_value
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys
 from airflow_handoff.operators.corrections import correction_params
 from tests.system.keys import LINK_KEY
@@ -141,7 +142,7 @@ def invoice() -> None:
     ask(
         "arabic",
         "هل توافق على دفع 1200 EUR للمورد؟",
-        body=of_value({"beneficiary_account": iban, "amount": 1200}),
+        body=of_value({"beneficiary_account": iban, "amount": 1200}, CANONICAL),
     )
 
 

@@ -19,6 +19,9 @@ from airflow_handoff._request.assignees import checked, people, references
 from airflow_handoff.compat.params import has_default, own_params
 from airflow_handoff.compat.structure import ParamsDict
 from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.fields import field_type
+from airflow_handoff.hitl.fields.containers import ListOf, Record
+from airflow_handoff.hitl.fields.schema import json_types
 from airflow_handoff.hitl.links import value_of
 from airflow_handoff.hitl.markdown import MAX_CHARS
 from airflow_handoff.hitl.question import (
@@ -318,6 +321,20 @@ def rendered(
         if isinstance(value, str) and "type" in field.schema:
             value = value_of(value, field.schema)
         yield field.name, replace(field, value=value)
+
+
+def schema_for_airflow_ui(field: FormField) -> dict[str, Any]:
+    """Give the items of a nested list a type. The Airflow UI would otherwise show ``[object Object]``."""
+    items, kind = field.schema.get("items", {}), field_type(field)
+    if "array" not in json_types(field.schema) or not isinstance(items, dict) or "type" in items:
+        return field.schema
+    if isinstance(kind, ListOf) and isinstance(kind.item, Record):
+        types: Any = ["object", "null"] if kind.item.nullable else "object"
+    elif isinstance(field.value, list | tuple) and any(isinstance(one, dict | list) for one in field.value):
+        types = ["object", "array", "string", "number", "boolean", "null"]
+    else:
+        return field.schema
+    return {**field.schema, "items": {**items, "type": types}}
 
 
 def comment_field(mode: str | None) -> dict[str, Any]:

@@ -11,6 +11,7 @@ import msgspec
 from airflow_handoff.compat.errors import AirflowException, AirflowFailException
 from airflow_handoff.compat.standard import HITLRejectException, HITLTimeoutError, HITLTriggerEventError
 from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl.approvers import listed
 from airflow_handoff.hitl.question import Answer, Vote
 
 if TYPE_CHECKING:
@@ -122,7 +123,7 @@ def sentence(state: RequestState, outcome: str, answer: Answer | None, *, timedo
         what = ", ".join(answer.chosen_options)
     agreed: list[Answer] = [vote for vote in state.votes if vote.chosen_options == answer.chosen_options]
     names = [one.respondent.name for one in agreed or [answer] if one.respondent]
-    by = "rule" if outcome.endswith("_by_rule") else "default" if timedout else " and ".join(names)
+    by = "rule" if outcome.endswith("_by_rule") else "default" if timedout else listed(names)
     return f"{what} by {by}" if by else what
 
 

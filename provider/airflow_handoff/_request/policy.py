@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import functools
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
 
@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 
 #: Fields that contain callables, which Airflow must not render.
 _CALLED = tuple(name for name in FIELDS if name.endswith("_notifiers") or name == "revise")
+_EVENT_FIELDS = {"answered_notifiers", "escalated_notifiers", "timeout_notifiers", "cancelled_notifiers"}
 _TRUE, _FALSE = ("true", "1", "yes", "on"), ("false", "0", "no", "off", "", "none")
 
 
@@ -117,13 +118,29 @@ def written(policy: ApprovalPolicy | None, arguments: Mapping[str, Any]) -> Writ
         fields["groups"] = [dataclasses.asdict(group) for group in _several(groups, Group, wrong)]
     for name in called.keys() - {"revise", "approve_if", "resolver"}:
         called[name] = notifiers(called[name], name)
+    called |= _subscriptions(called)
     if not (fields or called or hours) and comment in (None, True, False, "optional"):
         return None
     own = (None if step.notifiers is None else notifiers(step.notifiers, "notifiers") for step in steps)
     return Written(fields, called, tuple(own), hours)
 
 
+def _subscriptions(called: Mapping[str, Any]) -> dict[str, tuple[Any, ...]]:
+    """Return the notifiers of each event, including ``event_notifiers``."""
+    # Reminders fall back to the request's notifiers, which include them.
+    names = _EVENT_FIELDS | ({"reminder_notifiers"} if called.get("reminder_notifiers") else set())
+    found = {name: with_event_notifiers(called.get(name, ()), called) for name in names}
+    return found if called.get("event_notifiers") else {}
+
+
+def with_event_notifiers(own: Sequence[Any], called: Mapping[str, Any]) -> tuple[Any, ...]:
+    """Add the notifiers that are subscribed to every event, unless *own* has them."""
+    return (*own, *(one for one in called.get("event_notifiers", ()) if one not in own))
+
+
 def _business_hours(value: Any) -> BusinessHours | None:
+    if isinstance(value, BusinessHours) and (value.start.tzinfo or value.end.tzinfo):
+        raise InvalidQuestion('"start" and "end" of business hours are local times. Remove their UTC offset.')
     if value is None or isinstance(value, BusinessHours):
         return value
     raise InvalidQuestion(f'"business_hours" must be a BusinessHours, got {value!r}.')

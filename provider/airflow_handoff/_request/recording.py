@@ -31,9 +31,12 @@ def record_outcome(
     ti, pushed_answer = context["ti"], answer if given.do_xcom_push else None
     record = outcomes.record(state, outcome, code, pushed_answer, timedout=timedout)
     record["voters"] = outcomes.voters(state, answer)
+    # For the audit log. The API server knows only the result of a pending request, before any correction.
+    if state.result is not None and (state.result.edited or outcome.endswith("_by_rule")):
+        record["result"] = state.result.model_dump(mode="json")
     ti.xcom_push(key=keys.XCom.OUTCOME, value=record)
     if comms.keeps_xcoms_elsewhere():
-        names = ("approval_key", "outcome", "code", "subject", "timedout", "voters")
+        names = ("approval_key", "outcome", "code", "subject", "timedout", "voters", "result")
         facts = {name: record[name] for name in names if name in record}
         comms.push_plainly(ti, keys.XCom.OUTCOME_SUMMARY, facts)
     if given.note_on_run:

@@ -42,6 +42,7 @@ from airflow_handoff._store import keys, variables
 from airflow_handoff.compat.errors import AirflowSkipException
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import delegation, events, transitions
+from airflow_handoff.hitl.fields import display
 from airflow_handoff.hitl.question import APPROVE, APPROVED, REJECT, Answer, Question
 from airflow_handoff.hitl.state import MAX_INVALID_ANSWERS, Delegation, InvalidAnswer, RequestState
 from airflow_handoff.hitl.verdict import (
@@ -80,7 +81,8 @@ class Hooks:
     """Everything that a runner needs from its operator, apart from the arguments.
 
     :param new_state: Builds the first request.
-    :param revision: Takes what ``revise`` returned, and returns the next question with its result's digest.
+    :param revision: Takes what ``revise`` returned, and returns the state with the next question and result.
+    :param with_corrections: Takes form values, and returns the state with its result recalculated for them.
     :param answer_errors: Runs the checks that need Dag code.
     :param outcome: Returns the outcome of an answer, and the error name if it fails the task.
     :param value: Computes the task's return value from the standard result.
@@ -92,7 +94,8 @@ class Hooks:
     """
 
     new_state: Callable[[RequestRunner], RequestState]
-    revision: Callable[[RequestRunner, RequestState, Any], tuple[Question, str | None]]
+    revision: Callable[[RequestRunner, RequestState, Any], RequestState]
+    with_corrections: Callable[[RequestRunner, RequestState, Mapping[str, Any]], RequestState]
     answer_errors: Callable[[RequestRunner, Answer], Sequence[str]]
     outcome: Callable[[RequestState, Answer], tuple[str, str | None]]
     value: Callable[[RequestRunner, RequestState, Answer, dict[str, Any]], Any]
@@ -241,6 +244,8 @@ class RequestRunner:
         :param notifiers: The notifiers to call. Defaults to the request's notifiers.
         :param write: Whether to write the row. This clears any response, so it must be false after a timer.
         """
+        if state.result is not None and state.result.is_outdated:
+            state = self.hooks.with_corrections(self, state, display.defaults(state.question.form))
         if state.question.assigned_users:
             known = delegation.read(variables.of_task(delegation.VARIABLE))
             delegations = delegation.concerning(known, state, utcnow())
@@ -407,7 +412,9 @@ class RequestRunner:
         shown = {name: returned[name] for name in ("chosen_options", "params_input", "responded_by_user")}
         self.hooks.summary.update(shown, responded_at=at.isoformat() if at else None)
         value = self.hooks.value(self, state, answer, returned)
-        self.end(state, outcome, code, answer, timedout=timedout)
+        is_approved = APPROVE in answer.chosen_options
+        final = answer.params_input if is_approved else display.defaults(state.question.form)
+        self.end(self.hooks.with_corrections(self, state, final), outcome, code, answer, timedout=timedout)
         self.hooks.follow(self.context, state, answer, value)
         return value
 
@@ -458,18 +465,17 @@ class RequestRunner:
         :raises InvalidQuestion: If it returns an invalid question.
         """
         returned = self.policy.called["revise"](self.context, verdict.vote.comment)
-        changed, result_digest = self.hooks.revision(self, state, returned)
-        options, users = state.question.options, state.question.assigned_users
+        revised = self.hooks.revision(self, state, returned)
+        changed, options, users = revised.question, state.question.options, state.question.assigned_users
         if changed.options != options or changed.multiple:
             raise InvalidQuestion(f'"revise" must not change the options {list(options)!r}.')
         question = changed.model_copy(update={"assigned_users": users})
         if problems := arguments.question_problems(question):
             raise InvalidQuestion(" ".join(problems))
         state = after(state, replace(verdict, question=question), utcnow())
-        if result_digest is not None:
-            state = state.asking(question, held=result_digest).model_copy(
-                update={"result_round": state.round}
-            )
+        if revised.held is not None:
+            update = {"result": revised.result, "result_round": state.round}
+            state = state.asking(question, held=revised.held).model_copy(update=update)
         self.log.info("Changes were requested. Starting round %d.", state.round)
         return state.model_copy(update={"deadline": self.arguments.deadline()})
 

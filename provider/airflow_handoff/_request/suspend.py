@@ -13,7 +13,7 @@ from airflow_handoff.compat.suspension import (
     resume_delay,
     suspend_task,
 )
-from airflow_handoff.hitl import text, transitions
+from airflow_handoff.hitl import result, text, transitions
 from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.question import RESUMES, Respondent
 from airflow_handoff.hitl.state import (
@@ -44,7 +44,7 @@ def write_row(
     row = _upsert(
         ti_id=context["ti"].id,
         subject=asked.subject,
-        body=asked.body if state.policy is None else _with_progress(state),
+        body=result.in_full(state) if state.policy is None else _with_progress(state),
         options=asked.options,
         defaults=_row_defaults(state) if state.defaults else None,
         multiple=asked.multiple,
@@ -96,10 +96,10 @@ def _trigger(context: Context, state: RequestState, params: Mapping[str, Any], r
 
 def _with_progress(state: RequestState) -> str | None:
     """Append the voting progress to the body, the only place where the Airflow UI can show it."""
-    found = progress(state)
+    found, body = progress(state), result.in_full(state)
     if found is None or (not state.votes and len(found.missing) == 1 and found.required_approvals == 1):
-        return state.question.body
-    return "\n\n".join(filter(None, (state.question.body, f"**{text.escaped(found.sentence)}**")))
+        return body
+    return "\n\n".join(filter(None, (body, f"**{text.escaped(found.sentence)}**")))
 
 
 def _row_defaults(state: RequestState) -> tuple[str, ...] | None:

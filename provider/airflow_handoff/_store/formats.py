@@ -29,7 +29,8 @@ class Format(NamedTuple):
 
 
 #: Version 2 adds business hours, superseding and Slack members. Requests without them stay at version 1.
-#: Version 3 adds ``result_round``, and is written only for a revised result.
+#: Version 3 adds ``result`` and ``result_round``. It is written only if an earlier release would release a
+#: result that it has not shown: one that was revised, or that is not in the body.
 REQUEST_STATE = Format("request state", 3)
 #: Version 2 adds the attempt ID to every entry, and the requester and the question to answers.
 #: The history searches the JSON text, so the spacing and the position of ``question`` are part of it.

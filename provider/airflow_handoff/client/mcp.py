@@ -19,6 +19,8 @@ from airflow_handoff.client.cli import client_of, entry, server_options
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import ClientError, InvalidUse
 from airflow_handoff.client.profile import Connection, resolve
+from airflow_handoff.client.request import Request
+from airflow_handoff.hitl.markdown import as_text
 
 MAX_LIMIT = 200
 INSTALL = "The MCP server requires the mcp package. Run `pip install 'mcp>=2.0' httpx rich`."
@@ -68,7 +70,7 @@ def build(client: HandoffClient, *, allow_answer: bool) -> Any:
     def show_request(request: str, try_number: int | None = None) -> dict[str, Any]:
         """Show a request's question, form and answer. Use a request name from pending_requests."""
         with tool_errors():
-            return entry(client.show(request, try_number), client.base_url)
+            return _entry(client.show(request, try_number), client.base_url)
 
     if allow_answer:
 
@@ -93,6 +95,11 @@ def build(client: HandoffClient, *, allow_answer: bool) -> Any:
     return server
 
 
+def _entry(request: Request, base_url: str) -> dict[str, Any]:
+    """Add the body as users read it, because its Markdown source has escape characters."""
+    return {**entry(request, base_url), "body_text": as_text(request.body, None)}
+
+
 def _page(client: HandoffClient, mine: bool, limit: int, cursor: str, **scope: Any) -> list[dict[str, Any]]:
     """Return the requests after *cursor*, which is a sort key and so stays valid as requests are answered."""
     if not 1 <= limit <= MAX_LIMIT:
@@ -101,7 +108,7 @@ def _page(client: HandoffClient, mine: bool, limit: int, cursor: str, **scope: A
     if mine and any(one.mine is None for one in requests.values()):
         raise InvalidUse("The mine filter requires Handoff on the API server.")
     keys = sorted(key for key, one in requests.items() if key > cursor and (one.mine or not mine))
-    items = [entry(requests[key], client.base_url) for key in keys[:limit]]
+    items = [_entry(requests[key], client.base_url) for key in keys[:limit]]
     if len(keys) > limit:
         items[-1]["next_cursor"] = keys[limit - 1]
     return items

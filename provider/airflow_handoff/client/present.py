@@ -79,7 +79,7 @@ def detail(request: Request, url: str) -> None:
         ("state", f"{request.state}, try {request.try_number}"),
         ("digest", request.digest),
         ("subject", request.subject),
-        ("body", as_text(request.body) or None),
+        ("body", as_text(request.body, None) or None),
         ("options", " | ".join(request.options) + (" (several allowed)" if request.multiple else "")),
         ("defaults", " | ".join(request.defaults or ()) or None),
         (

@@ -38,7 +38,7 @@ def redacted(value: Any) -> Any:
     """Return *value* with secrets masked as in Airflow's logs."""
     from airflow.sdk.log import redact  # type: ignore[attr-defined]
 
-    return redact(value)
+    return redact(value, max_depth=40)
 
 
 def mask(text: str) -> None:

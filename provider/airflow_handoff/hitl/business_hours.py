@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from datetime import date, datetime, time, timedelta
 from datetime import timezone as fixed
 from typing import Literal, get_args
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from pydantic import BaseModel, ConfigDict, Field, model_validator
+from pydantic import BaseModel, ConfigDict, Field, field_validator, model_validator
 
 from airflow_handoff.exceptions import EnvironmentUnfit
 
@@ -23,7 +24,7 @@ class BusinessHours(BaseModel):
 
     :param timezone: An IANA time zone, such as ``"Europe/Berlin"``.
     :param weekdays: The working days, from ``"mon"`` to ``"sun"``. Defaults to Monday to Friday.
-    :param start: The start of a working day, such as ``"09:00"``. Defaults to midnight.
+    :param start: The start of a working day, such as ``"09:00"`` or the hour ``9``. Defaults to midnight.
     :param end: Its end. If this is not after *start*, it is on the next day. Defaults to midnight.
     :param country: An ISO 3166 code such as ``"US"`` or ``"DE-BY"``, whose public holidays are excluded.
         Requires the ``holidays`` extra on workers and the Dag processor.
@@ -38,6 +39,19 @@ class BusinessHours(BaseModel):
     end: time = time()
     country: str | None = None
     holidays: tuple[date, ...] = ()
+
+    @field_validator("start", "end", mode="before")
+    @classmethod
+    def _read_time(cls, value: object) -> object:
+        """Read a number as an hour. Pydantic would read it as seconds since midnight."""
+        if isinstance(value, time):
+            return value
+        is_text = type(value) in (int, str)
+        found = re.fullmatch(r"([0-9]{1,2})(:[0-9]{2}.*)?", str(value).strip()) if is_text else None
+        if found is None or int(found[1]) > 24:
+            raise ValueError(f'expected a time such as "09:30" or an hour from 0 to 24, got {value!r}')
+        clock = f"{found[1]:0>2}{found[2] or ':00'}"
+        return time() if clock in ("24:00", "24:00:00") else clock
 
     @model_validator(mode="after")
     def _check(self) -> BusinessHours:

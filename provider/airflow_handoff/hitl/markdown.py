@@ -19,8 +19,7 @@ MAX_COLUMNS = 76
 _NUMBER = re.compile(r"[-+]?[\d.,' ]*\d")
 #: Markdown requires a header row, so key-value tables have an empty one.
 _BLANK_HEAD = re.compile(r"<thead>\s*<tr>\s*(?:<th></th>\s*)+</tr>\s*</thead>\s*")
-#: A value rendered as JSON by :func:`airflow_handoff.hitl.text.of_value`.
-_VALUE = re.compile(r'<pre><code class="language-value">.*?</code></pre>', re.DOTALL)
+_NUMBER_CELL = re.compile(r"(<td[^>]*)(?=>-?\d[\d.,'\u2019\u00a0\u202f]{0,30}</td>)")
 
 
 @functools.cache
@@ -32,41 +31,40 @@ def _parser() -> MarkdownIt:
     return parser.enable(["table", "strikethrough"]).disable(["image", "html_block", "html_inline"])
 
 
-def as_html(text: str | None) -> str:
-    """Render Markdown as safe HTML. Raw HTML in the input is escaped."""
+def as_html(text: str | None, limit: int | None = MAX_CHARS) -> str:
+    """Render up to *limit* characters of Markdown as safe HTML. Raw HTML in the input is escaped."""
     if not text:
         return ""
-    shown = _BLANK_HEAD.sub("", _parser().render(text[:MAX_CHARS]))
-    shown = _VALUE.sub(r"<details><summary>Show</summary>\g<0></details>", shown)
+    shown = _BLANK_HEAD.sub("", _parser().render(text[:limit]))
+    shown = _NUMBER_CELL.sub(r"\1 nowrap", shown)
     # The pages' Content-Security-Policy forbids inline styles.
     shown = re.sub(r'(<t[hd]) style="text-align:(\w+)"', r'\1 align="\2"', shown)
     # Do not leak the page's URL to linked sites.
     return shown.replace("<a href=", '<a rel="noopener noreferrer nofollow" target="_blank" href=')
 
 
-def as_text(text: str | None) -> str:
-    """Render Markdown as plain text, with tables aligned in columns."""
+def as_text(text: str | None, limit: int | None = MAX_CHARS) -> str:
+    """Render up to *limit* characters of Markdown as plain text, with tables aligned in columns."""
     if not text:
         return ""
     from markdown_it.tree import SyntaxTreeNode
 
-    return _blocks(SyntaxTreeNode(_parser().parse(text[:MAX_CHARS])))
+    return _blocks(SyntaxTreeNode(_parser().parse(text[:limit])))
 
 
 def preview(text: str | None) -> str:
-    """Summarize Markdown in one line. Tables and code blocks are named instead of flattened."""
-    tokens, parts, rows = _parser().parse(text or ""), [], None
-    for token in tokens:
-        if token.type == "tr_open":
-            rows = 0 if rows is None else rows + 1
-        elif token.type == "table_close":
-            parts.append(f"Table ({rows} row{'' if rows == 1 else 's'})")
-            rows = None
-        elif token.type in ("fence", "code_block"):
-            parts.append("Text block")
-        elif token.type == "inline" and rows is None:
-            parts.append("".join(" " if "break" in one.type else one.content for one in token.children or ()))
-    return " · ".join(parts).replace(": · ", ": ")
+    """Flatten Markdown to one line. Table cells are labelled with their column."""
+    from markdown_it.tree import SyntaxTreeNode
+
+    parts: list[str] = []
+    for node in SyntaxTreeNode(_parser().parse(text or "")).children:
+        if node.type == "table":
+            head, *body = _cells(node)
+            labelled = (", ".join(map(": ".join, zip(head, row, strict=True))) for row in body)
+            parts += labelled if any(head) else map(": ".join, body)
+        elif node.type != "hr":
+            parts.append(_block(node))
+    return " ".join(" · ".join(parts).split()).replace(": · ", ": ")
 
 
 def _blocks(parent: SyntaxTreeNode, between: str = "\n\n") -> str:
@@ -87,13 +85,15 @@ def _block(node: SyntaxTreeNode) -> str:
             items = zip(marks, node.children, strict=True)
             return "\n".join(_indented(_blocks(item, "\n"), mark, " " * len(mark)) for mark, item in items)
         case "table":
-            return _table(
-                [[_inline(cell) for cell in row.children] for part in node.children for row in part.children]
-            )
+            return _table(_cells(node))
         case "hr":
             return "-" * 20
         case _:
             return _inline(node)
+
+
+def _cells(table: SyntaxTreeNode) -> list[list[str]]:
+    return [[_inline(cell) for cell in row.children] for part in table.children for row in part.children]
 
 
 def _indented(text: str, first: str, rest: str) -> str:
@@ -120,7 +120,7 @@ def _table(rows: Sequence[Sequence[str]]) -> str:
         return "\n".join(": ".join(row) for row in body)
     if sum(widths) + 2 * (len(widths) - 1) > MAX_COLUMNS:
         named = ["\n".join(f"{name}: {cell}" for name, cell in zip(head, row, strict=True)) for row in body]
-        return "\n\n".join(named)
+        return "\n\n".join(f"Row {number}\n{row}" for number, row in enumerate(named, 1))
     # Numeric columns are right-aligned.
     numbers = [all(map(_NUMBER.fullmatch, column)) for column in zip(*body, strict=True)] or [False] * len(
         head

@@ -96,6 +96,7 @@ class ApprovalPolicy:
     :param timeout_notifiers: Notifiers called when the request times out.
     :param cancelled_notifiers: Notifiers called when an earlier request becomes obsolete because the task was
         cleared or retried.
+    :param event_notifiers: Notifiers for the question and for every event above, in addition to the others.
     """
 
     required_approvals: Any = None
@@ -120,6 +121,7 @@ class ApprovalPolicy:
     escalated_notifiers: Any = None
     timeout_notifiers: Any = None
     cancelled_notifiers: Any = None
+    event_notifiers: Any = None
 
     def written(self) -> dict[str, Any]:
         """Return the fields that are set, by name."""

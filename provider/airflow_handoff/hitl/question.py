@@ -29,6 +29,11 @@ MAX_DEPTH = 32
 SMALLEST_INTEGER, LARGEST_INTEGER = -(2**63), 2**64 - 1
 
 
+def field_name(key: str) -> str:
+    """Return the name of the form field that corrects *key* of a result."""
+    return f"result.{key}" if key in RESERVED_FIELDS else key
+
+
 class Respondent(BaseModel):
     """An assignee or respondent: the auth manager's user ID as a string, and a display name."""
 

@@ -139,6 +139,30 @@ class CallbackSettings(_Part):
         return tuple(value_reasons(FormField(name=PAYLOAD, schema=self.schema_), payload))
 
 
+class ShownResult(_Part):
+    """The result that an approval releases, as approvers see it.
+
+    :param value: The result with secrets masked, or ``None`` if it is too large. This and *types* are JSON
+        text, because databases reorder keys and reformat numbers.
+    :param types: A JSON Schema with the labels and formats of its fields.
+    :param edited: The keys that the form can correct.
+    :param in_form: Those of them that the form shows completely.
+    :param is_private: Whether the Dag provides a body, which messages show instead of the result.
+    :param markdown: Whether the result is text to render as Markdown.
+    :param is_outdated: Whether a vote has corrected the form since the task computed *value*.
+    :param notice: Why the request was opened again, in Markdown.
+    """
+
+    value: str | None = None
+    types: str = "{}"
+    edited: tuple[str, ...] = ()
+    in_form: tuple[str, ...] = ()
+    is_private: bool = False
+    markdown: bool = False
+    is_outdated: bool = False
+    notice: str = ""
+
+
 class RequestState(_Part):
     """The state of a request while its task is suspended.
 
@@ -152,6 +176,7 @@ class RequestState(_Part):
     :param earlier: Votes on earlier versions of the question.
     :param reassignments: Reassignments, which apply only to this task's requests.
     :param held: The digest of the result pending approval, if that is stored elsewhere.
+    :param result: That result, for display. Requests from before 0.3 have only their body.
     :param result_round: The round in which that result was stored. Before 0.3, no revision replaced it.
     :param ti_id: The task instance ID, which changes with each attempt.
     :param row_people: The assignees in Airflow's HITL row, which Airflow's endpoint uses for authorization.
@@ -192,6 +217,7 @@ class RequestState(_Part):
     deadline: datetime | None = None
     digest: str = ""
     held: str | None = None
+    result: ShownResult | None = None
     result_round: int = 1
     try_number: int = 1
     ti_id: Annotated[str, BeforeValidator(str)] | None = None
@@ -215,12 +241,14 @@ class RequestState(_Part):
         rules = self.policy
         # Write the oldest version that fits. Earlier releases can read it, and reject what they would ignore.
         version = 2 if self.slack_members or (rules and (rules.business_hours or rules.supersede)) else 1
-        is_revised = self.result_round > 1
+        unset = {"result_round": self.result_round == 1, "result": self.result is None}
+        if self.result_round > 1 or (self.result and self.result.is_private):
+            version = 3
         # PostgreSQL does not keep the order of a mapping.
         return {
             HANDOFF_KEY: {
-                **self.model_dump(mode="json", exclude=None if is_revised else {"result_round"}),
-                "version": 3 if is_revised else version,
+                **self.model_dump(mode="json", exclude={name for name in unset if unset[name]}),
+                "version": version,
                 "fields": list(self.question.form),
             }
         }

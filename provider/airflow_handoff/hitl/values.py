@@ -165,8 +165,9 @@ def _schema_errors(cls: Any, field: FormField, value: Any, formats: Formats) -> 
     about = field.description or field.schema.get("description")
     try:
         for error in (cause for found in validator.iter_errors(value) for cause in _causes(found)):
-            if error.validator == "pattern" and about and not error.absolute_path:
-                yield (), f"{shortened(repr(value))} has the wrong format: {about.rstrip('.')}"
+            if error.validator == "pattern":
+                hint = error.schema.get("description") if error.absolute_path else about
+                yield tuple(error.absolute_path), _wrong_format(error, hint)
             else:
                 yield tuple(error.absolute_path), shortened(_message(error, formats))
     except referencing.exceptions.Unresolvable as error:
@@ -176,6 +177,16 @@ def _schema_errors(cls: Any, field: FormField, value: Any, formats: Formats) -> 
         yield (), f"cannot be checked because {slow}. Ask the Dag author to simplify it"
     except RecursionError:
         yield (), "cannot be checked because the schema refers to itself endlessly"
+
+
+def _wrong_format(error: Any, description: str | None) -> str:
+    """Explain a pattern with the field's description, an example, or words if it is a simple one."""
+    pattern, examples = error.validator_value, error.schema.get("examples")
+    if digits := re.fullmatch(r"\^(?:\\d|\[0-9])\{(\d+)(?:,(\d+))?}\$", pattern):
+        expected = f"enter {' to '.join(filter(None, digits.groups()))} digits"
+    else:
+        expected = f"for example, enter {examples[0]}" if examples else f"it must match the pattern {pattern}"
+    return f"{shortened(repr(error.instance))} has the wrong format: {(description or expected).rstrip('.')}"
 
 
 def _causes(error: Any) -> list[Any]:
@@ -210,6 +221,8 @@ _TYPES = {
 
 def _message(error: Any, formats: Formats) -> str:
     rule = error.validator_value
+    if error.validator == "const" and rule is True:
+        return "this must be selected"
     if error.validator in _NUMERIC:
         numbers = (
             format_number(Decimal(str(number)), formats, grouped=False) for number in (error.instance, rule)

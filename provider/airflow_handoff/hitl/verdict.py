@@ -189,9 +189,9 @@ def after(state: RequestState, decided: Decision, now: datetime) -> RequestState
             invalid = InvalidAnswer(reasons=decided.reasons, chosen_options=options, respondent=who, at=at)
             changed = {"refused": (*state.refused, invalid)}
             if who is not None:  # Notify the respondent that the request is pending again.
-                changed["notified"] = (
-                    {**state.notified, who.id: ""} if who.id in state.notified else state.notified
-                )
+                # An assignee is usually listed by name, and answers with the ID of their account.
+                ids = {*who.known_by, *(slot.id for slot in state.slots_of(who))} & state.notified.keys()
+                changed["notified"] = state.notified | dict.fromkeys(ids, "")
             happened = ("refused", "in_task", at)
         case Counted():
             changed = {"votes": decided.votes}
@@ -200,6 +200,7 @@ def after(state: RequestState, decided: Decision, now: datetime) -> RequestState
                 # Votes on the previous values do not count for the corrected ones.
                 earlier = (vote for vote in state.votes if vote not in decided.votes)
                 changed["earlier"] = (*state.earlier, *earlier)
+                changed["result"] = state.result and state.result.model_copy(update={"is_outdated": True})
                 state = state.asking(state.question.filled_in(decided.vote.params_input))
             elif isinstance(decided, Revised) and decided.question is not None:
                 changed = {"votes": (), "earlier": (*state.earlier, *decided.votes), "round": state.round + 1}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from datetime import datetime
 from itertools import chain
 from typing import Any
@@ -14,8 +14,8 @@ from airflow_handoff.hitl.approvers import at_level, level_at, listed
 from airflow_handoff.hitl.fields import CANONICAL, Formats, display
 from airflow_handoff.hitl.policy import Rules, needed_approvals, unfilled
 from airflow_handoff.hitl.question import APPROVE, Respondent, Vote
+from airflow_handoff.hitl.result import editing_fields, is_withheld
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.values import shortened
 
 #: The maximum number of corrected fields listed individually.
 _MAX_CHANGES = 5
@@ -73,7 +73,9 @@ def progress(state: RequestState, now: datetime | None = None) -> VoteProgress |
 
 def tally(state: RequestState) -> str:
     """Describe the votes so far: ``1 of 2: ada approved.``"""
-    who = ", ".join(f"{_by(vote)} {vote.verb}{_changes(vote)}" for vote in state.votes) or "no votes yet"
+    who = (
+        ", ".join(f"{_by(vote)} {vote.verb}{_changes(state, vote)}" for vote in state.votes) or "no votes yet"
+    )
     rules = state.policy or Rules()
     return f"{filled(rules, state.votes)} of {needed_approvals(rules)}: {who}."
 
@@ -135,17 +137,24 @@ def current_votes(state: RequestState) -> tuple[Vote, ...]:
     return (*(state.earlier if state.round == 1 else ()), *state.votes)
 
 
-def corrections(state: RequestState, formats: Formats = CANONICAL) -> tuple[str, ...]:
-    """Describe this round's corrections, with the last user who changed each field."""
+def corrections(
+    state: RequestState, formats: Formats = CANONICAL, hidden: Collection[str] = ()
+) -> tuple[str, ...]:
+    """Describe this round's corrections, with the last user who changed each field.
+
+    :param hidden: The fields whose values must not be shown.
+    """
     votes, form = current_votes(state), state.question.form
     original = display.original_values(form, votes)
     latest = {name: (vote, new) for vote in votes for name, (_, new) in vote.changed.items()}
     lines = [
         f"{_by(vote)} changed {change}"
         for name, (vote, new) in latest.items()
-        for change in display.changes(form, original, {name: new}, formats)
+        for change in (
+            ["the result."] if name in hidden else display.changes(form, original, {name: new}, formats)
+        )
     ]
-    return tuple(lines)
+    return tuple(dict.fromkeys(lines))
 
 
 def _by(vote: Vote) -> str:
@@ -153,9 +162,14 @@ def _by(vote: Vote) -> str:
     return f"{name} for {vote.on_behalf_of.name}" if vote.on_behalf_of else name
 
 
-def _changes(vote: Vote) -> str:
+def _changes(state: RequestState, vote: Vote) -> str:
     """Describe a vote's corrections: `` with amount 300 instead of 500``."""
-    changes = [f"{name} {_instead(now, was)}" for name, (was, now) in vote.changed.items()]
+    # The sentence is also sent in messages.
+    hidden = editing_fields(state) if is_withheld(state) else ()
+    changes = [
+        f"{name} corrected" if name in hidden else f"{name} {_instead(now, was)}"
+        for name, (was, now) in vote.changed.items()
+    ]
     return f" with {listed(_first(changes, '{} more fields'))}" if changes else ""
 
 
@@ -165,7 +179,9 @@ def _first(changes: Sequence[str], more: str) -> tuple[str, ...]:
 
 
 def _instead(now: Any, was: Any) -> str:
-    new, old = (shortened(json.dumps(value, ensure_ascii=False), 80) for value in (now, was))
+    new, old = (json.dumps(value, ensure_ascii=False) for value in (now, was))
+    if any(isinstance(value, dict | list) for value in (now, was)) or max(len(new), len(old)) > 80:
+        return "corrected"
     return new if was is None else f"{new} instead of {old}"
 
 

@@ -15,6 +15,7 @@ from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import THREADS, RequestState
 from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications.builder import Notification, build_notifications, readers, request_of
+from airflow_handoff.notifications.content import INCOMPLETE
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -47,10 +48,14 @@ Original request
 
 {{ handoff.form_text }}
 {% endif %}
+{% if handoff.omission %}
+
+{{ handoff.omission }}
+{% endif %}
 
 {% if handoff.signed %}
 Answer as {{ handoff.person.name }}, without a login: {{ handoff.link }}
-{% for option, link in handoff.option_links.items() %}
+{% for option, link in handoff.option_links.items() if not handoff.omission %}
   {{ option }}: {{ link }}
 {% endfor %}
 Do not forward this message. Anyone with the link can answer as you.
@@ -279,11 +284,13 @@ class RequestNotifier(BaseNotifier):
         """
         notification = replace(notification, conf="")
         if notification.form and len(self._rendered(self.text, notification, context)) > most:
-            notification = replace(notification, form="", option_links={})
+            notification = replace(notification, form="", option_links={}, omission=INCOMPLETE)
         alone = replace(notification, option_links={}, run_page="")
-        for shorter in (notification, alone, replace(alone, link=notification.page, signed=False)):
-            text = self._rendered(self.text, shorter, context)
-            if (more := len(text) - most) > 0:
+        for candidate in (notification, alone, replace(alone, link=notification.page, signed=False)):
+            text = self._rendered(self.text, candidate, context)
+            if len(text) > most:
+                shorter = replace(candidate, option_links={}, omission=INCOMPLETE)
+                more = max(0, len(self._rendered(self.text, shorter, context)) - most)
                 bodies = {"body": notification.body, "body_text": notification.body_text}
                 retained: Any = {
                     name: cut(body, len(body) - more) for name, body in bodies.items() if len(body) > more

@@ -16,6 +16,7 @@ from airflow_handoff.compat import comms, secrets, settings
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import links, markdown, text
 from airflow_handoff.hitl.approvers import MayAnswer, MayNot, eligibility, open_to, turns
+from airflow_handoff.hitl.fields import CANONICAL, tables
 from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys
@@ -45,7 +46,7 @@ class Notification:
     :param person: The recipient, or ``None`` for a shared channel.
     :param address: The destination, in the format of the notifier's service.
     :param subject: The request's title.
-    :param body: The request's body in Markdown. Also available as *body_text* and ``body_html``.
+    :param body: The request's body or result in Markdown. Also available as *body_text* and ``body_html``.
     :param options: The options to choose from.
     :param page: The URL of the request page, which requires a login.
     :param link: The recipient's signed link, or else *page*.
@@ -65,6 +66,7 @@ class Notification:
     :param form: The form's current or submitted values in Markdown, with secrets masked. Empty for shared
         channels. Also available as ``form_text`` and ``form_html``.
     :param logical_date: The formatted logical date of a scheduled or backfill run.
+    :param omission: A sentence that says so if *body* and *form* do not show the whole result.
     """
 
     person: Respondent | None
@@ -92,6 +94,12 @@ class Notification:
     thread: str = ""
     form: str = ""
     logical_date: str = ""
+    omission: str = ""
+
+    @property
+    def fits_html(self) -> bool:
+        """Whether ``body_html`` and ``form_html`` are complete."""
+        return max(len(self.body), len(self.form)) <= MAX_BODY
 
     @property
     def form_html(self) -> str:
@@ -101,7 +109,7 @@ class Notification:
     @property
     def form_text(self) -> str:
         """The form values as plain text."""
-        return markdown.as_text(self.form)
+        return markdown.as_text(self.form, None)
 
     @property
     def body_html(self) -> str:
@@ -120,8 +128,11 @@ class Notification:
 
 
 def _html(source: str) -> str:
-    more = "<p><em>Open the request to read the rest.</em></p>" if len(source) > MAX_BODY else ""
-    return markdown.as_html(source[:MAX_BODY]) + more
+    if len(source) <= MAX_BODY:
+        return markdown.as_html(source)
+    # End with a whole line, because part of a number would look like a smaller one.
+    start = source[:MAX_BODY].rpartition("\n|")[0] or source[:MAX_BODY]
+    return f"{markdown.as_html(start)}<p><em>Open the request to read the rest.</em></p>"
 
 
 def request_of(context: Context) -> RequestState:
@@ -268,14 +279,15 @@ class _Builder:
         self._base = base_url or conf.get("api", "base_url", fallback="") or ""
         self._now = now
         self._event = happened(context)
-        self._body = markdown.as_text(state.question.body)
         kind = getattr(self._run, "run_type", None)
         name = getattr(self._run, "triggering_user_name", None)
         self._started_by = text.starter(name, getattr(kind, "value", kind))
         given = secrets.redacted(to_jsonable_python(getattr(self._run, "conf", None) or {}, fallback=str))
-        shown = text.of_value(given) if given else ""
+        shown = tables.of_value(given, CANONICAL) if given else ""
         self._conf = shown if len(shown) <= MAX_CONF else ""
         self.is_open = self._event["event"] not in ENDED
+        self._body = content.body(state, is_open=self.is_open)
+        self._body_text = markdown.as_text(self._body, None)
         self._deadline = content.deadline(state, context)
         self._logical_date = content.logical_date(self._run)
         self._form = content.form_values(state, self._event)
@@ -309,6 +321,7 @@ class _Builder:
             news = (*news, f"Note: {self._note}")
         if isinstance(may, MayNot):
             news = (*news, may.reason)
+        omission = content.omission(state, shows_form=person is not None) if self.is_open else ""
         facts = {
             **task_key,
             "try_number": state.try_number,
@@ -334,7 +347,7 @@ class _Builder:
             person=person,
             address=address,
             subject=question.subject,
-            body=question.body or "",
+            body=self._body,
             options=question.options,
             page=page,
             link=link,
@@ -347,7 +360,7 @@ class _Builder:
             news=news,
             is_open=is_open,
             on_behalf_of=delegator,
-            body_text=self._body,
+            body_text=self._body_text,
             started_by=self._started_by,
             started_at=started_at,
             run_page=links.below(self._base, links.run_path(self._ti.dag_id, self._ti.run_id), ""),
@@ -355,6 +368,7 @@ class _Builder:
             conf=self._conf if person else "",
             form=self._form if person else "",
             logical_date=self._logical_date,
+            omission=omission,
         )
 
     def _signed(self, keys: LinkKeys, recipient: Respondent, option: str | None) -> str:

@@ -6,9 +6,12 @@ from collections.abc import Mapping
 from datetime import datetime, time
 from typing import TYPE_CHECKING, Any
 
+from pydantic_core import to_jsonable_python
+
 from airflow_handoff.compat import secrets
+from airflow_handoff.hitl import result
 from airflow_handoff.hitl.approvers import at_level, listed
-from airflow_handoff.hitl.fields import Formats, display
+from airflow_handoff.hitl.fields import display
 from airflow_handoff.hitl.question import APPROVED, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.votes import corrections, current_votes, progress
@@ -17,7 +20,8 @@ if TYPE_CHECKING:
     from airflow.sdk import Context
 
 #: A recipient's locale is unknown, so values follow the language of the message.
-_FORMATS = Formats("en")
+_FORMATS = result.ENGLISH
+INCOMPLETE = "This message does not show everything. Open the request to review all of it."
 #: A short label for the subject, and sentences for the message.
 Description = tuple[str, tuple[str, ...]]
 
@@ -39,14 +43,49 @@ def logical_date(run: Any) -> str:
     return f"{at:%Y-%m-%d}" if at.time() == time() else f"{at:%Y-%m-%d %H:%M %Z}"
 
 
+def body(state: RequestState, *, is_open: bool) -> str:
+    """Return the body in Markdown. A closed request is quoted as it was asked."""
+    if is_open or state.result is None or not state.result.edited or result.is_withheld(state):
+        return result.in_messages(state)
+    return ""  # The form values include the whole result.
+
+
+def omission(state: RequestState, *, shows_form: bool) -> str:
+    """Return a sentence if a message does not show everything that an approval releases."""
+    if result.is_withheld(state):
+        return "This message does not show the result. Open the request to review it."
+    is_in_form = state.result is not None and state.question.body is None and state.result.in_form
+    return INCOMPLETE if is_in_form and not shows_form else ""
+
+
 def form_values(state: RequestState, event: Mapping[str, Any]) -> str:
     """Format the submitted values as Markdown, or the current ones if there is no answer yet."""
-    form = state.question.form
+    form, shown = state.question.form, state.result
     values = event.get("values") or display.defaults(form)
-    if state.callback is not None or not values:
+    is_open = "outcome" not in event and event["event"] != "cancelled"
+    repeats_result = shown is not None and bool(shown.edited) and not result.is_withheld(state)
+    omitted = () if is_open and repeats_result else result.editing_fields(state)
+    values = {name: value for name, value in values.items() if name not in omitted}
+    if state.callback is not None:
         return ""
-    heading = "### Approved values\n\n" if event.get("outcome") in APPROVED else ""
-    return heading + display.as_markdown(form, secrets.redacted(dict(values)), _FORMATS)
+    parts = [display.as_markdown(form, secrets.redacted(values), _FORMATS)]
+    if shown and repeats_result and not is_open:
+        parts.insert(0, result.rendered(shown, _FORMATS))
+    if not any(parts):
+        return ""
+    if event.get("outcome") in APPROVED:
+        parts.insert(0, "### Approved values")
+    elif is_open and repeats_result and result.in_messages(state):
+        parts.insert(0, "### You can correct")
+    return "\n\n".join(filter(None, parts))
+
+
+def _hidden_fields(state: RequestState) -> set[str]:
+    """Return the fields whose values are private or secret."""
+    values = display.defaults(state.question.form)
+    masked = secrets.redacted(values)
+    secret = {name for name in values if to_jsonable_python(masked[name]) != to_jsonable_python(values[name])}
+    return secret | (result.editing_fields(state) if result.is_withheld(state) else set())
 
 
 def final_changes(state: RequestState, event: Mapping[str, Any]) -> list[str]:
@@ -56,7 +95,10 @@ def final_changes(state: RequestState, event: Mapping[str, Any]) -> list[str]:
     form = state.question.form
     before = secrets.redacted(display.original_values(form, current_votes(state)))
     after = secrets.redacted(dict(event.get("values") or {}))
-    return [f"Changed {change}" for change in display.changes(form, before, after, _FORMATS)]
+    changes = display.changes(form, before, after, _FORMATS)
+    if changes and result.is_withheld(state):
+        return ["The values were corrected."]
+    return [f"Changed {change}" for change in changes]
 
 
 def describe(
@@ -79,8 +121,10 @@ def describe(
         )
     invalid = state.refused[-1] if state.refused else None
     if invalid and user and invalid.respondent and invalid.respondent.is_same_as(user):
-        return "Still open", (f"Your answer was not accepted: {' '.join(invalid.reasons)}",)
-    if (changed := corrections(state, _FORMATS)) or state.round > 1:
+        # A validator's message may quote the result.
+        why = "open the request to see why." if result.is_withheld(state) else " ".join(invalid.reasons)
+        return "Still open", (f"Your answer was not accepted: {why}",)
+    if (changed := corrections(state, _FORMATS, _hidden_fields(state))) or state.round > 1:
         return "Changed", (*changed, *_change_request(state), *so_far)
     return "", so_far
 

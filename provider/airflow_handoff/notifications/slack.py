@@ -12,12 +12,13 @@ from airflow_handoff.exceptions import EnvironmentUnfit
 from airflow_handoff.hitl import slack
 from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.question import APPROVE, REJECT
+from airflow_handoff.hitl.result import is_withheld
 from airflow_handoff.hitl.slack import MAX_LABEL, MAX_TEXT, plain, section
 from airflow_handoff.hitl.state import THREADS, RequestState
 from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications.base import SLACK_MEMBERS, TEXT, NotSent, RequestNotifier
 from airflow_handoff.notifications.builder import Notification, build_notifications, request_of
-from airflow_handoff.notifications.content import forwarding_warning
+from airflow_handoff.notifications.content import INCOMPLETE, forwarding_warning
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -145,6 +146,8 @@ class RequestSlackMessage(RequestNotifier):
         state = request_of(context)
         # A truncated request must be read on its page, so that nothing is approved unseen.
         is_complete = len(body) <= MAX_TEXT and (is_custom or len(subject) <= MAX_HEADER)
+        if state.result is not None:  # The modal shows the form's part of it.
+            is_complete = is_complete and notification.body_text in body and not is_withheld(state)
         fits = slack.can_answer(state) and not slack.shows_secret(state.question, secrets.redacted)
         if self.interactive and notification.is_open and is_complete and fits:
             links["elements"][:-1] = _answer_buttons(state) if answerable else []
@@ -176,15 +179,17 @@ class RequestSlackMessage(RequestNotifier):
 def blocks(letter: Notification, subject: str) -> list[dict[str, Any]]:
     """Build a message with link buttons. Its text is plain, so that user input is never parsed as markup."""
     texts = ("\n".join(letter.news), letter.body_text, letter.form_text)
+    omission = letter.omission or (INCOMPLETE if max(map(len, texts)) > MAX_TEXT else "")
     facts = [f"Requested by {letter.started_by}"]
     if letter.deadline and letter.is_open:
         facts.append(f"Due {letter.deadline:%Y-%m-%d %H:%M %Z}")
     facts += forwarding_warning(letter.signed)
-    links = [one for one in letter.option_links.items() if len(one[1]) <= MAX_LINK][:MAX_BUTTONS]
+    links = [one for one in letter.option_links.items() if len(one[1]) <= MAX_LINK and not omission]
+    del links[MAX_BUTTONS:]
     links.append(("Review request" if letter.is_open else "View request", letter.link))
     return [
         {"type": "header", "text": plain(subject, MAX_HEADER)},
-        *(section(text) for text in texts if text),
+        *(section(text) for text in (*texts, omission) if text),
         {"type": "context", "elements": [plain(fact) for fact in facts]},
         {
             "type": "actions",

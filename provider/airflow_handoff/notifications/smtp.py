@@ -42,14 +42,19 @@ a { color: #3c5c89; }
 .body > :first-child { margin-top: 0; } .body > :last-child { margin-bottom: 0; }
 .body table { border-collapse: collapse; width: 100%; overflow-wrap: anywhere; font-size: 14px; }
 .body th, .body td { border-bottom: 1px solid #dde1e7; padding: 6px 10px 6px 0; text-align: start; }
-.body [align=right] { text-align: right; }
+.body [align=right] { text-align: right; } .body [nowrap] { white-space: nowrap; }
+.body { overflow-x: auto; } .body thead, .body thead + tbody { overflow-wrap: normal; }
 .body tr:last-child td { border-bottom: 0; }
-.body pre { background: #f5f6f8; border-radius: 8px; padding: 12px 16px; white-space: pre-wrap; }
+.body pre { background: #f5f6f8; border-radius: 8px; padding: 12px 16px; white-space: pre-wrap;
+  overflow-wrap: anywhere; }
 .option { display: inline-block; margin: 0 8px 12px 0; }
 .option a { display: block; padding: 10px 20px; border: 1px solid #3c5c89; border-radius: 7px;
   background: #fff; color: #3c5c89; font-weight: 600; text-align: center; text-decoration: none; }
 .option:first-child a { background: #3c5c89; color: #fff; }
-@media (max-width: 480px) { .option { display: block; margin-right: 0; } }
+@media (max-width: 480px) {
+  body { padding: 12px 8px; } .card { padding: 12px; } .body table { font-size: 13px; }
+  .body th, .body td { padding-right: 6px; } .option { display: block; margin-right: 0; }
+}
 @media (prefers-color-scheme: dark) {
   body { background: #11151b; color: #e6eaf1; } a { color: #8db8ff; } .soft { color: #a5b1c2; }
   .card { background: #1a2029; border-color: #2c3644; } .news { border-left-color: #8db8ff; }
@@ -83,6 +88,9 @@ Logical date: <strong>{{ handoff.logical_date }}</strong><br>
 {% if handoff.form and not decided %}
 <div class="card body">{{ handoff.form_html|safe }}</div>
 {% endif %}
+{% if handoff.omission %}
+<p><strong>{{ handoff.omission }}</strong></p>
+{% endif %}
 {% if handoff.conf %}
 <details class="body"><summary>Run configuration</summary>{{ handoff.conf_html|safe }}</details>
 {% endif %}
@@ -92,7 +100,7 @@ Logical date: <strong>{{ handoff.logical_date }}</strong><br>
 {% if handoff.deadline and handoff.is_open %}
 <p>Due <strong>{{ handoff.deadline.strftime("%Y-%m-%d %H:%M %Z") }}</strong>.</p>
 {% endif %}
-{% if handoff.option_links %}
+{% if handoff.option_links and handoff.fits_html and not handoff.omission %}
 <div>
 {% for option, link in handoff.option_links.items() %}
 <div class="option"><a href="{{ link }}">{{ option }}</a></div>

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import BaseHook
@@ -40,7 +41,7 @@ class RequestTeamsMessage(RequestNotifier):
     def send(self, letter: Notification, subject: str, context: Context) -> None:
         """Post one card."""
         texts, facts = (
-            [*letter.news, letter.body_text, letter.form_text],
+            [*letter.news, letter.body_text, letter.form_text, letter.omission],
             [f"Requested by {letter.started_by}"],
         )
         if letter.deadline and letter.is_open:
@@ -48,8 +49,9 @@ class RequestTeamsMessage(RequestNotifier):
         if self.text != TEXT:
             texts, facts = [self._rendered(self.text, letter, context)], []
         facts += forwarding_warning(letter.signed)
-        text, limit = "\n".join(filter(None, texts)), MAX_CHARS
-        links = list(letter.option_links.items()) if len(letter.option_links) <= MAX_OPTIONS else []
+        text, limit = "\n\n".join(filter(None, texts)), MAX_CHARS
+        has_options = len(letter.option_links) <= MAX_OPTIONS and not letter.omission
+        links = list(letter.option_links.items()) if has_options else []
         links.append(("Review request" if letter.is_open else "View request", letter.link))
 
         def card() -> str:
@@ -66,11 +68,16 @@ def _card(subject: str, text: str, links: list[tuple[str, str]]) -> str:
     card = {
         "type": "AdaptiveCard",
         "version": "1.4",
-        "body": [title, *(_line(line) for line in text.splitlines() if line.strip())],
+        "body": [title, *(_line(_spaced(line)) for line in text.splitlines())],
         "actions": [{"type": "Action.OpenUrl", "title": cut(label, 75), "url": url} for label, url in links],
     }
     attachment = {"contentType": "application/vnd.microsoft.card.adaptive", "content": card}
     return json.dumps({"type": "message", "attachments": [attachment]})
+
+
+def _spaced(line: str) -> str:
+    """Keep indentation and empty lines, which Teams would collapse."""
+    return re.sub(r"\A +| {2,}|\A\Z", lambda run: "\N{NO-BREAK SPACE}" * max(1, len(run[0])), line)
 
 
 def _line(text: str, **style: str) -> dict[str, Any]:

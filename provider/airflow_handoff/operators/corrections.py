@@ -19,10 +19,13 @@ from uuid import UUID
 
 from airflow.sdk import Param, timezone
 from pydantic import BaseModel
+from pydantic_core import to_jsonable_python
 from typing_extensions import NotRequired, Required, is_typeddict
 
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields.base import Path, to_json
+from airflow_handoff.hitl.question import field_name
+from airflow_handoff.hitl.text import titled
 from airflow_handoff.operators import modelform
 from airflow_handoff.operators.modelform import to_json_value
 
@@ -215,8 +218,13 @@ def _member_hints(cls: Any) -> dict[str, Any]:
 
 
 def _corrected_model(model: BaseModel, changes: Mapping[str, Any], path: Path = ()) -> Any:
-    shown = to_json_value(model)
-    edited = {name: value for name, value in changes.items() if name not in shown or value != shown[name]}
+    # The forms of 0.2 included nested computed fields.
+    shown, complete = to_json_value(model), to_jsonable_python(model, by_alias=True)
+    edited = {
+        name: value
+        for name, value in changes.items()
+        if name not in shown or value not in (shown[name], complete[name])
+    }
     if not edited:
         return model
     # Untouched fields bypass JSON, which would lose secrets and the types of untyped values.
@@ -225,7 +233,7 @@ def _corrected_model(model: BaseModel, changes: Mapping[str, Any], path: Path = 
     return modelform.validated(type(model), retained | edited, path)
 
 
-def _is_edited_by_field(value: Any, names: Iterable[str] | None) -> bool:
+def is_edited_by_field(value: Any, names: Iterable[str] | None) -> bool:
     """Return whether each key is a field. A dataclass is one field, unless ``edit`` names its attributes."""
     members = _members(value)
     if dataclasses.is_dataclass(value) and VALUE_FIELD not in members:
@@ -247,11 +255,14 @@ def correction_params(value: Any, edit: Any, hint: Any = None) -> dict[str, Any]
         params = modelform.model_params(type(value), to_json_value(value))
     else:
         single_field = _Shape([value], hint)
-        shapes = single_field.members if _is_edited_by_field(value, names) else {VALUE_FIELD: single_field}
+        shapes = single_field.members if is_edited_by_field(value, names) else {VALUE_FIELD: single_field}
         params = {name: _param(shape) for name, shape in shapes.items()}
     if unknown := [name for name in names or () if name not in params]:
         raise InvalidQuestion(f'"edit" names {unknown!r}, but the result has only {list(params)!r}.')
-    return {name: params[name] for name in names or params}
+    for name in params:
+        if field_name(name) != name:
+            params[name].schema = {"title": titled(name), **params[name].schema}
+    return {field_name(name): params[name] for name in names or params}
 
 
 def _param(shape: _Shape) -> Param:
@@ -267,11 +278,12 @@ def corrected(value: Any, form: Mapping[str, Any], fields: Sequence[str], hint: 
     :param fields: The form fields that edit the value. Other fields are ignored.
     :raises ValueError: If a correction is not valid for its type.
     """
-    changes = {name: form[name] for name in fields if name in form}
+    keys = {field_name(key): key for key in _by_field(value)}
+    changes = {keys.get(name, name): form[name] for name in fields if name in form}
     if isinstance(value, BaseModel):
         return _corrected_model(value, changes)
     shape, shown = _Shape([value], hint), to_json_value(value)
-    if _is_edited_by_field(value, fields):
+    if is_edited_by_field(value, fields):
         return shape.restore(shown | changes, value, ())
     return shape.restore(changes.get(VALUE_FIELD, shown), value, (VALUE_FIELD,))
 
@@ -287,5 +299,5 @@ def difference(before: Any, after: Any) -> dict[str, dict[str, Any]]:
 
 
 def _by_field(value: Any) -> dict[str, Any]:
-    plain = to_json_value(value)
+    plain = to_jsonable_python(value, by_alias=True)
     return plain if isinstance(plain, dict) else {VALUE_FIELD: plain}

@@ -203,6 +203,7 @@ class HITLOperator(BaseOperator):
         escalated_notifiers: Any = None,
         timeout_notifiers: Any = None,
         cancelled_notifiers: Any = None,
+        event_notifiers: Any = None,
         signed_links: bool = False,
         note_on_run: bool = False,
         **kwargs: Any,
@@ -355,7 +356,9 @@ class HITLOperator(BaseOperator):
                 name: bool(groups) and mapping_of(task).groups == groups for name, task in earlier.items()
             },
             fail_on_reject=getattr(self, "fail_on_reject", False),
-            notifiers=tuple(self.notifiers),
+            notifiers=policies.with_event_notifiers(
+                self.notifiers, self._policy.called if self._policy else {}
+            ),
         )
 
     def _earlier_approvals(self) -> list[str]:
@@ -368,6 +371,7 @@ class HITLOperator(BaseOperator):
         return Hooks(
             new_state=self._new_state,
             revision=self._revision,
+            with_corrections=self._with_corrections,
             answer_errors=self._answer_errors,
             outcome=self._outcome,
             value=self._value,
@@ -443,13 +447,17 @@ class HITLOperator(BaseOperator):
         """
         return run.state_for(run.arguments)
 
-    def _revision(
-        self, run: RequestRunner, state: RequestState, returned: Any
-    ) -> tuple[Question, str | None]:
-        """Return the question of the next round, and the digest of its result if it has one."""
+    def _revision(self, run: RequestRunner, state: RequestState, returned: Any) -> RequestState:
+        """Return *state* with the question of the next round, and its result if it has one."""
         from airflow_handoff._request.runner import revised_question
 
-        return revised_question(state, returned), None
+        return state.asking(revised_question(state, returned))
+
+    def _with_corrections(
+        self, run: RequestRunner, state: RequestState, values: Mapping[str, Any]
+    ) -> RequestState:
+        """Return *state* with the result that these form values would release, if it has one."""
+        return state
 
     def _answer_errors(self, run: RequestRunner, answer: Answer) -> Sequence[str]:
         """Run a subclass's validation on an otherwise valid answer and return the errors."""
@@ -546,7 +554,7 @@ class HITLOperator(BaseOperator):
             name: {
                 "value": field.value,
                 "description": field.description,
-                "schema": field.schema,
+                "schema": arguments.schema_for_airflow_ui(field),
                 "source": "task",
             }
             for name, field in self.form.items()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
 from decimal import Decimal
 from typing import Any
@@ -135,12 +136,6 @@ def nullable(schema: Mapping[str, Any]) -> dict[str, Any]:
     return {**merged, "enum": [*merged["enum"], None]} if "enum" in merged else merged
 
 
-def titles(model: type[BaseModel] | None) -> dict[str, str]:
-    """Return the explicit titles of a model's fields, by JSON key."""
-    fields = model.model_fields if model else {}
-    return {field.alias or name: field.title for name, field in fields.items() if field.title}
-
-
 def validated(annotation: Any, value: Any, path: tuple[str | int, ...] = ()) -> Any:
     """Convert a JSON value to a model or another type.
 
@@ -151,11 +146,14 @@ def validated(annotation: Any, value: Any, path: tuple[str | int, ...] = ()) -> 
         # Lax mode, because a strict model would not accept a date or a decimal as a string.
         return TypeAdapter(annotation).validate_python(value, strict=False)
     except ValidationError as error:
-        reasons = [
-            f"field {'.'.join(map(str, (*path, *item['loc']))) or 'form'!r}: {item['msg']}."
-            for item in error.errors(include_url=False, include_context=False)
-        ]
-        raise ValueError(" ".join(reasons)) from None
+        found = error.errors(include_url=False, include_context=False)
+        raise ValueError(" ".join(_sentence((*path, *item["loc"]), item["msg"]) for item in found)) from None
+
+
+def _sentence(path: tuple[str | int, ...], message: str) -> str:
+    """Word an error for approvers. A validator's own message needs no prefix."""
+    message = re.sub(r"\A(Value error|Assertion failed), ", "", message).rstrip(".")
+    return f"field {'.'.join(map(str, path))!r}: {message}." if path else f"{message}."
 
 
 def register_model(model: type) -> None:
@@ -172,12 +170,12 @@ def register_model(model: type) -> None:
 
 
 def to_json_value(value: Any, what: str = "the result") -> Any:
-    """Convert a value to JSON types.
+    """Convert a value to JSON types, without computed fields.
 
     :raises InvalidQuestion: If that is not possible.
     """
     try:
-        return to_jsonable_python(value, by_alias=True)
+        return to_jsonable_python(value, by_alias=True, round_trip=True)
     except ValueError as error:
         raise InvalidQuestion(
             f"{what} cannot be edited because it is not JSON serializable: {error}"

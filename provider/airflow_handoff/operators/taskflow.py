@@ -13,19 +13,20 @@ from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, get_type_hints
 
 from airflow.sdk import Param
 from pydantic import BaseModel
-from pydantic_core import to_jsonable_python
 
 from airflow_handoff._request import arguments, dagchecks, skipping
-from airflow_handoff.compat import comms
+from airflow_handoff.compat import comms, decimals
 from airflow_handoff.compat.structure import MappedOperator, skipping_if
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl import digest, text
+from airflow_handoff.hitl import digest
+from airflow_handoff.hitl.markdown import MAX_CHARS
 from airflow_handoff.hitl.question import Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
-from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.result import ENGLISH, rendered
+from airflow_handoff.hitl.state import RequestState, ShownResult
 from airflow_handoff.hitl.verdict import Refused
-from airflow_handoff.operators import corrections, modelform
+from airflow_handoff.operators import corrections, modelform, results
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
     HITLBranchOperator,
@@ -75,7 +76,7 @@ class Question:
     :param defaults: The options chosen on timeout.
     :param multiple: Whether more than one option may be chosen.
     :param response_timeout: How long to wait for an answer.
-    :param result: For ``@task.approval``, the value to return on approval. Defaults to the body.
+    :param result: For ``@task.approval``, the value to show and to return on approval. Defaults to the body.
         ``revise`` uses it to replace a rejected result.
     """
 
@@ -139,8 +140,10 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
         super().__init__(python_callable=python_callable, **kwargs)
 
     def _new_state(self, run: RequestRunner) -> RequestState:
-        """Call the function and merge its question with the decorator's arguments."""
-        question = self._question_of(run, call(self, run.context))
+        return self._state_of(run, self._question_of(run, call(self, run.context)))
+
+    def _state_of(self, run: RequestRunner, question: Question) -> RequestState:
+        """Merge the function's question with the decorator's arguments."""
         overrides = {name: value for name, value in question.said().items() if name != "result"}
         if "form" in overrides:
             self._check_form(overrides["form"])
@@ -149,20 +152,7 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
             raise InvalidQuestion(
                 f"{self.task_id!r} has no options. Pass them to the decorator or return them in a Question."
             )
-        state = run.state_for(given)
-        if question.result is _KEEP:
-            return state
-        return state.asking(state.question, held=self._digest_of(run, question.result))
-
-    def _digest_of(self, run: RequestRunner, result: Any) -> str:
-        return digest.of_stored(
-            comms.as_pulled(result), lambda: self._stored_result(run.context), comms.encoded
-        )
-
-    def _stored_result(self, context: Context) -> Any:
-        ti = context["ti"]
-        index = -1 if ti.map_index is None else ti.map_index
-        return ti.xcom_pull(key=RESULT_KEY, task_ids=self.task_id, map_indexes=index)
+        return run.state_for(given)
 
     def _question_of(self, run: RequestRunner, value: Any) -> Question:
         """Convert the function's return value to a question.
@@ -250,57 +240,104 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
     :param edit: ``True`` lets the reviewer correct the result before approving. A list of names limits this
         to those fields. The task returns the corrected result, and the ``diff`` XCom has each changed field's
         value before and after.
+    :param markdown: Whether to render a string result as Markdown, which hides its formatting characters from
+        the approver. By default, it is shown character for character.
     """
 
     custom_operator_name: str = "@task.approval"
 
     def __init__(
-        self, *, python_callable: Callable[..., Any], edit: bool | str | Sequence[str] = False, **kwargs: Any
+        self,
+        *,
+        python_callable: Callable[..., Any],
+        edit: bool | str | Sequence[str] = False,
+        markdown: bool = False,
+        **kwargs: Any,
     ) -> None:
-        self.edit = edit
+        self.edit, self.markdown = edit, markdown
         super().__init__(python_callable=python_callable, **kwargs)
         hint = return_annotation(python_callable)
         self.result_model = hint if modelform.is_model(hint) else None
         if self.result_model is not None:
             modelform.register_model(self.result_model)
 
-    def _question_of(self, run: RequestRunner, value: Any) -> Question:
+    def _new_state(self, run: RequestRunner) -> RequestState:
+        value = call(self, run.context)
         is_question = isinstance(value, (Question, AskedQuestion))
-        question = super()._question_of(run, value) if is_question else self._shown(run, value)
-        overrides = question.said()
-        result = overrides.get("result", overrides.get("body"))
+        given = self._question_of(run, value).said() if is_question else {"result": value}
+        if "result" not in given:  # The body is the result.
+            given["result"] = given.get("body")
+            given |= {"body": None} if "body" in given else {}
+        question, shown = self._held(run, given)
+        return self._with_result(run, self._state_of(run, question), given["result"], shown)
+
+    def _held(self, run: RequestRunner, given: Mapping[str, Any]) -> tuple[Question, ShownResult | None]:
+        """Store a result, and return its question and its description for approvers.
+
+        :param given: The fields of a :class:`Question`, including the result.
+        """
+        result, body = given["result"], given.get("body", run.arguments.body)
         if isinstance(result, BaseModel) and type(result) is not self.result_model:
             raise InvalidQuestion(
                 f"{self.python_callable.__qualname__} returns a {type(result).__qualname__}. Annotate "
                 f"it with `-> {type(result).__qualname__}` so that downstream tasks can deserialize the "
                 "result."
             )
-        run.context["ti"].xcom_push(key=RESULT_KEY, value=result)
-        overrides["result"] = result
-        if not self.edit:
-            return Question(**overrides)
-        form_params = (
-            modelform.params_of(overrides["form"])
-            if "form" in overrides
-            else params_of_fields(run.arguments.form)
-        )
-        editable = corrections.correction_params(result, self.edit, return_annotation(self.python_callable))
-        if twice := sorted(set(form_params) & set(editable)):
+        run.context["ti"].xcom_push(key=RESULT_KEY, value=decimals.preserved(result))
+        overrides = {**given, **({"form": self._form_for(run, given)} if self.edit else {})}
+        if result is None:
+            return Question(**overrides), None
+        is_text = isinstance(result, str)
+        is_private = body is not None and not (is_text and body == result)
+        shown = results.shown(result, _edited(run), is_private=is_private, markdown=self.markdown)
+        if is_private or (self.edit is True and not is_text):
+            return Question(**overrides), shown
+        if shown.value is None and given.keys() == {"result"}:
+            raise InvalidQuestion(
+                f"The result has more than {MAX_CHARS:,} characters, which is the most that approvers can be "
+                'shown. Return less, or summarize it in "body".'
+            )
+        return Question(**{**overrides, "body": result if is_text else rendered(shown, ENGLISH)}), shown
+
+    def _form_for(self, run: RequestRunner, given: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the fields that correct the result, followed by the request's own."""
+        own = modelform.params_of(given["form"]) if "form" in given else params_of_fields(run.arguments.form)
+        hint = return_annotation(self.python_callable)
+        editable = corrections.correction_params(given["result"], self.edit, hint)
+        if twice := sorted(set(own) & set(editable)):
             raise InvalidQuestion(
                 f"{twice!r} are fields of both the form and the result. Rename the form fields."
             )
         run.extra_kwargs = {"edited": list(editable)} if editable else {}
-        return Question(**{**overrides, "form": {**editable, **form_params}})
+        return {**editable, **own}
 
-    def _shown(self, run: RequestRunner, value: Any) -> Question:
-        """Display a non-string result as a table, unless there is a body or the form shows it."""
-        body = run.arguments.body
-        if isinstance(value, str) or value is None:
-            return Question(body=value if body is None else body, result=value)
-        if body is not None or self.edit is True:
-            return Question(result=value)
-        shown = to_jsonable_python(value, by_alias=True, fallback=str)
-        return Question(body=text.of_value(shown, modelform.titles(self.result_model)), result=value)
+    def _with_result(
+        self, run: RequestRunner, state: RequestState, result: Any, shown: ShownResult | None
+    ) -> RequestState:
+        pulled = comms.as_pulled(decimals.preserved(result))
+        held = digest.of_stored(pulled, lambda: self._stored_result(run.context), comms.encoded)
+        return state.asking(state.question, held=held).model_copy(update={"result": shown})
+
+    def _stored_result(self, context: Context) -> Any:
+        ti = context["ti"]
+        index = -1 if ti.map_index is None else ti.map_index
+        return ti.xcom_pull(key=RESULT_KEY, task_ids=self.task_id, map_indexes=index)
+
+    def _with_corrections(
+        self, run: RequestRunner, state: RequestState, values: Mapping[str, Any]
+    ) -> RequestState:
+        known = state.result
+        if known is None or not _edited(run):
+            return state
+        # A result that was replaced in the XCom must not be shown. It is never released either.
+        if _bound(stored := self._stored_result(run.context)) != state.held:
+            return state
+        try:
+            result = self._corrected(run, stored, values)
+        except ValueError:  # Only an approval must have valid values.
+            return state
+        shown = results.shown(result, _edited(run), is_private=known.is_private, markdown=known.markdown)
+        return state.model_copy(update={"result": shown.model_copy(update={"notice": known.notice})})
 
     def _answer_errors(self, run: RequestRunner, answer: Answer) -> Sequence[str]:
         if self.APPROVE not in answer.chosen_options:  # A rejection needs no valid form.
@@ -309,61 +346,51 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         if reasons or not _edited(run):
             return reasons
         result = self._stored_result(run.context)
-        return arguments.errors_from(self._corrected, run, result, answer)
+        return arguments.errors_from(self._corrected, run, result, answer.params_input)
 
-    def _corrected(self, run: RequestRunner, result: Any, answer: Answer) -> Any:
-        hint = return_annotation(self.python_callable)
-        return corrections.corrected(result, answer.params_input, _edited(run), hint)
+    def _corrected(self, run: RequestRunner, result: Any, values: Mapping[str, Any]) -> Any:
+        return corrections.corrected(result, values, _edited(run), return_annotation(self.python_callable))
 
-    def _revision(
-        self, run: RequestRunner, state: RequestState, returned: Any
-    ) -> tuple[AskedQuestion, str | None]:
+    def _revision(self, run: RequestRunner, state: RequestState, returned: Any) -> RequestState:
         """Replace the result too, so that the rejected one is never released.
 
         :raises InvalidQuestion: If *returned* does not provide a new result.
         """
-        changes = returned.said() if isinstance(returned, Question) else {}
+        is_partial = isinstance(returned, Question)
+        changes = returned.said() if is_partial else {}
         result = changes.pop("result", _KEEP)
-        asked, _ = super()._revision(
-            run, state, Question(**changes) if isinstance(returned, Question) else returned
-        )
+        asked = super()._revision(run, state, Question(**changes) if is_partial else returned).question
         rejected = self._stored_result(run.context)
         if result is _KEEP and rejected is None:
-            return asked, self._digest_of(run, None)
+            return self._with_result(run, state.asking(asked), None, None)
+        if not is_partial:
+            changes["body"] = asked.body
         if result is _KEEP:
-            shown = state.question.body
-            is_body = isinstance(rejected, str) and (shown or "").endswith(rejected)
-            if (
-                not is_body
-                or asked.body is None
-                or (isinstance(returned, Question) and "body" not in changes)
-            ):
+            is_body = isinstance(rejected, str) and (state.question.body or "").endswith(rejected)
+            if not is_body or changes.get("body") is None:
                 raise InvalidQuestion(
                     f'"revise" changed the question of {self.task_id!r} but not its result, so the rejected '
                     "result would be released. Return airflow_handoff.decorators.Question(result=...)."
                 )
             result = asked.body
-        # Show the new result in the same way as one that the function returns.
-        shown_as = {"body": run.arguments.body, **self._shown(run, result).said(), **changes}
-        if not isinstance(returned, Question):
-            shown_as["body"] = asked.body
         if "form" not in changes:
-            shown_as["form"] = params_of_fields(
-                {name: one for name, one in asked.form.items() if name not in _edited(run)}
-            )
-        final = self._question_of(run, Question(**shown_as))
-        return Question(body=final.body, form=final.form).changing(asked), self._digest_of(run, result)
+            own = {name: one for name, one in asked.form.items() if name not in _edited(run)}
+            changes["form"] = params_of_fields(own)
+        final, shown = self._held(run, {"body": run.arguments.body, **changes, "result": result})
+        question = Question(body=final.body, form=final.form).changing(asked)
+        return self._with_result(run, state.asking(question), result, shown)
 
     def _ask_anew(self, run: RequestRunner, state: RequestState, answer: Answer, reason: str) -> NoReturn:
         """Run the function again and reopen the request, because the stored result was not the one shown."""
-        again = self._new_state(run)
-        body = "\n\n".join(filter(None, (f"**{reason}**", again.question.body)))
+        again, notice = self._new_state(run), f"**{reason}**"
+        body = "\n\n".join(filter(None, (notice, again.question.body)))
         question = again.question.model_copy(update={"body": body})
         retained = {
             "refused": state.refused,
             "deadline": state.deadline,
             "round": state.round,
             "result_round": state.round,
+            "result": again.result and again.result.model_copy(update={"notice": notice}),
         }
         earlier = (*state.earlier, *state.votes)
         again = again.asking(question).model_copy(update={**retained, "earlier": earlier})
@@ -380,12 +407,12 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         if result is not None and state.result_round < state.round:
             self._ask_anew(run, state, answer, _NOT_REVISED)
         if not _edited(run):
-            return result
-        final = self._corrected(run, result, answer)
+            return decimals.preserved(result)
+        final = self._corrected(run, result, answer.params_input)
         changes = corrections.difference(result, final)
         self.log.info("The reviewer corrected %s.", ", ".join(changes) or "nothing")
         run.context["ti"].xcom_push(key=DIFF_KEY, value=changes)
-        return final
+        return decimals.preserved(final)
 
 
 def _edited(run: RequestRunner) -> Sequence[str]:

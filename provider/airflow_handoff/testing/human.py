@@ -14,6 +14,7 @@ from airflow_handoff._airflow import dagtest, inprocess
 from airflow_handoff.exceptions import EnvironmentUnfit
 from airflow_handoff.hitl.approvers import open_to, turns
 from airflow_handoff.hitl.question import COMMENT, Answer, Respondent
+from airflow_handoff.hitl.result import in_full
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Refused, decide
 from airflow_handoff.testing.native import defines_dags, native_dags
@@ -396,6 +397,7 @@ def asked_request(one: dagtest.Waiting, state: RequestState | None, rounds: int)
             approval_key=state.approval_key,
             subject=question.subject,
             body=question.body,
+            content=in_full(state),
             options=question.options,
             form=form,
             assigned_users=tuple(user.id for user in question.assigned_users),

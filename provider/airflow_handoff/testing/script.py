@@ -85,6 +85,7 @@ class AskedRequest:
     :param round: The number of earlier requests from this task instance.
     :param iteration: The loop iteration, starting at 1, or ``None`` outside a loop.
     :param answers_next: The ID of an eligible user who has not voted yet.
+    :param content: The body and any result in Markdown, as approvers see them.
     """
 
     task_id: str
@@ -99,6 +100,7 @@ class AskedRequest:
     round: int
     iteration: int | None = None
     answers_next: str | None = None
+    content: str | None = None
 
     @property
     def example(self) -> str:
@@ -123,7 +125,7 @@ class AskedRequest:
     def __str__(self) -> str:
         where = self.task_id if self.map_index < 0 else f"{self.task_id}[{self.map_index}]"
         where += "" if self.iteration is None else f", iteration {self.iteration},"
-        lines = [f"{where} asks: {self.subject}", *as_text(self.body).splitlines()]
+        lines = [f"{where} asks: {self.subject}", *as_text(self.content or self.body, None).splitlines()]
         lines.append(f"options: {' | '.join(self.options)}")
         for name, field_ in self.form.items():
             lines.append(f"field {name}: {typed.describe_input(field_.get('schema'), field_.get('default'))}")

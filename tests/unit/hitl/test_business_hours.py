@@ -53,3 +53,28 @@ def test_invalid_calendars_are_rejected(wrong: dict[str, Any]) -> None:
     """This happens when the Dag is parsed."""
     with pytest.raises(ValueError, match=r"time zone|country|weekdays"):
         BusinessHours(**{"timezone": "UTC", **wrong})
+
+
+@pytest.mark.parametrize(
+    ("written", "read"),
+    [
+        (9, "09:00"),
+        ("9", "09:00"),
+        ("9:30", "09:30"),
+        (" 17:00:00", "17:00"),
+        (24, "00:00"),
+        ("24:00", "00:00"),
+    ],
+)
+def test_case_business_hours_integers(written: Any, read: str) -> None:
+    """A number is an hour."""
+    assert f"{BusinessHours(timezone='UTC', end=written).end:%H:%M:%S}" == f"{read}:00"
+
+
+@pytest.mark.parametrize(
+    "written", [9.5, True, 25, 900, "0900", "9.30", "9am", "24:30", timedelta(hours=9), -1]
+)
+def test_other_spellings_of_a_time_are_errors(written: Any) -> None:
+    """None of them is guessed."""
+    with pytest.raises(ValueError, match="start"):
+        BusinessHours(timezone="UTC", start=written)

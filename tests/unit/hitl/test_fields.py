@@ -15,6 +15,7 @@ from airflow_handoff.hitl import markdown, typed
 from airflow_handoff.hitl.fields import Formats, InvalidInput, display, type_of
 from airflow_handoff.hitl.question import Answer, FormField, Question
 from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.values import input_errors
 from airflow_handoff.hitl.verdict import Accepted, validate_answer
 
 DECIMAL = {"type": ["string", "number"], "format": "decimal"}
@@ -31,9 +32,9 @@ INVALID = object()
         ("de", "1.200,50", "1200.50"),
         ("de", "1200.50", "1200.50"),
         ("de", "1.200.000", "1200000"),
-        ("de", "1,125", "1.125"),
+        ("de", "1,1250", "1.1250"),
         ("en", "1,200.50", "1200.50"),
-        ("en", "1,200", "1200"),
+        ("en", "1,200.0", "1200.0"),
         ("en_IN", "12,34,567.8", "1234567.8"),
         ("fr", "\u22121 200,50", "-1200.50"),
         ("ja", "\uff11\uff12", "12"),
@@ -50,6 +51,9 @@ def test_numbers_are_parsed_by_locale(locale: str, text: str, value: str) -> Non
         ("de", "1.200", "1200 or 1,20"),
         ("de", "1,200", "1200 or 1,20"),
         ("en", "1.200", "1200 or 1.20"),
+        ("fr_BE", "12.500", "12500 or 12,50"),
+        ("en", "1,125", "1125 or 1.1250"),
+        ("en", "12345678901234567.89", "rounded"),
         ("en", "4200,50", "1,234.56"),
         ("en", "1.200,50", "1,234.56"),
         ("de", "1,200.50", "1.234,56"),
@@ -70,6 +74,49 @@ def test_amounts_round_trip_in_every_locale(amount: Decimal, locale: str) -> Non
     """What a control shows can be typed back."""
     kind, formats = type_of(DECIMAL), Formats(locale)
     assert Decimal(kind.parse(kind.edit(str(amount), formats), formats)) == amount
+
+
+def test_case_thousands_point() -> None:
+    """In every locale, each convention's spelling is read as its writer meant it, or refused."""
+    amounts = [
+        Decimal(text) for text in ("12500", "12.500", "12.345", "1250.50", "0.125", "-1234567.8", "125")
+    ]
+    spellings = {
+        locale: frozenset((format_decimal(n, locale=locale, decimal_quantization=False), n) for n in amounts)
+        for locale in locale_identifiers()
+    }
+    plain = {(str(amount), amount) for amount in amounts}
+    every = plain.union(*spellings.values(), [("12,500", Decimal("12.500"))])
+    kind = type_of(DECIMAL, "1250.50")
+    for locale, own in spellings.items():
+        for text, amount in every:
+            try:
+                assert Decimal(kind.parse(text, Formats(locale))) == amount, (locale, text)
+            except InvalidInput:
+                is_ambiguous = any(other == text and meant != amount for other, meant in every)
+                must_pass = text.isdecimal() or (text, amount) in own
+                assert is_ambiguous or not must_pass or abs(amount) == Decimal("12.345"), (locale, text)
+
+
+@pytest.mark.parametrize(
+    ("schema", "current", "text", "value"),
+    [({"type": "integer"}, 1, "1.200", 1200), (DECIMAL, "1.250", "1,275", "1.275")],
+)
+def test_the_field_can_settle_an_ambiguous_number(schema: Any, current: Any, text: str, value: Any) -> None:
+    """It either has no decimal places, or three."""
+    assert type_of(schema, current).parse(text, Formats("de")) == value
+
+
+@pytest.mark.parametrize(
+    ("schema", "hint"),
+    [
+        ({"pattern": r"^\d{4}$"}, "enter 4 digits"),
+        ({"pattern": "^A", "examples": ["A1"]}, "for example, enter A1"),
+    ],
+)
+def test_a_pattern_is_explained(schema: Any, hint: str) -> None:
+    """Approvers do not read regular expressions."""
+    assert list(input_errors(FormField("f", schema), "47")) == [((), f"'47' has the wrong format: {hint}")]
 
 
 @pytest.mark.parametrize("locale", ["en", "de", "fr", "hi", "sv", "pt_BR"])
@@ -130,4 +177,7 @@ def test_tables_are_compared_by_cell_and_escaped() -> None:
     assert (removed.label, edited) == ("Lines, row 1", ("Lines, row 3, Unit price", "1,00", "1.200,50"))
     source = display.as_markdown(form, after, Formats("en"))
     assert "<td>b | *c* &amp;lt;</td>" in markdown.as_html(source)
-    assert markdown.preview(source) == "Lines · Table (2 rows)"
+    assert (
+        markdown.preview(source)
+        == "Lines · Item: b | *c* &lt;, Unit price: 1.00 · Item: d, Unit price: 1,200.50"
+    )

@@ -34,7 +34,7 @@ def test_a_table_stays_a_table_in_text() -> None:
 def test_a_wide_table_is_written_cell_by_cell() -> None:
     """Email clients would otherwise wrap its lines."""
     wide = f"| Item | Why |\n|-|-|\n| Chair | {'because ' * 10} |"
-    assert as_text(wide) == f"Item: Chair\nWhy: {('because ' * 10).strip()}"
+    assert as_text(wide) == f"Row 1\nItem: Chair\nWhy: {('because ' * 10).strip()}"
 
 
 def test_html_and_images_are_not_rendered() -> None:

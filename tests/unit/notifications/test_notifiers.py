@@ -376,7 +376,8 @@ def test_long_chat_messages_are_truncated(monkeypatch: pytest.MonkeyPatch) -> No
     from airflow_handoff.notifications import slack
 
     (notification,) = build_notifications(context(BOB, body=LONG, subject="Pay? " * 100), {"bob": "U1"})
-    header, body, _, buttons = slack.blocks(notification, notification.subject)
+    header, body, notice, _, buttons = slack.blocks(notification, notification.subject)
+    assert ("Open the request" in notice["text"]["text"], len(buttons["elements"])) == (True, 1)
     assert len(header["text"]["text"]) <= 150
     assert 2_800 < len(body["text"]["text"]) <= 3_000
     assert body["text"]["text"].endswith(" words…")

@@ -179,7 +179,7 @@ async def test_case_batch_with_forms(api: Api, dag_id: str) -> None:
     ask(dag_id, "long", body="It is a long story. " * 20, age=30)
     path = f"/handoff/inbox?dag={dag_id}"
     page = await api.call("GET", path, cookie=True)
-    assert "Table (1 row)" in page.text
+    assert "Item: Chairs, EUR: 420" in page.text
     assert "<td>Chairs</td>" in page.text
     assert re.findall(r"Review individually: ([^<]*)", page.text) == [
         *("has a form", "has a form", "requires a comment", "has a long description"),

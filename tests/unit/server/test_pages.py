@@ -99,8 +99,8 @@ async def test_a_page_is_answered_by_its_form_without_a_script(api: Api, dag_id:
     assert answered(dag_id) == ("admin", ["Approve"], {"n": 7, "comment": "Fine"})
     after = await api.call("GET", sent.headers["location"].removeprefix(ROOT_PATH), cookie=True)
     assert "Answer saved" in after.text
-    assert "Approved by admin" in after.text
-    assert "You approved “Buy it?”" in after.text
+    assert "The task is checking the answer of admin" in after.text
+    assert "Your answer to “Buy it?” counts once" in after.text
     assert "<form" not in after.text
     late = await send(api, address(dag_id), values, user="alice")
     assert late.status_code in (403, 409)

@@ -90,6 +90,13 @@ class FieldType:
         except (ValueError, OverflowError):
             return to_text(value)
 
+    def exact(self, value: Any, formats: Formats) -> str:
+        """Format *value* for reading, without losing any of it.
+
+        :raises ValueError: If it does not have this type.
+        """
+        return self._display(value, formats)
+
     def parse(self, text: str, formats: Formats) -> Any:
         """Convert user input to a value.
 

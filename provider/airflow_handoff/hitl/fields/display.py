@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from difflib import SequenceMatcher
 from itertools import zip_longest
 from typing import Any, NamedTuple
 
+from airflow_handoff.hitl.fields import tables
 from airflow_handoff.hitl.fields.base import FieldType, Formats, to_json
 from airflow_handoff.hitl.fields.containers import ListOf, Record
 from airflow_handoff.hitl.fields.schema import field_type
 from airflow_handoff.hitl.question import FormField, Vote
-from airflow_handoff.hitl.text import escaped
+from airflow_handoff.hitl.text import visible
 
 Form = Mapping[str, FormField]
 
@@ -67,7 +68,12 @@ def _changes(
             ):
                 yield from _changes(row, was, now, (*path, f"row {number}" if was else "new row"), formats)
     else:
-        yield Change(", ".join(path), kind.display(old, formats), kind.display(new, formats))
+        yield Change(", ".join(path), _shown(kind, old, formats), _shown(kind, new, formats))
+
+
+def _shown(kind: FieldType, value: Any, formats: Formats) -> str:
+    text = kind.display(value, formats)
+    return visible(text, block=True) if text == value else text
 
 
 def _row_type(kind: FieldType, value: Any) -> Record | None:
@@ -78,36 +84,4 @@ def _row_type(kind: FieldType, value: Any) -> Record | None:
 
 def as_markdown(form: Form, values: Mapping[str, Any], formats: Formats) -> str:
     """Format form values as Markdown tables."""
-    return "\n\n".join(_blocks(_record(form), values, formats))
-
-
-def _blocks(record: Record, values: Mapping[str, Any], formats: Formats) -> Iterator[str]:
-    pairs, sections = [], []
-    for name in record.names(values):
-        kind, value = record.member(name), values[name]
-        label = f"**{_cell(kind.label(name))}**"
-        if row := _row_type(kind, value):
-            sections += [label, _table(row, value, formats)]
-        elif isinstance(kind, Record) and isinstance(value, Mapping):
-            sections += [label, *_blocks(kind, value, formats)]
-        else:
-            pairs.append([label, _cell(kind.display(value, formats))])
-    if pairs:
-        yield _lines([["", ""], ["---", "---"], *pairs])
-    yield from sections
-
-
-def _table(record: Record, rows: Sequence[Mapping[str, Any]], formats: Formats) -> str:
-    columns = [(name, record.member(name)) for name in record.names(*rows)]
-    head = [_cell(kind.label(name)) for name, kind in columns]
-    alignment = ["---:" if kind.control == "number" else "---" for _, kind in columns]
-    body = ([_cell(kind.display(row.get(name), formats)) for name, kind in columns] for row in rows)
-    return _lines([head, alignment, *body])
-
-
-def _lines(rows: Iterable[Sequence[str]]) -> str:
-    return "\n".join(f"| {' | '.join(row)} |" for row in rows)
-
-
-def _cell(text: str) -> str:
-    return escaped(" ".join(text.splitlines())).replace("&", r"\&")
+    return tables.of_type(_record(form), values, formats) if values else ""

@@ -111,6 +111,10 @@ class Number(FieldType):
         """Convert a numeric string, which a field without a schema lets through, to a number."""
         return self._dump(to_decimal(value)) if isinstance(value, str) else value
 
+    def exact(self, value: Any, formats: Formats) -> str:
+        """Format the number as its input shows it."""
+        return self._edit(value, formats)
+
     def _load(self, value: Any) -> Decimal:
         number = to_decimal(value)
         if not math.isfinite(number):
@@ -137,22 +141,26 @@ class Number(FieldType):
         text = "".join(str(unicodedata.decimal(char, char)) for char in text.strip())
         text = text.replace("\N{MINUS SIGN}", "-")
         self._check_unambiguous(text, formats)
-        return self._dump(self._load(_parse_number(text, formats)))
+        number = self._load(_parse_number(text, formats))
+        if to_decimal(value := self._dump(number)) != number:
+            raise InvalidInput(f"{text} would be rounded. Enter at most 15 significant digits")
+        return value
 
     def _check_unambiguous(self, text: str, formats: Formats) -> None:
-        """Ask about input like "1.200" if the user may not be following the browser's locale."""
+        """Ask about input like "1.200", because the user may not be following the browser's locale."""
         if formats.locale is None or not (match := _AMBIGUOUS.fullmatch(text)):
             return
         integer_part, mark, digits = match.groups()
-        point = _notation(formats.locale).point
-        if mark == point:
-            doubtful = digits.endswith("0") and max(self.max_places or 0, decimal_places(self.sample)) < 3
-        else:
-            doubtful = mark == "." and (self.max_places is None or self.max_places >= 3)
-        if doubtful:
-            fraction = f"{integer_part}{point}{digits.removesuffix('0')}"
-            alternative = "" if self.max_places == 0 else f" or {fraction}"
-            raise InvalidInput(f"{text} is ambiguous. Enter {integer_part}{digits}{alternative}")
+        notation, limit = _notation(formats.locale), self.max_places
+        # The field settles it if it cannot have three decimal places, or if it shows them.
+        is_thousands = mark == notation.separator and limit is not None and limit < 3
+        is_fraction = mark == notation.point and (limit or decimal_places(self.sample)) == 3
+        if is_thousands or is_fraction:
+            return
+        fraction = digits.removesuffix("0") if digits.endswith("0") else f"{digits}0"
+        fits = limit is None or len(fraction.rstrip("0")) <= limit > 0
+        alternative = f" or {integer_part}{notation.point}{fraction}" if fits else ""
+        raise InvalidInput(f"{text} is ambiguous. Enter {integer_part}{digits}{alternative}")
 
 
 class Integer(Number):

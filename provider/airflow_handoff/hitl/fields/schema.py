@@ -62,7 +62,7 @@ def _build(schema: Any, sample: Any, definitions: Mapping[str, Any], nullable: b
     container = (
         None if schema.keys() & {"const", "enum"} else _container(schema, sample, definitions, nullable)
     )
-    return container or _scalar(schema, nullable)(schema, nullable, sample)
+    return container or _scalar(schema, nullable, sample)(schema, nullable, sample)
 
 
 def _container(
@@ -88,10 +88,11 @@ def _container(
     return None if item.control == "json" else ListOf(schema, nullable, sample, item=item)
 
 
-def _scalar(schema: Mapping[str, Any], nullable: bool) -> type[FieldType]:
+def _scalar(schema: Mapping[str, Any], nullable: bool, sample: Any) -> type[FieldType]:
     types = json_types(schema) - {"null"}
     if "const" in schema:
-        return Constant
+        # The user must select the checkbox, as when accepting terms.
+        return Boolean if schema["const"] is True and sample is not True else Constant
     if "enum" in schema:
         return Choice
     if types == {"boolean"}:

@@ -79,6 +79,10 @@ class Time(FieldType):
     def _load(self, value: Any) -> Any:
         return _from_iso("time", value)
 
+    def exact(self, value: Any, formats: Formats) -> str:
+        """Include any fraction of a second."""
+        return f"{clock}" if (clock := self._load(value)).microsecond else self._display(value, formats)
+
     def _edit(self, value: Any, formats: Formats) -> str:
         return _clock(self._load(value))
 
@@ -108,6 +112,14 @@ class DateTime(FieldType):
     def hint(self, formats: Formats) -> str:
         """Name the time zone."""
         return "" if self._is_naive else f"Time zone: {formats.zone}"
+
+    def exact(self, value: Any, formats: Formats) -> str:
+        """Include any fraction of a second."""
+        at = _from_iso("datetime", value)
+        if not at.microsecond:
+            return format_datetime(at, formats)
+        local = at.astimezone(formats.zone) if at.tzinfo else at
+        return f"{_format_date(local.date(), formats)}, {local.time()} {local:%Z}".strip()
 
     def _load(self, value: Any) -> datetime:
         at: datetime = _from_iso("datetime", value)

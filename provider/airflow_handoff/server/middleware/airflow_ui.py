@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 from urllib.parse import unquote, urlsplit
@@ -22,7 +23,7 @@ from airflow_handoff._store import audit_log, keys, records
 from airflow_handoff._store.records import Coordinates
 from airflow_handoff.compat import settings
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl.links import prefilled
+from airflow_handoff.hitl.links import prefilled, request_query
 from airflow_handoff.hitl.text import escaped
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
@@ -55,6 +56,8 @@ def fill(exchange: Exchange) -> BufferedResponse:
         cookie = shown_question.cookie(content, managed, path) if path else None
         header = () if cookie is None else ((b"set-cookie", cookie.encode("latin-1")),)
         return replace(reply, headers=(*reply.headers, *header))
+    for detail in details:
+        _link_to_the_page(detail, managed, request.scope.get("root_path", ""))
     if is_one and (task_key := shown_question.task_key_of(content)):
         # Prefilled values and errors apply to a single request, not to a list.
         if isinstance(content.get("params"), dict):
@@ -65,6 +68,15 @@ def fill(exchange: Exchange) -> BufferedResponse:
     if guarded:
         shown_question.add(details, managed)
     return reply.with_json(content)
+
+
+def _link_to_the_page(detail: Any, managed: Mapping[Any, OpenRequest], root: str) -> None:
+    """Link to the request page if there is a form or a result, which the Airflow UI shows less clearly."""
+    found = managed.get(shown_question.task_key_of(detail))
+    if found and found.state and (found.state.result or found.state.question.form):
+        query = request_query(*found.record.coordinates[:4], found.record.iteration)
+        link = f"[Open the request page](<{root}/handoff/answer?{query}>)"
+        detail["body"] = f"{link}\n\n{detail.get('body') or ''}".rstrip()
 
 
 def _query_of_the_page(request: Request, task_key: Coordinates) -> str:

@@ -93,7 +93,9 @@ def needs_review(asked: OpenRequest, option: str = "") -> str:
     comment = asked.state.policy.comment if asked.state and asked.state.policy else None
     if comment == "required" or (comment == "required_on_reject" and option == REJECT):
         return "requires a comment"
-    body = asked.question.body or ""
+    body = asked.content()
+    if asked.state and asked.state.result and asked.state.result.value is None:
+        return "has a result that is too large to show"
     words = (word for word in as_text(body[:MAX_SOURCE]).split() if word.strip("-"))
     return "" if len(body) <= MAX_SOURCE and len(" ".join(words)) <= MAX_BODY else "has a long description"
 

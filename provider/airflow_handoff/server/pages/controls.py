@@ -79,6 +79,8 @@ class Control:
     @property
     def must_fill(self) -> bool:
         """Whether the control starts empty and must not stay empty."""
+        if self.widget == "boolean" and "const" in self.kind.schema:
+            return True
         can_be_empty = self.kind.nullable or self.widget in ("boolean", "fixed", "choices", "table", "lines")
         return self.required and self.current is None and not can_be_empty
 
@@ -97,6 +99,10 @@ class Control:
         # Browsers omit checkboxes that are not checked.
         if self.widget != "fixed" and (self.id in sent or self.widget in ("boolean", "choices")):
             self.texts = [_newlines(text) for text in sent.getlist(self.id)]
+
+    def fill(self, value: Any) -> None:
+        """Show *value* as if the user had entered it."""
+        self.texts = replace(self, original=value).texts
 
     def value(self) -> Any:
         """Return the entered value. If it is omitted or invalid, return ``UNSET`` and record any error."""
@@ -126,7 +132,7 @@ class Control:
 
     def _empty(self) -> Any:
         if self.widget in ("fixed", "boolean"):
-            return self.kind.schema.get("const", False)
+            return self.kind.schema["const"] if self.widget == "fixed" else False
         if self.kind.nullable or (self.original is None and self.widget == "json"):
             return None
         if isinstance(self.kind, ListOf):
@@ -200,6 +206,11 @@ class Group(Control):
         for child in self.children.values():
             child.bind(sent)
 
+    def fill(self, value: Any) -> None:
+        """Fill in each member."""
+        for name, child in self.children.items():
+            child.fill(value.get(name) if isinstance(value, Mapping) else None)
+
     def walk(self) -> Iterator[Control]:
         """Yield this control and all controls in it."""
         yield self
@@ -254,6 +265,15 @@ class Table(Control):
         if sent.get("add") == self.id and self.can_grow:
             self._append(UNSET)
             self.added = self.rows[-1].id
+
+    def fill(self, value: Any) -> None:
+        """Fill in the rows, and add or remove the last ones."""
+        items = (value or ())[:MAX_ROWS]
+        for _ in items[len(self.rows) :]:
+            self._append(UNSET)
+        for row, item in zip(self.rows, items, strict=False):
+            row.fill(item)
+        self.removed = {row.id for row in self.rows[len(items) :]}
 
     @property
     def can_grow(self) -> bool:

@@ -12,11 +12,13 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
 from airflow_handoff._store.keys import Event
 from airflow_handoff.hitl.approvers import listed
+from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.links import request_query
 from airflow_handoff.hitl.text import starter
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import users
 from airflow_handoff.server.pages.html import home, markdown, page_of, render
+from airflow_handoff.server.pages.localization import formats_of
 from airflow_handoff.server.pages.status import (
     Status,
     answer_status,
@@ -26,7 +28,7 @@ from airflow_handoff.server.pages.status import (
     why_closed,
 )
 from airflow_handoff.server.pages.timeline import action, logged
-from airflow_handoff.server.services import decisions, history
+from airflow_handoff.server.services import decisions, history, snapshots
 from airflow_handoff.server.services.history import Attempt
 from airflow_handoff.server.services.request import TaskKey
 from airflow_handoff.server.services.runs import outcomes_of
@@ -66,7 +68,7 @@ def record_page(request: Request, task_key: TaskKey, user: Any) -> Response:
         "record.html",
         **users.header(user),
         task_key=task_key,
-        sections=[_summary(one) | _details(one, only) for one in attempts],
+        sections=[_summary(one) | _details(one, only, formats_of(request)) for one in attempts],
         current=current and current.row and page_of(request, current),
         deleted=not records.read_runs(task_key.run_id, task_key.dag_id),
         withheld=only is not None,
@@ -126,7 +128,7 @@ def _notes(attempt: Attempt) -> Iterator[str]:
         yield f"Reassigned to {entry.facts.get('to')} by {entry.who}"
 
 
-def _details(attempt: Attempt, only: str | None) -> dict[str, Any]:
+def _details(attempt: Attempt, only: str | None, formats: Formats) -> dict[str, Any]:
     """Return the question and timeline. With *only*, other users' comments and channels are omitted."""
     question, timeline = attempt.fact("question") or {}, []
     effects = decisions.effects_within(attempt.entries)
@@ -141,7 +143,8 @@ def _details(attempt: Attempt, only: str | None) -> dict[str, Any]:
     return {
         "id": attempt.ti_id,
         "try_number": attempt.entries[0].try_number,
-        "body": markdown(question.get("body")),
-        "form": question.get("values"),
+        "body": markdown(snapshots.description(question)),
+        "form": markdown(snapshots.values_as_markdown(question, formats)),
+        "truncated": question.get("truncated"),
         "timeline": timeline,
     }

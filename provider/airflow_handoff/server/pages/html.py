@@ -16,7 +16,7 @@ from airflow_handoff import __version__
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.fields.temporal import format_datetime
 from airflow_handoff.hitl.links import request_query
-from airflow_handoff.hitl.markdown import as_html
+from airflow_handoff.hitl.markdown import MAX_CHARS, as_html
 from airflow_handoff.server.pages.localization import due, formats_of, relative
 
 #: Nothing from other hosts, no inline scripts, and no frames outside of Airflow.
@@ -85,6 +85,6 @@ class SecurityHeaders:
         await self.app(scope, receive, seal)
 
 
-def markdown(text: str | None) -> Markup:
-    """Render Markdown as HTML that is safe to show."""
-    return Markup(as_html(text))  # noqa: S704 - the parser escapes raw HTML
+def markdown(text: str | None, limit: int | None = MAX_CHARS) -> Markup:
+    """Render up to *limit* characters of Markdown as HTML that is safe to show."""
+    return Markup(as_html(text, limit))  # noqa: S704 - the parser escapes raw HTML

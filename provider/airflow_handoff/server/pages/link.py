@@ -18,7 +18,9 @@ from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import QueryParams
 
 from airflow_handoff._store import records
+from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.token import InvalidLink, LinkClaim
+from airflow_handoff.hitl.votes import current_votes
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import Rate
 from airflow_handoff.server.pages import forms, view
@@ -116,8 +118,17 @@ def _asked(link: Opened) -> OpenRequest:
     if not is_meant and asked.status is RequestStatus.OVER and record.row and not record.row.responded_at:
         raise Outdated(why_closed(asked), record)
     if not is_meant:
-        raise Outdated(_GONE, record)
+        raise Outdated(_why_changed(asked.once_counted().state) or _GONE, record)
     return asked
+
+
+def _why_changed(state: RequestState | None) -> str:
+    """Explain that a pending request has changed. Its new values are not for the holder of an old link."""
+    votes = [vote for vote in (current_votes(state) if state else ()) if vote.changed and vote.respondent]
+    again = "Use the link in the latest message, or log in."
+    if votes:
+        return f"{votes[-1].counts_for.name} corrected this request after the link was sent. {again}"
+    return f"This request was revised after the link was sent. {again}" if state and state.round > 1 else ""
 
 
 def _was_answered(record: records.RequestRecord, claim: LinkClaim) -> bool:

@@ -20,6 +20,7 @@ from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store.inbox import Filters, Order
 from airflow_handoff.hitl.fields import Formats, field_type
 from airflow_handoff.hitl.markdown import preview
+from airflow_handoff.hitl.result import editing_fields
 from airflow_handoff.hitl.values import shortened
 from airflow_handoff.hitl.votes import corrections
 from airflow_handoff.server.caller import Client, User
@@ -215,7 +216,7 @@ def _current(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
         row = _row(one.once_counted(), formats, abandoned[index], names)
         row["url"] = page_of(request, one.record)
         if selectable:
-            row |= _selection(one, viewer) | {"url": f"{row['url']}&{query.at(first + index)}"}
+            row |= _selection(one, viewer, formats) | {"url": f"{row['url']}&{query.at(first + index)}"}
         elif row["status"].kind != "pending":
             row |= _answer(one, outcomes.get(one.record.ti_id))
         rows.append(row)
@@ -249,22 +250,24 @@ def _row(request: OpenRequest, formats: Formats, abandoned: bool, names: users.N
 
 def _preview(request: OpenRequest, formats: Formats) -> str:
     question = request.question
-    # After a correction, the body still has the original values.
-    is_outdated = request.state is not None and corrections(request.state)
-    parts = [] if is_outdated else [preview((question.body or "")[: batch.MAX_SOURCE])]
+    state, result = request.state, request.state.result if request.state else None
+    # After a correction, a body still has the original values.
+    is_outdated = state is not None and result is None and corrections(state)
+    parts = [] if is_outdated else [preview(request.content(formats)[: batch.MAX_SOURCE])]
+    shown = editing_fields(state) if state and result and not result.is_outdated else ()
     for name, field in question.form.items():
-        if isinstance(field.value, str | int | float) and field.value != "":
+        if name not in shown and isinstance(field.value, str | int | float) and field.value != "":
             kind = field_type(field)
             parts.append(f"{kind.label(name)}: {kind.display(field.value, formats)}")
     return shortened(" · ".join(filter(None, parts)), batch.MAX_BODY)
 
 
-def _selection(request: OpenRequest, viewer: Viewer) -> dict[str, Any]:
+def _selection(request: OpenRequest, viewer: Viewer, formats: Formats) -> dict[str, Any]:
     denied, reason = obstacle(request, viewer), batch.needs_review(request)
     return {
         "selection": batch.pack(request),
         "needs_review": reason,
-        "body": "" if reason else markdown(request.question.body),
+        "body": "" if reason else markdown(request.content(formats)),
         "denied": denied.why if set(denied.options) >= set(request.question.options) else "",
     }
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import re
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timezone
 from typing import Any
@@ -16,29 +15,26 @@ from airflow_handoff._airflow.assignees import have_left
 from airflow_handoff._store import records
 from airflow_handoff.hitl import links, text
 from airflow_handoff.hitl.approvers import listed, open_to
-from airflow_handoff.hitl.fields import Formats, display
-from airflow_handoff.hitl.markdown import MAX_CHARS
-from airflow_handoff.hitl.question import COMMENT
+from airflow_handoff.hitl.fields import Formats, tables
+from airflow_handoff.hitl.question import REJECT, Respondent
 from airflow_handoff.hitl.values import shortened
 from airflow_handoff.hitl.votes import corrections, progress
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.pages import forms, stages, timeline, users
+from airflow_handoff.server.pages import content, forms, stages, timeline, users
 from airflow_handoff.server.pages.controls import Form
 from airflow_handoff.server.pages.html import markdown
 from airflow_handoff.server.pages.localization import submitted_formats
-from airflow_handoff.server.pages.status import final_status, requester, status_of, task_result, verb
-from airflow_handoff.server.services import delegations, superseding, withdrawal
+from airflow_handoff.server.pages.status import Status, final_status, requester, status_of, task_result, verb
+from airflow_handoff.server.services import audit, delegations, superseding, withdrawal
 from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.answer import AnswerService
-from airflow_handoff.server.services.identity import SignedUser
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.identity import SignedUser, respondent
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.runs import outcomes_of
 from airflow_handoff.server.services.validation import obstacle, sentence
 
 #: More options than this are shown as radio buttons.
 MAX_BUTTONS = 6
-#: The vote count that a task appends to the HITL row's body. It is outdated once the request has closed.
-_VOTE_COUNT = re.compile(r"(\A|\n\n)\*\*\d+ \w+ \d+\\?: .*\.\*\*\Z")
 
 
 def build(
@@ -60,7 +56,7 @@ def build(
     """
     page["counting"], request = request.vote_being_counted is not None, request.once_counted()
     names = page["names"] = users.Names()
-    row, state, status = request.record.row, request.state, status_of(request, names)
+    row, status = request.record.row, status_of(request, names)
     page |= {"request": request, "requester": names.with_username(requester(request)), "status": status}
     login = None if isinstance(user, SignedUser) else user
     page["timeline"], page["withheld"] = timeline.timeline(request, formats, login)
@@ -71,18 +67,50 @@ def build(
         page["notice"] = {"kind": "bad", "title": answered or error.detail}
     if row is None:
         return page
-    question = request.question
-    # For a callback, the row's body includes the latest progress update.
-    body = (row.body if state and state.callback else question.body) or ""
-    page["body"] = markdown(body if state or status.kind == "pending" else _VOTE_COUNT.sub("", body))
-    page["truncated"] = len(question.body or "") > MAX_CHARS
+    page |= content.of(request, status, formats)
     if status.kind == "pending":
         page["details"] = list(_details(request, names))
-        return page | _pending(request, user, formats, only) | _form(request, formats, sent, error)
-    page["status"] = final_status(request, status)
-    values = display.defaults(question.form) | ({} if status.kind == "closed" else dict(row.params_input))
-    values.pop(COMMENT, None)
-    return page | {"submitted": markdown(display.as_markdown(question.form, values, formats))}
+        pending = _pending(request, user, formats, only) | _form(request, formats, sent, error)
+        return page | pending | ({} if sent or error else _after_refusal(request, user, pending["form"]))
+    if (
+        request.status is RequestStatus.ANSWERED
+        and row.responded_by
+        and _is_checked(request, row.chosen_options)
+    ):
+        waited = (datetime.now(timezone.utc) - (row.responded_at or row.created_at)).total_seconds()
+        checking = Status("checking", f"The task is checking the answer of {row.responded_by.get('name')}")
+        return page | {"status": checking, "refresh": int(min(60, max(2, waited / 2)))}
+    return page | {"status": final_status(request, status)}
+
+
+def _is_checked(request: OpenRequest, options: Sequence[str]) -> bool:
+    """Return whether Dag code, which the API server cannot run, may still refuse the form values."""
+    state = request.state
+    rejects = state is not None and state.kind == "approval" and tuple(options) == (REJECT,)
+    return state is not None and bool(state.question.form) and not rejects
+
+
+def _after_refusal(request: OpenRequest, user: Any, form: Form) -> dict[str, Any]:
+    """Tell a user why the task refused their last answer, and restore their input from the audit log."""
+    state, me = request.state, respondent(user, request.question.assigned_users)
+    own = [
+        one for one in (state.refused if state else ()) if one.respondent and one.respondent.is_same_as(me)
+    ]
+    if state is None or not own or state.vote_of(me):
+        return {}
+    entries = audit.read_entries(request.task_key, audit.ANSWER, limit=1000)
+    answers = [
+        one.facts for one in entries if me.is_same_as(Respondent.of(one.facts.get("respondent") or ""))
+    ]
+    last = answers[-1] if answers else {}
+    if last.get("digest") != request.digest:  # The question has changed since.
+        return {}
+    for name, value in (last.get("params_input") or {}).items():
+        if name in form.controls and value != form.controls[name].original:
+            form.controls[name].fill(value)
+    lines = [(sentence(reason), "") for reason in own[-1].reasons]
+    notice = {"kind": "bad", "title": "Your answer was not accepted.", "text": "Your input is kept below."}
+    return {"notice": {**notice, "lines": lines}, "comment": last.get("comment") or ""}
 
 
 def _pending(request: OpenRequest, user: Any, formats: Formats, only: str | None) -> dict[str, Any]:
@@ -143,8 +171,10 @@ def _details(request: OpenRequest, names: users.Names) -> Iterator[tuple[str, st
 
 def confirmation(request: OpenRequest, options: Sequence[str]) -> str:
     """Name what the user has just answered."""
-    action = shortened(verb(options), 100)
-    return f"You {action}{' for' if ' ' in action else ''} “{shortened(request.question.subject, 120)}”"
+    action, subject = shortened(verb(options), 100), shortened(request.question.subject, 120)
+    if _is_checked(request, options):
+        return f"Your answer to “{subject}” counts once the task has checked the values."
+    return f"You {action}{' for' if ' ' in action else ''} “{subject}”"
 
 
 def for_account(page: dict[str, Any], user: Any) -> dict[str, Any]:
@@ -152,21 +182,21 @@ def for_account(page: dict[str, Any], user: Any) -> dict[str, Any]:
     request = page["request"]
     record = request.record
     outcome = None if page["status"].kind == "pending" else outcomes_of([request]).get(record.ti_id)
-    content = {"result": task_result(request, outcome)}
+    visible = {"result": task_result(request, outcome)}
     if not apiserver.may_access(user, "GET", "RUN", record.dag_id):
-        return content
+        return visible
     task = links.task_path(*record.coordinates[:4])
     query = f"?{urlencode(record.region.query)}" if record.region and record.iteration else ""
     conf = records.read_conf(record.dag_id, record.run_id)
     own, others = delegations.reassignable(request, user)
     return {
-        **content,
+        **visible,
         "airflow": {
             "run": links.run_path(record.dag_id, record.run_id),
             "task": f"{task}/details{query}",
             "log": f"{task}{query}",
         },
-        "conf": markdown(text.of_value(to_jsonable_python(conf, fallback=str))) if conf else "",
+        "conf": markdown(tables.of_value(to_jsonable_python(conf, fallback=str), formats)) if conf else "",
         "may_withdraw": withdrawal.may_withdraw(request, user),
         "reassignable": [*own, *others],
         "users": users.candidates(request) if own or others else (),

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import json
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta, timezone
 from typing import Any
@@ -17,21 +16,18 @@ from airflow_handoff._store import attempts, audit_log, dags, history, keys, rec
 from airflow_handoff._store.inbox import Filters
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import secrets, settings
-from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.approvers import MayAnswer, eligibility
 from airflow_handoff.hitl.question import COMMENT, Question
-from airflow_handoff.hitl.state import unwrapped
-from airflow_handoff.hitl.values import shortened
+from airflow_handoff.hitl.state import ShownResult, unwrapped
 from airflow_handoff.hitl.verdict import Counted, Decision
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Audit, AuditEntry
+from airflow_handoff.server.services import snapshots
 from airflow_handoff.server.services.identity import require_session
 from airflow_handoff.server.services.request import OpenRequest, TaskKey
 from airflow_handoff.server.services.validation import Submission
 
 ANSWER, _OUTCOME = keys.Event.ANSWER, keys.Event.OUTCOME
-#: The size limits of a snapshot's subject, and of its body and its values.
-MAX_SUBJECT_CHARS, MAX_SNAPSHOT_CHARS = 500, 4_000
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _MICROSECOND = timedelta(microseconds=1)
 
@@ -198,7 +194,11 @@ def answer_facts(request: OpenRequest, given: Submission, decided: Decision | No
         delegator = found.on_behalf_of if isinstance(found, MayAnswer) else None
     if delegator is not None:
         facts["on_behalf_of"] = delegator.model_dump()
-    return {**facts, **given.facts, **_context(request.record, request.question, values)}
+    return {
+        **facts,
+        **given.facts,
+        **_context(request.record, request.question, values, state.result if state else None),
+    }
 
 
 def record_request(record: RequestRecord) -> None:
@@ -223,8 +223,14 @@ def record_outcome(record: RequestRecord, pushed: Any) -> None:
     kind = outcome.get("kind") or (request.state and request.state.kind)
     values = {} if kind == "callback" else answer.get("params_input") or {}
     facts = {name: outcome.get(name) for name in ("approval_key", "outcome", "code", "timedout", "voters")}
+    shown = request.state.result if request.state else None
+    if outcome.get("result"):  # The task has applied the corrections.
+        shown, form = ShownResult.model_validate(outcome["result"]), question.form if question else {}
+        question = question and question.filled_in({name: values[name] for name in form if name in values})
     facts |= {"kind": kind, "chosen_options": answer.get("chosen_options"), **_retries(record)}
-    audit_log.append(keys.Event.OUTCOME, record, "handoff", {**facts, **_context(record, question, values)})
+    audit_log.append(
+        keys.Event.OUTCOME, record, "handoff", {**facts, **_context(record, question, values, shown)}
+    )
 
 
 def closing_facts(request: OpenRequest) -> dict[str, Any]:
@@ -237,7 +243,7 @@ def closing_facts(request: OpenRequest) -> dict[str, Any]:
         if vote.respondent
     ]
     facts = {"approval_key": state and state.approval_key, "voters": to_jsonable_python(voters)}
-    return {**facts, **_retries(record), **_context(record, question, {})}
+    return {**facts, **_retries(record), **_context(record, question, {}, state.result if state else None)}
 
 
 def mark_entry(ti_id: str, user: Any) -> Any:
@@ -265,21 +271,12 @@ def _last_event(record: RequestRecord) -> str | None:
     return next((one.event for one in reversed(entries) if one.facts.get("ti_id") == record.ti_id), None)
 
 
-def _audited_body(record: RequestRecord, question: Question) -> str:
-    """Return the body without a callback's payload or progress message, which are never audited."""
-    body = question.body or ""
-    is_waiting = callback.RECEIVED in question.options
-    before, prefix, _ = body.partition(callback.PROGRESS_PREFIX if is_waiting else callback.FATAL_PREFIX)
-    if not prefix:
-        return body
-    # A requester must not be able to hide the body of another request by quoting the prefix.
-    task = dags.read_dag(record.dag_id, record.dag_version_id).get(record.task_id)
-    if task is not None and not dags.is_callback(task):
-        return body
-    return before.rstrip() if is_waiting else f"{before}{prefix} (payload omitted)"
-
-
-def _context(record: RequestRecord, question: Question | None, values: Mapping[str, Any]) -> dict[str, Any]:
+def _context(
+    record: RequestRecord,
+    question: Question | None,
+    values: Mapping[str, Any],
+    result: ShownResult | None = None,
+) -> dict[str, Any]:
     """Return what makes an entry readable after its run is deleted. The history's search needs it last."""
     account = requesters.recorded(record) if record.started_by else None
     facts: dict[str, Any] = {
@@ -293,16 +290,5 @@ def _context(record: RequestRecord, question: Question | None, values: Mapping[s
         "bundle_version": record.bundle_version,
     }
     if question is not None and settings.switch("audit_snapshots"):
-        form = {
-            name: values.get(name, field.value) for name, field in question.form.items() if name != COMMENT
-        }
-        shown = masked({"subject": question.subject, "body": _audited_body(record, question), "values": form})
-        text = json.dumps(shown["values"], ensure_ascii=False)
-        facts["question"] = {
-            "subject": shortened(shown["subject"], MAX_SUBJECT_CHARS),
-            "body": shortened(shown["body"], MAX_SNAPSHOT_CHARS),
-            "values": shown["values"]
-            if len(text) <= MAX_SNAPSHOT_CHARS
-            else shortened(text, MAX_SNAPSHOT_CHARS),
-        }
+        facts["question"] = snapshots.of(record, question, values, result)
     return facts

@@ -13,7 +13,9 @@ from airflow_handoff._store import answers, dags, records
 from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord
 from airflow_handoff.exceptions import HandoffError, UnknownStateVersion
 from airflow_handoff.hitl import approvers
+from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.question import COMMENT, Answer, FormField, Question, Respondent
+from airflow_handoff.hitl.result import ENGLISH, in_full
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Approved, Counted, Decision, Refused, Rejected, after, decide
 from airflow_handoff.server.errors import ApiError
@@ -213,6 +215,10 @@ class OpenRequest:
     def digest(self) -> str:
         """The digest of the open question."""
         return (self.state.digest or self.state.question.digest) if self.state else self.question.digest
+
+    def content(self, formats: Formats = ENGLISH) -> str:
+        """Return the body and any result in Markdown."""
+        return (in_full(self.state, formats) if self.state else self.question.body) or ""
 
     @property
     def question(self) -> Question:

@@ -71,6 +71,14 @@
     }, 1000);
   }
 
+  // A link's page may be the response to a POST, which must not be sent again.
+  function refreshLater(element) {
+    const token = history.state?.token ?? attempt(() => sessionStorage.getItem("handoff-token"));
+    const url = new URL(location.href);
+    if (token && "link" in root.dataset) url.searchParams.set("token", token);
+    setTimeout(() => location.replace(url), Number(element.dataset.refresh) * 1000);
+  }
+
   function submitOnce(form) {
     const status = Object.assign(document.createElement("p"), { className: "help", role: "status" });
     form.addEventListener("submit", (event) => {
@@ -111,6 +119,7 @@
   });
   addEventListener("DOMContentLoaded", () => {
     all("[data-delay]").forEach(countDown);
+    all("[data-refresh]").forEach(refreshLater);
     all("form[data-once]").forEach(submitOnce);
     all("[data-all]").forEach(enableSelectAll);
     for (const select of all("[data-submit]")) select.addEventListener("change", () => select.form.requestSubmit());

@@ -1,0 +1,64 @@
+"""Store decimals in XComs with all of their digits.
+
+Airflow's serializer converts a ``Decimal`` to a float, but its deserializer also reads a string. The language
+SDKs write that form too.
+"""
+
+from __future__ import annotations
+
+import copy
+import dataclasses
+from decimal import Decimal
+from typing import Any
+
+
+class _Digits:
+    """Serializes as a ``Decimal`` whose data is a string. Airflow selects the class by its name."""
+
+    __module__, __qualname__, __version__ = "decimal", "Decimal", 1
+
+    def __init__(self, number: Decimal) -> None:
+        self.number = number
+
+    def serialize(self) -> str:
+        """Return the data of the XCom envelope."""
+        return str(self.number)
+
+    __str__ = __repr__ = serialize
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle the decimal, for custom XCom backends."""
+        return self.number.__reduce__()
+
+    def __deepcopy__(self, _memo: Any) -> _Digits:
+        """Survive ``dataclasses.asdict``, which would otherwise use :meth:`__reduce__`."""
+        return self
+
+
+# Airflow's ``qualname`` reads ``__name__``.
+_Digits.__name__ = "Decimal"
+
+
+def preserved(value: Any) -> Any:
+    """Prepare a value for an XCom. Pydantic models already keep their digits."""
+    if isinstance(value, Decimal):
+        return _Digits(value) if value.is_finite() and not _survives(value) else value
+    if isinstance(value, dict):
+        items = {key: preserved(item) for key, item in value.items()}
+        return items if any(items[key] is not value[key] for key in items) else value
+    if isinstance(value, list | tuple | set | frozenset):
+        listed = [preserved(item) for item in value]
+        if all(new is old for new, old in zip(listed, value, strict=True)):
+            return value
+        return next(cls for cls in (list, tuple, set, frozenset) if isinstance(value, cls))(listed)
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        value = copy.copy(value)
+        for field in dataclasses.fields(value):
+            object.__setattr__(value, field.name, preserved(getattr(value, field.name)))
+    return value
+
+
+def _survives(number: Decimal) -> bool:
+    is_whole = int(number.as_tuple().exponent) >= 0
+    # Larger integers do not fit in the task SDK's messages.
+    return number.adjusted() < 18 if is_whole else str(float(number)) == str(number)

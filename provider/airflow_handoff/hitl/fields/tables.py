@@ -1,0 +1,171 @@
+"""Render a value as Markdown. Every channel derives its view of results and form values from this.
+
+Values that differ must not look the same, so text that resembles another value is quoted, and characters
+that cannot be seen are spelled out. The output is part of request bodies, and so of their digests.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from airflow_handoff.hitl.fields.base import EMPTY, Choice, FieldType, Formats
+from airflow_handoff.hitl.fields.containers import ListOf, Record
+from airflow_handoff.hitl.fields.numbers import Number
+from airflow_handoff.hitl.fields.schema import type_of
+from airflow_handoff.hitl.text import escaped, visible
+
+#: Wider records and longer lists get their own sections.
+_MAX_COLUMNS, _MAX_LIST_CHARS = 12, 80
+_ANY, _NUMBER = FieldType({}), Number({})
+_BULLET, _STEP = "\N{BULLET}", "\N{SINGLE RIGHT-POINTING ANGLE QUOTATION MARK}"
+_OPEN, _CLOSE = "\N{LEFT DOUBLE QUOTATION MARK}", "\N{RIGHT DOUBLE QUOTATION MARK}"
+_BLANKS: Mapping[type, str] = {
+    str: "(empty)",
+    list: "(empty list)",
+    tuple: "(empty list)",
+    dict: "(no fields)",
+}
+_WORDS = {EMPTY, "Yes", "No", *_BLANKS.values()}
+#: Text that could be taken for a formatted number, for a list or for quoted text.
+_MISLEADING = re.compile(rf"-?\d+(([.,'\u2019 ]\d{{2,3}})+([.,]\d+)?|[.,]\d+)\Z|{_OPEN}|.*{_BULLET}")
+#: A key that reads well as a label, such as ``cost_center``.
+_IDENTIFIER = re.compile(r"[a-z][a-z0-9]*(_[a-z0-9]+)*")
+
+
+class _Part(NamedTuple):
+    label: str
+    kind: FieldType
+    value: Any
+
+
+def of_value(value: Any, formats: Formats, schema: Mapping[str, Any] | None = None) -> str:
+    """Render a JSON value. Mappings and lists become tables, and text becomes a code block.
+
+    :param schema: Provides the labels, and identifies decimals and dates.
+    """
+    return of_type(type_of(schema), value, formats)
+
+
+def of_type(kind: FieldType, value: Any, formats: Formats) -> str:
+    """Like :func:`of_value`, for a field type."""
+    return "\n\n".join(_blocks(_Part("", kind, value), formats))
+
+
+def _blocks(part: _Part, formats: Formats) -> Iterator[str]:
+    """Yield the blocks of a value. Each heading is a full path, because Markdown cannot nest tables."""
+    heading = [f"**{escaped(part.label)}**"] if part.label else []
+    children = _children(part)
+    if not children:
+        is_text = isinstance(part.value, str) and part.value and _formatted(part, formats) is None
+        yield from (*heading, _fenced(part.value) if is_text else escaped(_scalar(part, formats)))
+    elif not isinstance(part.value, Mapping) and (table := _columns(children, formats)):
+        yield from (*heading, table)
+    else:
+        cells = [(child, _cell(child, formats)) for child in children]
+        if pairs := [[f"**{escaped(child.label)}**", cell] for child, cell in cells if cell is not None]:
+            yield from (*heading, _table([["", ""], ["---", "---"], *pairs]))
+        for child in (child for child, cell in cells if cell is None):
+            path = f"{part.label} {_STEP} {child.label}" if part.label else child.label
+            yield from _blocks(child._replace(label=path), formats)
+
+
+def _children(part: _Part) -> list[_Part]:
+    kind, value = part.kind, part.value
+    if isinstance(value, list | tuple):
+        item = kind.item if isinstance(kind, ListOf) else _ANY
+        return [_Part(f"#{number}", item, one) for number, one in enumerate(value, 1)]
+    if not isinstance(value, Mapping):
+        return []
+    record = kind if isinstance(kind, Record) else Record({}, members={})
+    labels = {key: _label(record.member(key), key) for key in record.names(value)}
+    uses = Counter(labels.values())
+    return [
+        _Part(label if uses[label] == 1 else _quoted(key), record.member(key), value[key])
+        for key, label in labels.items()
+    ]
+
+
+def _label(kind: FieldType, key: str) -> str:
+    """Return a field's label. Other keys may be data, such as file names, and are not reworded."""
+    label = kind.label(key)
+    if label == _ANY.label(key) and not _IDENTIFIER.fullmatch(key):
+        label = key
+    is_clear = label[:1].isalnum() and not re.search(rf": |:\Z|{_STEP}", label)
+    return visible(label) if is_clear else _quoted(label)
+
+
+def _columns(rows: Sequence[_Part], formats: Formats) -> str | None:
+    """Return a table if the rows are flat records with the same fields."""
+    first = rows[0].value
+    if not all(isinstance(row.value, Mapping) and row.value.keys() == first.keys() for row in rows):
+        return None
+    if not 0 < len(first) <= _MAX_COLUMNS:
+        return None
+    parts = [_children(row._replace(value={key: row.value[key] for key in first})) for row in rows]
+    cells = [[_cell(part, formats) for part in row] for row in parts]
+    if any(None in row for row in cells):
+        return None
+    alignment = ["---:" if all(map(_is_number, column)) else "---" for column in zip(*parts, strict=True)]
+    return _table([[escaped(part.label) for part in parts[0]], alignment, *cells])
+
+
+def _is_number(part: _Part) -> bool:
+    return isinstance(part.kind, Number) or part.value is None or type(part.value) in (int, float)
+
+
+def _cell(part: _Part, formats: Formats) -> str | None:
+    """Return a value on one line, or ``None`` if it needs a section."""
+    if _is_short(part.value):
+        return escaped(_scalar(part, formats))
+    if not isinstance(part.value, list | tuple) or not all(map(_is_short, part.value)):
+        return None
+    line = " ".join(f"{_BULLET} {_scalar(item, formats)}" for item in _children(part))
+    return escaped(line) if len(line) <= _MAX_LIST_CHARS else None
+
+
+def _is_short(value: Any) -> bool:
+    return "\n" not in value if isinstance(value, str) else not (value and type(value) in _BLANKS)
+
+
+def _scalar(part: _Part, formats: Formats) -> str:
+    value = part.value
+    if value is None:
+        return EMPTY
+    if (formatted := _formatted(part, formats)) is not None:
+        return formatted
+    if isinstance(value, bool):
+        return "Yes" if value else "No"
+    if not value and type(value) in _BLANKS:
+        return _BLANKS[type(value)]
+    if not isinstance(value, str):
+        return _formatted(part._replace(kind=_NUMBER), formats) or json.dumps(value)
+    return _quoted(value) if value in _WORDS or _MISLEADING.match(value) else visible(value)
+
+
+def _formatted(part: _Part, formats: Formats) -> str | None:
+    """Format a choice, a number or a time as a form shows it. Return ``None`` for any other value."""
+    kind, value = part.kind, part.value
+    if isinstance(kind, Choice) and str(value) in (kind.schema.get("values_display") or ()):
+        return visible(kind.display(value, formats))
+    if kind.checked and kind.control != "code" and type(value) in (str, int, float):
+        with suppress(ValueError, OverflowError):
+            return kind.exact(value, formats)
+    return None
+
+
+def _quoted(text: str) -> str:
+    return f"{_OPEN}{visible(text).replace(_CLOSE, '[U+201D]')}{_CLOSE}"
+
+
+def _table(rows: Iterable[Sequence[str | None]]) -> str:
+    return "\n".join(f"| {' | '.join(map(str, row))} |" for row in rows)
+
+
+def _fenced(text: str) -> str:
+    fence = "`" * max(3, *(len(run) + 1 for run in re.findall("`+", text) or [""]))
+    return f"{fence}\n{visible(text, block=True)}\n{fence}"

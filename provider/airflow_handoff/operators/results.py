@@ -1,0 +1,118 @@
+"""Describe the result of ``@task.approval`` for display."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from typing import Any
+
+from pydantic import BaseModel, RootModel
+from pydantic_core import to_jsonable_python
+
+from airflow_handoff.compat import comms, secrets
+from airflow_handoff.hitl.markdown import MAX_CHARS
+from airflow_handoff.hitl.question import field_name
+from airflow_handoff.hitl.result import ENGLISH, rendered
+from airflow_handoff.hitl.state import ShownResult
+from airflow_handoff.hitl.text import visible
+from airflow_handoff.operators import corrections
+
+#: Subclasses come before their base classes.
+_FORMATS = {Decimal: "decimal", datetime: "date-time", date: "date", time: "time", timedelta: "duration"}
+_FRACTION_OF_A_SECOND = re.compile(r"\d\d:\d\d:\d\d\.\d")
+
+
+def shown(result: Any, fields: Sequence[str] = (), *, is_private: bool, markdown: bool) -> ShownResult:
+    """Return the result as approvers see it, with secrets masked.
+
+    :param fields: The form fields that correct it.
+    """
+    if markdown and isinstance(result, str):
+        value = secrets.redacted(result) if len(result) <= MAX_CHARS else None
+        text = None if value is None else json.dumps(value, ensure_ascii=False)
+        return ShownResult(value=text, edited=tuple(fields), is_private=is_private, markdown=True)
+    if fields and not (isinstance(result, BaseModel) or corrections.is_edited_by_field(result, fields)):
+        result = {corrections.VALUE_FIELD: result}
+    full, editable = _to_json(result), _to_json(result, round_trip=True) if fields else {}
+    edited = tuple(key for key in editable if field_name(key) in fields)
+    found = ShownResult(
+        edited=edited,
+        in_form=tuple(key for key in edited if editable[key] == full[key] and _fits_control(full[key])),
+        is_private=is_private,
+    )
+    # Check the size first, because masking a huge result is slow.
+    if len(json.dumps(full, ensure_ascii=False)) > 10 * MAX_CHARS:
+        return found
+    value, types = json.dumps(secrets.redacted(full), ensure_ascii=False), json.dumps(_schema([result]))
+    described = found.model_copy(update={"value": value, "types": types})
+    return described if len(rendered(described, ENGLISH)) <= MAX_CHARS else found
+
+
+def _to_json(value: Any, *, round_trip: bool = False) -> Any:
+    """Convert a value to JSON types. With *round_trip*, computed fields are omitted."""
+    return to_jsonable_python(
+        value, by_alias=True, round_trip=round_trip, inf_nan_mode="strings", fallback=_content
+    )
+
+
+def _content(value: Any) -> Any:
+    """Return the data of a data frame, an array or a custom class. Their ``str()`` is abbreviated."""
+    for method in ("to_dict", "tolist"):
+        if hasattr(value, method):
+            return getattr(value, method)()
+    try:
+        encoded = comms.encoded(value)
+    except TypeError:  # Only a custom XCom backend can store it.
+        return str(value)
+    return encoded.get("__data__", encoded) if isinstance(encoded, dict) else encoded
+
+
+def _fits_control(value: Any) -> bool:
+    """Return whether an input shows all of a JSON value."""
+    if isinstance(value, str):
+        return visible(value, block=True) == value == value.strip() and not _FRACTION_OF_A_SECOND.search(
+            value
+        )
+    if isinstance(value, dict):
+        return all(map(_fits_control, (*value, *value.values())))
+    return all(map(_fits_control, value)) if isinstance(value, list) else True
+
+
+def _schema(values: Sequence[Any]) -> dict[str, Any]:
+    """Return the labels and formats that JSON loses, for the values at one position such as a column."""
+    present = [one.root if isinstance(one, RootModel) else one for one in values if one is not None]
+    if not present:
+        return {}
+    if all(isinstance(one, list | tuple | set | frozenset) for one in present):
+        return {"type": "array", "items": _schema([item for one in present for item in one])}
+    if all(isinstance(one, BaseModel | Mapping) or dataclasses.is_dataclass(one) for one in present):
+        columns: dict[str, tuple[dict[str, Any], list[Any]]] = {}
+        for key, about, item in (field for one in present for field in _fields(one)):
+            columns.setdefault(key, (about, []))[1].append(item)
+        described = {key: _schema(items) | about for key, (about, items) in columns.items()}
+        return {"type": "object", "properties": described}
+    formats = {
+        next((name for cls, name in _FORMATS.items() if isinstance(one, cls)), None)
+        for one in present
+        if type(one) not in (int, float)
+    }
+    return {"type": "string", "format": formats.pop()} if len(formats) == 1 and None not in formats else {}
+
+
+def _fields(record: Any) -> Iterator[tuple[str, dict[str, Any], Any]]:
+    """Yield the JSON key, the annotations and the value of each field."""
+    if isinstance(record, Mapping):
+        yield from ((str(key), {}, item) for key, item in record.items())
+    elif isinstance(record, BaseModel):
+        model = type(record)
+        declared: dict[str, Any] = {**model.model_fields, **model.model_computed_fields}
+        for name, field in declared.items():
+            about = {"title": field.title, "readOnly": name in model.model_computed_fields}
+            key = getattr(field, "serialization_alias", None) or field.alias or name
+            yield key, {word: value for word, value in about.items() if value}, getattr(record, name)
+    else:
+        yield from ((field.name, {}, getattr(record, field.name)) for field in dataclasses.fields(record))
