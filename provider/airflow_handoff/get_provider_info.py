@@ -213,7 +213,7 @@ def get_provider_info() -> dict[str, Any]:
                     },
                     "audit_snapshots": {
                         "description": (
-                            "Whether audit log entries include the subject, body and form values of a "
+                            "Whether audit log entries include the subject, body, values and result of a "
                             "request, truncated and with secrets masked, so that the history stays readable "
                             "after its Dag run is deleted. Submitted values are always recorded."
                         ),

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import base64
 import json
+import re
 from typing import Any
 
 import pytest
@@ -10,7 +12,7 @@ from dev.stack import Stack
 
 from tests.system.browser import Browser, press
 from tests.system.conftest import Run
-from tests.system.pages import form_of, keep, log_in, page_of
+from tests.system.pages import DESK, SHOTS, form_of, keep, log_in, page_of
 from tests.unit.notifications.receivers import mail_server
 
 PRICE = "document.querySelector('[aria-label=\"Lines, row 1, Unit price\"]')"
@@ -39,7 +41,7 @@ def test_invoice_is_corrected_in_german_and_approved_in_english(stack: Stack) ->
             if typed:
                 browser.run(f"{PRICE}.value = arguments[0]", typed)
             press(browser, "Approve")
-            browser.until("the confirmation", lambda: "You approved “Pay invoice" in browser.text())
+            browser.until("the confirmation", lambda: "Answer saved" in browser.text())
         assert run.wait_run() == "success"
         browser.open(page_of(run, "review"))
         keep(browser, "forms-approved")
@@ -55,6 +57,59 @@ def test_invoice_is_corrected_in_german_and_approved_in_english(stack: Stack) ->
         assert "1,250.50" in request
         assert "Unit price: 1,250.50 → 1,199.90" in outcome
         assert "Approved values" in outcome
+
+
+@pytest.mark.full
+@pytest.mark.needs("chromium", "chromedriver")
+def test_invoice_passes_two_stages_by_link_and_login(stack: Stack) -> None:
+    """The first correction is refused by the model, and the second changes the total."""
+    with mail_server() as (port, mails), Browser() as browser:
+
+        def read_email(number: int, name: str) -> str:
+            browser.until(name, lambda: len(mails) >= number, timeout=180)
+            html = mails[number - 1].get_body(("html",)).get_content()
+            browser.open(f"data:text/html;base64,{base64.b64encode(html.encode()).decode()}")
+            keep(browser, f"stages-email-{name}")
+            return mails[number - 1].get_body(("plain",)).get_content()
+
+        def look(name: str, text: str) -> None:
+            browser.until(name, lambda: text in browser.text(), timeout=180)
+            keep(browser, f"stages-{name}")
+
+        extra = json.dumps({"disable_ssl": True, "disable_tls": True})
+        mail = {"connection_id": "stages_mail", "conn_type": "smtp", "host": "127.0.0.1", "port": port}
+        stack.client().post("/api/v2/connections", json={**mail, "extra": extra}).raise_for_status()
+        run = Run(stack, "forms_stages", stack.trigger("forms_stages"))
+        link = re.search(r"/handoff/link\S+", read_email(1, "request"))[0]
+        stack.wait_settled(run.dag_id, run.run_id)
+        log_in(browser, stack)
+        browser.open(f"{stack.url}/dags/{run.dag_id}/runs/{run.run_id}/tasks/manager/required_actions")
+        browser.until("Airflow's form", lambda: "15,165.60" in browser.text() and "Approve" in browser.text())
+        assert "[object Object]" not in browser.text()
+        browser.resize(DESK, 1400)
+        (SHOTS / "stages-airflow.png").write_bytes(base64.b64decode(browser.picture()))
+        browser.forget()
+        browser.open(f"{stack.url}{link}")
+        look("link", "15,165.60")
+        for price, name, text in (
+            ("2250.50", "refused", "purchase order"),
+            ("1199.9", "closed", "14,558.40"),
+        ):
+            browser.run(f"{PRICE}.value = arguments[0]", price)
+            browser.run("document.getElementById('comment').value = 'Only after the credit note'")
+            press(browser, "Approve")
+            look(name, text)
+        assert "purchase order" in read_email(2, "refused")
+        assert "14,558.40" in read_email(3, "approved")
+        assert "14,558.40" not in read_email(4, "private")
+        stack.wait_settled(run.dag_id, run.run_id)
+        browser.use_language("de-DE")
+        log_in(browser, stack, "bob")
+        browser.open(page_of(run, "cfo"))
+        look("login", "14.558,40")
+        press(browser, "Approve")
+        assert run.wait_run() == "success"
+    assert run.xcom("pay") == {"total": "14558.40", "prices": ["1199.90", "39.90"]}
 
 
 @pytest.mark.run("forms_plain")

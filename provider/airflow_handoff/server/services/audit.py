@@ -221,7 +221,9 @@ def record_outcome(record: RequestRecord, pushed: Any) -> None:
     if "subject" in outcome:  # approve_if creates no HITL row.
         question = Question(subject=outcome["subject"], options=())
     kind = outcome.get("kind") or (request.state and request.state.kind)
-    values = {} if kind == "callback" else answer.get("params_input") or {}
+    # The pushed outcome has no answer with a custom XCom backend, or without ``do_xcom_push``.
+    submitted = answer.get("params_input") or (record.row.params_input if record.row else None)
+    values = {} if kind == "callback" else submitted or {}
     facts = {name: outcome.get(name) for name in ("approval_key", "outcome", "code", "timedout", "voters")}
     shown = request.state.result if request.state else None
     if outcome.get("result"):  # The task has applied the corrections.
