@@ -7,8 +7,15 @@ import sys
 from typing import Any
 
 from airflow.sdk.bases.decorator import DecoratedOperator, TaskDecorator, task_decorator_factory
+from airflow.sdk.definitions.decorators import TaskDecoratorCollection
 
-__all__ = ["DecoratedOperator", "TaskDecorator", "allow_deserialization", "task_decorator_factory"]
+__all__ = [
+    "DecoratedOperator",
+    "TaskDecorator",
+    "TaskDecoratorCollection",
+    "allow_deserialization",
+    "task_decorator_factory",
+]
 
 #: The prefix of a Dag file's module name, which contains a hash of the file's path.
 _OF_A_PATH = re.compile(r"\Aunusual_prefix_[0-9a-f]{40}_")

@@ -2,6 +2,8 @@
 
 Airflow registers them as ``@task.approval``, ``@task.hitl``, ``@task.hitl_entry``, ``@task.hitl_branch`` and
 ``@task.asking``. Dag files import ``Question``, ``ask`` and ``once`` from here; these are loaded lazily.
+
+``task`` is Airflow's own object, with types that let an editor check the arguments of these decorators.
 """
 
 from __future__ import annotations
@@ -9,10 +11,19 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from airflow_handoff.compat.taskflow import TaskDecoratorCollection
+    from airflow_handoff.decorators import human, runtime
     from airflow_handoff.operators.conversation import AskedAnswer, NotAsking, QuestionsChanged, ask, once
     from airflow_handoff.operators.taskflow import Question
 
-__all__ = ["AskedAnswer", "NotAsking", "Question", "QuestionsChanged", "ask", "once"]
+    class _Decorators(TaskDecoratorCollection):
+        approval, asking, hitl = human.approval, human.asking, human.hitl
+        hitl_branch, hitl_entry = human.hitl_branch, human.hitl_entry
+        runtime = staticmethod(runtime.runtime)
+
+    task: _Decorators
+
+__all__ = ["AskedAnswer", "NotAsking", "Question", "QuestionsChanged", "ask", "once", "task"]
 
 
 def __getattr__(name: str) -> Any:
@@ -20,6 +31,10 @@ def __getattr__(name: str) -> Any:
         from airflow_handoff.operators.taskflow import Question
 
         return Question
+    if name == "task":
+        from airflow.sdk import task
+
+        return task
     if name in __all__:
         from airflow_handoff.operators import conversation
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, cast, overload
 
 from airflow_handoff.operators.conversation import AskingFunctionOperator
 from airflow_handoff.operators.taskflow import (
@@ -14,10 +14,39 @@ from airflow_handoff.operators.taskflow import (
     decorator,
 )
 
+if TYPE_CHECKING:
+    from airflow.sdk.bases.decorator import Task, TaskDecorator
+    from typing_extensions import Unpack
+
+    from airflow_handoff.operators import keywords
+
 __all__ = ["approval", "asking", "hitl", "hitl_branch", "hitl_entry"]
 
+_Options = ParamSpec("_Options")
+_Parameters = ParamSpec("_Parameters")
+_Result = TypeVar("_Result")
 
-def approval(python_callable: Callable[..., Any] | None = None, **kwargs: Any) -> Any:
+
+class _Decorator(Protocol[_Options]):
+    """A task decorator that can be used with or without arguments."""
+
+    @overload
+    def __call__(  # type: ignore[overload-overlap]
+        self, python_callable: Callable[_Parameters, _Result], /
+    ) -> Task[_Parameters, _Result]: ...
+
+    @overload
+    def __call__(self, *args: _Options.args, **kwargs: _Options.kwargs) -> TaskDecorator: ...
+
+
+def _decorator(function: Callable[_Options, Any]) -> _Decorator[_Options]:
+    return cast("_Decorator[_Options]", function)
+
+
+@_decorator
+def approval(
+    python_callable: Callable[..., Any] | None = None, **kwargs: Unpack[keywords.ApprovalTaskArguments]
+) -> Any:
     """``@task.approval``: pass the function's result downstream once it is approved.
 
     :param kwargs: The arguments of :class:`airflow_handoff.operators.hitl.ApprovalOperator`, plus *form* and
@@ -26,7 +55,10 @@ def approval(python_callable: Callable[..., Any] | None = None, **kwargs: Any) -
     return decorator(ApprovalFunctionOperator, python_callable, kwargs)
 
 
-def hitl(python_callable: Callable[..., Any] | None = None, **kwargs: Any) -> Any:
+@_decorator
+def hitl(
+    python_callable: Callable[..., Any] | None = None, **kwargs: Unpack[keywords.ChoiceTaskArguments]
+) -> Any:
     """``@task.hitl``: the function computes the question, and the task returns the answer.
 
     :param kwargs: The arguments of :class:`airflow_handoff.operators.hitl.HITLOperator`, plus *form*.
@@ -34,7 +66,10 @@ def hitl(python_callable: Callable[..., Any] | None = None, **kwargs: Any) -> An
     return decorator(HITLFunctionOperator, python_callable, kwargs)
 
 
-def hitl_entry(python_callable: Callable[..., Any] | None = None, **kwargs: Any) -> Any:
+@_decorator
+def hitl_entry(
+    python_callable: Callable[..., Any] | None = None, **kwargs: Unpack[keywords.ChoiceTaskArguments]
+) -> Any:
     """``@task.hitl_entry``: the function computes a form, and the task returns the submitted values.
 
     :param kwargs: The arguments of :class:`airflow_handoff.operators.hitl.HITLEntryOperator`, plus *form*.
@@ -42,7 +77,10 @@ def hitl_entry(python_callable: Callable[..., Any] | None = None, **kwargs: Any)
     return decorator(HITLEntryFunctionOperator, python_callable, kwargs)
 
 
-def hitl_branch(python_callable: Callable[..., Any] | None = None, **kwargs: Any) -> Any:
+@_decorator
+def hitl_branch(
+    python_callable: Callable[..., Any] | None = None, **kwargs: Unpack[keywords.BranchTaskArguments]
+) -> Any:
     """``@task.hitl_branch``: the function computes the question, and the answer selects a branch.
 
     :param kwargs: The arguments of :class:`airflow_handoff.operators.hitl.HITLBranchOperator`, plus *form*.
@@ -50,7 +88,10 @@ def hitl_branch(python_callable: Callable[..., Any] | None = None, **kwargs: Any
     return decorator(HITLBranchFunctionOperator, python_callable, kwargs)
 
 
-def asking(python_callable: Callable[..., Any] | None = None, **kwargs: Any) -> Any:
+@_decorator
+def asking(
+    python_callable: Callable[..., Any] | None = None, **kwargs: Unpack[keywords.AskingTaskArguments]
+) -> Any:
     """``@task.asking``: run a function that requests user input by calling ``ask``.
 
     :param kwargs: The arguments of :class:`airflow_handoff.operators.conversation.AskingFunctionOperator`.

@@ -2,14 +2,23 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING
 
 from airflow_handoff.operators.runtime import RuntimeFunctionOperator, function_decorator
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+    from airflow_handoff.compat.taskflow import TaskDecorator
+    from airflow_handoff.coordinators.base import SubprocessCoordinator
+    from airflow_handoff.operators.keywords import RuntimeTaskArguments
 
 __all__ = ["runtime"]
 
 
-def runtime(runtime: Any = None, **kwargs: Any) -> Any:
+def runtime(
+    runtime: str | SubprocessCoordinator | None = None, **kwargs: Unpack[RuntimeTaskArguments]
+) -> TaskDecorator:
     """``@task.runtime("name")``: run a program with the arguments passed to the decorated function.
 
     The function needs no body. Only its name (the task ID) and its parameters are used.

@@ -16,6 +16,7 @@ from typing import Any, Literal, get_args
 
 from pydantic import BaseModel, ConfigDict
 
+from airflow_handoff.hitl import annotations as types
 from airflow_handoff.hitl.business_hours import BusinessHours
 from airflow_handoff.hitl.question import Respondent
 
@@ -42,9 +43,9 @@ class EscalationStep:
     :param exclusive: If true, the previous assignees can no longer answer.
     """
 
-    after: Any
-    users: Any = None
-    notifiers: Any = None
+    after: types.Duration
+    users: types.Users | None = None
+    notifiers: types.Notifiers | None = None
     exclusive: bool = False
 
 
@@ -58,8 +59,8 @@ class Group:
     """
 
     name: str
-    users: Any
-    required: Any = 1
+    users: types.Users
+    required: types.Count = 1
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -99,29 +100,29 @@ class ApprovalPolicy:
     :param event_notifiers: Notifiers for the question and for every event above, in addition to the others.
     """
 
-    required_approvals: Any = None
-    required_rejections: Any = None
-    groups: Any = None
+    required_approvals: types.Count | None = None
+    required_rejections: types.Count | None = None
+    groups: Group | Sequence[Group] | Mapping[str, types.Count] | None = None
     allow_self_approval: bool | None = None
-    distinct_from: Any = None
-    resolver: Any = None
-    approve_if: Any = None
-    remind_after: Any = None
-    remind_every: Any = None
-    escalation: Any = None
+    distinct_from: types.Texts | None = None
+    resolver: types.UserResolver | None = None
+    approve_if: types.Condition | None = None
+    remind_after: types.Duration | None = None
+    remind_every: types.Duration | None = None
+    escalation: EscalationStep | Sequence[EscalationStep] | None = None
     business_hours: BusinessHours | None = None
     supersede: bool | None = None
-    on_timeout: Any = None
-    on_reject: Any = None
-    revise: Callable[..., Any] | None = None
-    max_rounds: Any = None
-    comment: Any = None
-    reminder_notifiers: Any = None
-    answered_notifiers: Any = None
-    escalated_notifiers: Any = None
-    timeout_notifiers: Any = None
-    cancelled_notifiers: Any = None
-    event_notifiers: Any = None
+    on_timeout: OnTimeout | None = None
+    on_reject: str | None = None
+    revise: types.Revise | None = None
+    max_rounds: types.Count | None = None
+    comment: bool | CommentMode | None = None
+    reminder_notifiers: types.Notifiers | None = None
+    answered_notifiers: types.Notifiers | None = None
+    escalated_notifiers: types.Notifiers | None = None
+    timeout_notifiers: types.Notifiers | None = None
+    cancelled_notifiers: types.Notifiers | None = None
+    event_notifiers: types.Notifiers | None = None
 
     def written(self) -> dict[str, Any]:
         """Return the fields that are set, by name."""

@@ -40,6 +40,11 @@ from airflow_handoff.operators.pagelink import configured_base_url
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
+    from pydantic import BaseModel
+    from typing_extensions import Unpack
+
+    from airflow_handoff.hitl import annotations as types
+    from airflow_handoff.operators.keywords import CallbackArguments
 
 __all__ = ["CallbackFailed", "ExternalCallbackOperator"]
 
@@ -94,13 +99,13 @@ class ExternalCallbackOperator(HITLOperator):
     def __init__(
         self,
         *,
-        callback_key: str | None = None,
-        subject: str = "Waiting for a callback",
-        payload_schema: Any = None,
+        callback_key: types.Text | None = None,
+        subject: types.Text = "Waiting for a callback",
+        payload_schema: Mapping[str, Any] | type[BaseModel] | None = None,
         on_fatal: OnFatal = "fail",
-        escalate_to: Any = None,
+        escalate_to: types.Users | None = None,
         manual: bool = False,
-        **kwargs: Any,
+        **kwargs: Unpack[CallbackArguments],
     ) -> None:
         unknown = {"options", "params", "defaults", "multiple", "signed_links"}
         if unusable := sorted(unknown & self._written(kwargs)):

@@ -41,6 +41,9 @@ from airflow_handoff.operators.taskflow import (
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
+    from airflow_handoff.hitl import annotations as types
+    from airflow_handoff.operators.keywords import Form
+
 
 class NotAsking(HandoffError, RuntimeError):
     """Raised when ``ask`` is called in a place where it cannot suspend the task."""
@@ -99,7 +102,7 @@ class Conversation:
         """Return the recorded answer, or suspend the task."""
         self.position += 1
         params = modelform.params_of(question.form)
-        model = type(question.form) if modelform.is_model(type(question.form)) else question.form
+        model: object = type(question.form) if modelform.is_model(type(question.form)) else question.form
         self.model = model if modelform.is_model(model) else None
         identity = {
             "name": name or question.subject,
@@ -202,11 +205,11 @@ def ask(
     name: str | None = None,
     body: str | None = None,
     options: Sequence[str] = ("OK",),
-    form: Any = None,
-    assigned_users: Any = None,
+    form: Form | None = None,
+    assigned_users: types.Users | None = None,
     multiple: bool = False,
-    defaults: Any = None,
-    response_timeout: Any = None,
+    defaults: types.Texts | None = None,
+    response_timeout: types.Timeout | None = None,
 ) -> AskedAnswer:
     """Request user input from inside a ``@task.asking`` function.
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Callable, Collection, Mapping, Sequence
-from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from airflow_handoff.compat.versions import require_airflow
@@ -43,8 +42,10 @@ from airflow_handoff.hitl.links import required_actions_url
 from airflow_handoff.hitl.policy import (
     FIELDS,
     ApprovalPolicy,
+    CommentMode,
     EscalationStep,
     Group,
+    OnTimeout,
 )
 from airflow_handoff.hitl.question import COMMENT, Answer, Question
 from airflow_handoff.hitl.values import value_reasons
@@ -54,12 +55,15 @@ from airflow_handoff.operators.summary import ApprovalSummaryOperator
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
+    from typing_extensions import Unpack
 
     from airflow_handoff._request.definition import RequestArguments
     from airflow_handoff._request.runner import Hooks, RequestRunner
     from airflow_handoff.compat.structure import MappedOperator, ParamsDict, RuntimeTaskInstanceProtocol
+    from airflow_handoff.hitl import annotations as types
     from airflow_handoff.hitl.question import FormField
     from airflow_handoff.hitl.state import Kind, RequestState
+    from airflow_handoff.operators.keywords import ApprovalArguments, ChoiceArguments, TaskArguments
 
 __all__ = [
     "Answer",
@@ -145,6 +149,14 @@ class HITLOperator(BaseOperator):
     _resumed_state: RequestState | None = None
     #: The arguments of the runner that has recovered an answer in this process.
     _replayed: RequestArguments | None = None
+    # Templates and the results of upstream tasks are rendered before Dag code reads these.
+    subject: str
+    body: str | None
+    options: Sequence[str]
+    defaults: Sequence[str] | None
+    approval_key: str | None
+    assigned_users: Any
+    response_timeout: Any
     form: dict[str, FormField]
     params: ParamsDict
     #: The current request, for use by notifiers.
@@ -170,60 +182,63 @@ class HITLOperator(BaseOperator):
     def __init__(
         self,
         *,
-        subject: str,
-        options: Sequence[str],
-        body: str | None = None,
-        defaults: str | Sequence[str] | None = None,
+        subject: types.Text,
+        options: types.Texts,
+        body: types.Text | None = None,
+        defaults: types.Texts | None = None,
         multiple: bool = False,
         params: Mapping[str, Any] | None = None,
-        notifiers: Sequence[Notifier] | Notifier | None = None,
-        assigned_users: Mapping[str, str] | Sequence[Mapping[str, str]] | None = None,
-        response_timeout: timedelta | datetime | None = None,
-        approval_key: str | None = None,
-        comment: bool | str | None = None,
+        notifiers: types.Notifiers | None = None,
+        assigned_users: types.Users | None = None,
+        response_timeout: types.Timeout | None = None,
+        approval_key: types.Text | None = None,
+        comment: bool | CommentMode | None = None,
         policy: ApprovalPolicy | None = None,
-        required_approvals: Any = None,
-        required_rejections: Any = None,
-        groups: Any = None,
+        required_approvals: types.Count | None = None,
+        required_rejections: types.Count | None = None,
+        groups: Group | Sequence[Group] | Mapping[str, types.Count] | None = None,
         allow_self_approval: bool | None = None,
-        distinct_from: Any = None,
-        resolver: Any = None,
-        approve_if: Any = None,
-        remind_after: Any = None,
-        remind_every: Any = None,
-        escalation: Any = None,
+        distinct_from: types.Texts | None = None,
+        resolver: types.UserResolver | None = None,
+        approve_if: types.Condition | None = None,
+        remind_after: types.Duration | None = None,
+        remind_every: types.Duration | None = None,
+        escalation: EscalationStep | Sequence[EscalationStep] | None = None,
         business_hours: BusinessHours | None = None,
         supersede: bool | None = None,
-        on_timeout: str | None = None,
+        on_timeout: OnTimeout | None = None,
         on_reject: str | None = None,
-        revise: Callable[..., Any] | None = None,
-        max_rounds: Any = None,
-        reminder_notifiers: Any = None,
-        answered_notifiers: Any = None,
-        escalated_notifiers: Any = None,
-        timeout_notifiers: Any = None,
-        cancelled_notifiers: Any = None,
-        event_notifiers: Any = None,
+        revise: types.Revise | None = None,
+        max_rounds: types.Count | None = None,
+        reminder_notifiers: types.Notifiers | None = None,
+        answered_notifiers: types.Notifiers | None = None,
+        escalated_notifiers: types.Notifiers | None = None,
+        timeout_notifiers: types.Notifiers | None = None,
+        cancelled_notifiers: types.Notifiers | None = None,
+        event_notifiers: types.Notifiers | None = None,
         signed_links: bool = False,
         note_on_run: bool = False,
-        **kwargs: Any,
+        **kwargs: Unpack[TaskArguments],
     ) -> None:
         # Policy fields passed as arguments. They are listed in the signature so that `default_args` works.
         policy_arguments = {
             name: value for name, value in locals().items() if name in FIELDS and value is not None
         }
         super().__init__(**kwargs)
-        self.subject = subject
-        self.body = body
-        self.options = options
-        self.defaults = [defaults] if isinstance(defaults, str) else defaults
+        templated: Any = (
+            subject,
+            body,
+            options,
+            [defaults] if isinstance(defaults, str) else defaults,
+            approval_key,
+        )
+        self.subject, self.body, self.options, self.defaults, self.approval_key = templated
         self.multiple = multiple
         self.assigned_users = [assigned_users] if isinstance(assigned_users, Mapping) else assigned_users
         self._has_assignees = assigned_users is not None
         self.response_timeout = response_timeout
         if self.execution_timeout is not None and response_timeout is None:
             self._move_execution_timeout()
-        self.approval_key = approval_key
         #: The unresolved policy. If ``None``, the first answer decides.
         self._policy = (
             policies.written(policy, policy_arguments) if policy is not None or policy_arguments else None
@@ -658,7 +673,7 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         ignore_downstream_trigger_rules: bool = False,
         fail_on_reject: bool = False,
         reject_policy: skipping.RejectPolicy = "any",
-        **kwargs: Any,
+        **kwargs: Unpack[ApprovalArguments],
     ) -> None:
         self._check_fixed({**kwargs, "reject_policy": reject_policy})
         self.ignore_downstream_trigger_rules = ignore_downstream_trigger_rules
@@ -732,7 +747,9 @@ class HITLBranchOperator(HITLOperator, standard.SkipMixin):
     kind: ClassVar[Kind] = "branch"
     inherits_from_skipmixin = _can_skip_downstream = True
 
-    def __init__(self, *, options_mapping: dict[str, str] | None = None, **kwargs: Any) -> None:
+    def __init__(
+        self, *, options_mapping: dict[str, str] | None = None, **kwargs: Unpack[ChoiceArguments]
+    ) -> None:
         super().__init__(**kwargs)
         self.options_mapping = options_mapping or {}
         self.validate_options_mapping()
@@ -803,7 +820,7 @@ class HITLEntryOperator(HITLOperator):
     kind: ClassVar[Kind] = "entry"
     OK = "OK"
 
-    def __init__(self, **kwargs: Any) -> None:
+    def __init__(self, **kwargs: Unpack[ChoiceArguments]) -> None:
         if "options" not in kwargs:
             kwargs["options"] = [self.OK]
             kwargs.setdefault("defaults", [self.OK])

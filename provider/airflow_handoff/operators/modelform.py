@@ -6,7 +6,7 @@ import json
 import re
 from collections.abc import Mapping
 from decimal import Decimal
-from typing import Any
+from typing import Any, TypeGuard
 
 from airflow.sdk import Param
 from pydantic import BaseModel, TypeAdapter, ValidationError
@@ -50,7 +50,7 @@ def schema_of(annotation: Any) -> dict[str, Any]:
     return schema
 
 
-def is_model(form: Any) -> bool:
+def is_model(form: object) -> TypeGuard[type[BaseModel]]:
     """Return whether *form* is a Pydantic model class."""
     return isinstance(form, type(BaseModel))
 

@@ -30,7 +30,7 @@ from airflow_handoff.compat.errors import (  # noqa: E402
     AirflowSkipException,
 )
 from airflow_handoff.compat.suspension import FAIL_METHOD, resume_delay, suspend_task, wait_for  # noqa: E402
-from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory  # noqa: E402
+from airflow_handoff.compat.taskflow import DecoratedOperator, TaskDecorator, task_decorator_factory  # noqa: E402
 from airflow_handoff.coordinators.arguments import (  # noqa: E402
     InvalidArguments,
     bind_arguments,
@@ -44,10 +44,12 @@ from airflow_handoff.suggestions import did_you_mean  # noqa: E402
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
+    from typing_extensions import Unpack
 
     from airflow_handoff._airflow.supervisor.bridge import TaskBridge
     from airflow_handoff.coordinators.base import SubprocessCoordinator
     from airflow_handoff.coordinators.run import Ended, Run
+    from airflow_handoff.operators.keywords import OperatorArguments
 
 #: The configuration options in which runtime names are looked up, in order.
 PLACES = (("handoff", "runtimes"), ("sdk", "coordinators"))
@@ -91,7 +93,7 @@ class ExternalRuntimeOperator(BaseOperator):
         runtime: str | SubprocessCoordinator,
         runtime_kwargs: Mapping[str, Any] | None = None,
         arguments: Mapping[str, Any] | None = None,
-        **kwargs: Any,
+        **kwargs: Unpack[OperatorArguments],
     ) -> None:
         super().__init__(**kwargs)
         self.runtime = runtime
@@ -378,7 +380,7 @@ def _does_something(instruction: dis.Instruction) -> bool:
     return instruction.opname not in ("RESUME", "NOP", "RETURN_VALUE", "CACHE", "COPY_FREE_VARS")
 
 
-def function_decorator(operator: type[Any], **kwargs: Any) -> Any:
+def function_decorator(operator: type[Any], **kwargs: Any) -> TaskDecorator:
     """Return a TaskFlow decorator for an operator class."""
     return task_decorator_factory(decorated_operator_class=operator, **kwargs)
 

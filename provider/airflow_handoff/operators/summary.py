@@ -16,6 +16,9 @@ from airflow_handoff.hitl.question import APPROVED
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
+    from typing_extensions import Unpack
+
+    from airflow_handoff.operators.keywords import OperatorArguments
 
 Require = Literal["any", "all", "majority"]
 
@@ -49,7 +52,7 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         of: str | Sequence[str] | None = None,
         require: Require | int = "all",
         on_reject: Literal["skip", "fail"] = "skip",
-        **kwargs: Any,
+        **kwargs: Unpack[OperatorArguments],
     ) -> None:
         kwargs.setdefault("trigger_rule", "all_done")
         super().__init__(**kwargs)

@@ -39,6 +39,8 @@ if TYPE_CHECKING:
 
     from airflow_handoff._request.definition import RequestArguments
     from airflow_handoff._request.runner import RequestRunner
+    from airflow_handoff.hitl import annotations as types
+    from airflow_handoff.operators.keywords import Form
 
 #: The XCom that stores the function's result while it is pending approval, and after a rejection.
 RESULT_KEY = "handoff_result"
@@ -83,11 +85,11 @@ class Question:
     subject: str = _KEEP
     body: str | None = _KEEP
     options: Sequence[str] = _KEEP
-    form: Any = _KEEP
-    assigned_users: Any = _KEEP
-    defaults: Any = _KEEP
+    form: Form | None = _KEEP
+    assigned_users: types.Users | None = _KEEP
+    defaults: types.Texts | None = _KEEP
     multiple: bool = _KEEP
-    response_timeout: Any = _KEEP
+    response_timeout: types.Timeout | None = _KEEP
     result: Any = _KEEP
 
     def said(self) -> dict[str, Any]:
@@ -125,7 +127,9 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
     #: Whether the decorator or the function must provide options.
     needs_options: ClassVar[bool] = False
 
-    def __init__(self, *, python_callable: Callable[..., Any], form: Any = None, **kwargs: Any) -> None:
+    def __init__(
+        self, *, python_callable: Callable[..., Any], form: Form | None = None, **kwargs: Any
+    ) -> None:
         if form is not None:
             if "params" in self._written(kwargs):
                 raise InvalidQuestion(_FORM_TWICE)
@@ -426,7 +430,7 @@ def _bound(value: Any) -> str:
     return digest.of_value(value, comms.encoded)
 
 
-def decorator(operator_class: Any, function: Callable[..., Any] | None, arguments: dict[str, Any]) -> Any:
+def decorator(operator_class: Any, function: Callable[..., Any] | None, arguments: Mapping[str, Any]) -> Any:
     """Return a task decorator for *operator_class*, or the decorated *function*.
 
     :raises InvalidQuestion: If both ``form`` and ``params`` are set. This is checked here because a mapped

@@ -128,7 +128,7 @@ def _task(
 
     names = [inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY) for name in (*given, *expanded)]
     stand_in.__signature__ = inspect.Signature(names)  # type: ignore[attr-defined]
-    task = function_decorator(Operator, runtime=program, task_id=serialized["task_id"], **settings)
+    task: Any = function_decorator(Operator, runtime=program, task_id=serialized["task_id"], **settings)
     task = task(stand_in)
     items = {
         name: made[source["__var"]["task_id"]] if isinstance(source, dict) else source

@@ -1,0 +1,28 @@
+"""The types of the arguments that operators and policies share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, Any, TypeAlias
+
+from airflow_handoff.hitl.question import Respondent
+
+if TYPE_CHECKING:
+    from airflow.sdk import Context, XComArg
+
+#: A string, a Jinja template or the result of an upstream task.
+Text: TypeAlias = "str | XComArg"
+Texts: TypeAlias = "Text | Sequence[Text]"
+Count: TypeAlias = "int | Text"
+#: A number is in seconds, and a string is a template or in ISO 8601 format.
+Duration: TypeAlias = "timedelta | float | Text"
+Timeout: TypeAlias = "Duration | datetime"
+_User: TypeAlias = "Text | int | Mapping[str, str] | Respondent"
+Users: TypeAlias = "_User | Collection[_User]"
+Notifier: TypeAlias = "Callable[[Context], object]"
+Notifiers: TypeAlias = "Notifier | Sequence[Notifier]"
+UserResolver: TypeAlias = "Callable[[str, str], Users] | Mapping[str, Users] | str"
+Condition: TypeAlias = "Callable[[Context], object] | bool | Text"
+#: Takes the context and the comment of the rejection, and returns a ``Question``.
+Revise: TypeAlias = "Callable[[Context, Any], object]"
