@@ -12,7 +12,7 @@ from dev.stack import Stack
 
 from tests.system.browser import Browser, press
 from tests.system.conftest import Run
-from tests.system.pages import DESK, SHOTS, form_of, keep, log_in, page_of
+from tests.system.pages import DESK, PHONE, SHOTS, form_of, keep, log_in, page_of
 from tests.unit.notifications.receivers import mail_server
 
 PRICE = "document.querySelector('[aria-label=\"Lines, row 1, Unit price\"]')"
@@ -75,6 +75,10 @@ def test_invoice_passes_two_stages_by_link_and_login(stack: Stack) -> None:
         def look(name: str, text: str) -> None:
             browser.until(name, lambda: text in browser.text(), timeout=180)
             keep(browser, f"stages-{name}")
+            browser.resize(PHONE, 900)
+            assert browser.run(
+                "return [...document.querySelectorAll('table')].every(t => t.scrollWidth <= 360)"
+            )
 
         extra = json.dumps({"disable_ssl": True, "disable_tls": True})
         mail = {"connection_id": "stages_mail", "conn_type": "smtp", "host": "127.0.0.1", "port": port}

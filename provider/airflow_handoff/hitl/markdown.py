@@ -6,10 +6,13 @@ import functools
 import re
 import unicodedata
 from collections.abc import Sequence
+from html import escape
+from itertools import pairwise
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from markdown_it import MarkdownIt
+    from markdown_it.token import Token
     from markdown_it.tree import SyntaxTreeNode
 
 #: Longer input is truncated before parsing.
@@ -19,7 +22,9 @@ MAX_COLUMNS = 76
 _NUMBER = re.compile(r"[-+]?[\d.,' ]*\d")
 #: Markdown requires a header row, so key-value tables have an empty one.
 _BLANK_HEAD = re.compile(r"<thead>\s*<tr>\s*(?:<th></th>\s*)+</tr>\s*</thead>\s*")
-_NUMBER_CELL = re.compile(r"(<td[^>]*)(?=>-?\d[\d.,'\u2019\u00a0\u202f]{0,30}</td>)")
+#: On a phone, the rows of a table with this many columns are stacked. Scrolling would cut off a number.
+_STACKED_COLUMNS = 4
+_SHORT_NUMBER = re.compile(r"-?\d[\d.,'\u2019\u00a0\u202f]{0,30}")
 
 
 @functools.cache
@@ -35,12 +40,33 @@ def as_html(text: str | None, limit: int | None = MAX_CHARS) -> str:
     """Render up to *limit* characters of Markdown as safe HTML. Raw HTML in the input is escaped."""
     if not text:
         return ""
-    shown = _BLANK_HEAD.sub("", _parser().render(text[:limit]))
-    shown = _NUMBER_CELL.sub(r"\1 nowrap", shown)
+    tokens = _parser().parse(text[:limit])
+    _annotate_tables(tokens)
+    shown = _BLANK_HEAD.sub("", _parser().renderer.render(tokens, _parser().options, {}))
     # The pages' Content-Security-Policy forbids inline styles.
     shown = re.sub(r'(<t[hd]) style="text-align:(\w+)"', r'\1 align="\2"', shown)
     # Do not leak the page's URL to linked sites.
     return shown.replace("<a href=", '<a rel="noopener noreferrer nofollow" target="_blank" href=')
+
+
+def _annotate_tables(tokens: Sequence[Token]) -> None:
+    """Keep numbers on one line, and give each cell of a wide table a hidden copy of its column's name."""
+    from markdown_it.token import Token
+
+    table, column, names = None, 0, list[str]()
+    for token, content in pairwise(tokens):
+        if token.type == "table_open":
+            table, column, names = token, 0, []
+        elif token.type == "th_open":
+            names.append(escape("".join(part.content for part in content.children or ())))
+        elif token.type == "td_open" and table is not None:
+            if _SHORT_NUMBER.fullmatch(content.content):
+                token.attrSet("nowrap", "")
+            if len(names) >= _STACKED_COLUMNS:
+                table.attrSet("class", "wide")
+                label = f'<span class="column" hidden>{names[column % len(names)]} </span>'
+                content.children = [Token("html_inline", "", 0, content=label), *(content.children or ())]
+            column += 1
 
 
 def as_text(text: str | None, limit: int | None = MAX_CHARS) -> str:

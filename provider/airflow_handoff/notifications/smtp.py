@@ -43,7 +43,7 @@ a { color: #3c5c89; }
 .body table { border-collapse: collapse; width: 100%; overflow-wrap: anywhere; font-size: 14px; }
 .body th, .body td { border-bottom: 1px solid #dde1e7; padding: 6px 10px 6px 0; text-align: start; }
 .body [align=right] { text-align: right; } .body [nowrap] { white-space: nowrap; }
-.body { overflow-x: auto; } .body thead, .body thead + tbody { overflow-wrap: normal; }
+.column { display: none; } .body { overflow-x: auto; } .body thead, .body thead + tbody { overflow-wrap: normal; }
 .body tr:last-child td { border-bottom: 0; }
 .body pre { background: #f5f6f8; border-radius: 8px; padding: 12px 16px; white-space: pre-wrap;
   overflow-wrap: anywhere; }
@@ -52,8 +52,11 @@ a { color: #3c5c89; }
   background: #fff; color: #3c5c89; font-weight: 600; text-align: center; text-decoration: none; }
 .option:first-child a { background: #3c5c89; color: #fff; }
 @media (max-width: 480px) {
-  body { padding: 12px 8px; } .card { padding: 12px; } .body table { font-size: 13px; }
-  .body th, .body td { padding-right: 6px; } .option { display: block; margin-right: 0; }
+  .option { display: block; margin-right: 0; }
+  .body .wide, .wide tbody, .wide tr { display: block; } .wide thead { display: none; }
+  .wide tr { padding: 6px 0; border-bottom: 1px solid #dde1e7; }
+  .body .wide td { display: block; padding: 2px 0; border: 0; text-align: right; overflow-wrap: anywhere; }
+  .wide .column { display: block; float: left; margin-right: 16px; opacity: .7; }
 }
 @media (prefers-color-scheme: dark) {
   body { background: #11151b; color: #e6eaf1; } a { color: #8db8ff; } .soft { color: #a5b1c2; }

@@ -45,7 +45,7 @@ def test_case_read_only_values():
     """Numbers and times follow the reader's formats, and a number never wraps."""
     value = [{"sum": Decimal("1234567.80"), "at": datetime(2027, 1, 15, 14, 30, tzinfo=timezone.utc)}]
     html = as_html(source(value, Formats("de")))
-    assert '<td align="right" nowrap>1.234.567,80</td>' in html
+    assert '<td align="right" nowrap="">1.234.567,80</td>' in html
     assert "<td>15.01.2027, 14:30 UTC</td>" in html
 
 
