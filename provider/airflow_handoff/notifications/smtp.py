@@ -43,7 +43,8 @@ a { color: #3c5c89; }
 .body table { border-collapse: collapse; width: 100%; overflow-wrap: anywhere; font-size: 14px; }
 .body th, .body td { border-bottom: 1px solid #dde1e7; padding: 6px 10px 6px 0; text-align: start; }
 .body [align=right] { text-align: right; } .body [nowrap] { white-space: nowrap; }
-.column { display: none; } .body { overflow-x: auto; } .body thead, .body thead + tbody { overflow-wrap: normal; }
+.column { display: none; } .body { overflow-x: auto; }
+.body thead, .body thead + tbody { overflow-wrap: normal; }
 .body tr:last-child td { border-bottom: 0; }
 .body pre { background: #f5f6f8; border-radius: 8px; padding: 12px 16px; white-space: pre-wrap;
   overflow-wrap: anywhere; }

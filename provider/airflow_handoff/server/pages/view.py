@@ -15,7 +15,7 @@ from airflow_handoff._airflow.assignees import have_left
 from airflow_handoff._store import records
 from airflow_handoff.hitl import links, text
 from airflow_handoff.hitl.approvers import listed, open_to
-from airflow_handoff.hitl.fields import Formats, tables
+from airflow_handoff.hitl.fields import CANONICAL, Formats, tables
 from airflow_handoff.hitl.question import REJECT, Respondent
 from airflow_handoff.hitl.values import shortened
 from airflow_handoff.hitl.votes import corrections, progress
@@ -196,7 +196,7 @@ def for_account(page: dict[str, Any], user: Any) -> dict[str, Any]:
             "task": f"{task}/details{query}",
             "log": f"{task}{query}",
         },
-        "conf": markdown(tables.of_value(to_jsonable_python(conf, fallback=str), formats)) if conf else "",
+        "conf": markdown(tables.of_value(to_jsonable_python(conf, fallback=str), CANONICAL)) if conf else "",
         "may_withdraw": withdrawal.may_withdraw(request, user),
         "reassignable": [*own, *others],
         "users": users.candidates(request) if own or others else (),
