@@ -70,8 +70,8 @@ impl<'a> Decoder<'a> {
             Token::Str(bytes) => visitor.visit_str(utf8(bytes)?),
             Token::Nil => visitor.visit_unit(),
             Token::Bool(flag) => visitor.visit_bool(flag),
-            Token::Int(number) if target == Target::Float => visitor.visit_f64(exact_float(number.into())?),
-            Token::UInt(number) if target == Target::Float => visitor.visit_f64(exact_float(number.into())?),
+            Token::Int(number) if target.is_float() => visitor.visit_f64(exact_float(number.into())?),
+            Token::UInt(number) if target.is_float() => visitor.visit_f64(exact_float(number.into())?),
             Token::Int(number) => visitor.visit_i64(number),
             Token::UInt(number) => match i64::try_from(number) {
                 Ok(number) => visitor.visit_i64(number),
@@ -79,6 +79,9 @@ impl<'a> Decoder<'a> {
             },
             Token::Float(number) if target == Target::Integer && is_exact_integer(number) => {
                 visitor.visit_i64(number as i64)
+            }
+            Token::Float(number) if target == Target::Float32 && (number as f32).is_infinite() => {
+                Err(Failure::new(format_args!("an f32 cannot hold {number:e}")))
             }
             Token::Float(number) => visitor.visit_f64(number),
             Token::Bin(bytes) => visitor.visit_byte_buf(bytes.to_vec()),
@@ -165,7 +168,8 @@ impl<'de> Deserializer<'de> for &mut Decoder<'_> {
     targets! {
         Any: deserialize_any;
         String: deserialize_str deserialize_string;
-        Float: deserialize_f32 deserialize_f64;
+        Float32: deserialize_f32;
+        Float: deserialize_f64;
         Integer: deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128
             deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128;
     }

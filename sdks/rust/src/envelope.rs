@@ -12,10 +12,17 @@ pub(crate) enum Target {
     Any,
     String,
     Integer,
+    Float32,
     Float,
     Duration,
     /// A struct that declares the envelope's fields in order to unpack it itself.
     Envelope,
+}
+
+impl Target {
+    pub(crate) fn is_float(self) -> bool {
+        matches!(self, Target::Float32 | Target::Float)
+    }
 }
 
 pub(crate) struct Envelope<'a> {
@@ -61,7 +68,7 @@ impl<'a> Envelope<'a> {
                 _ => None,
             },
             ("decimal.Decimal", Target::String) => |data| Some(digits(data).into()),
-            ("decimal.Decimal", Target::Integer | Target::Float) => |data| {
+            ("decimal.Decimal", Target::Integer | Target::Float32 | Target::Float) => |data| {
                 let text = digits(data);
                 let integer = text.parse().map(Value::Int).or_else(|_| text.parse().map(Value::UInt));
                 integer.or_else(|_| text.parse().map(Value::Float)).ok()

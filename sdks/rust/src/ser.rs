@@ -178,7 +178,8 @@ impl<'a> Serializer for &'a mut Encoder {
     }
     fn serialize_f32(self, v: f32) -> Result<()> {
         // Widening would turn 19.99 into 19.989999771118164.
-        self.serialize_f64(v.to_string().parse().unwrap_or(v.into()))
+        let shortest = serde_json::to_string(&v).ok().and_then(|text| text.parse().ok());
+        self.serialize_f64(shortest.unwrap_or(v.into()))
     }
     #[inline]
     fn serialize_f64(self, v: f64) -> Result<()> {

@@ -342,10 +342,14 @@ func (d *decoder) field(parent reflect.Value, field *Field, depth int) error {
 		return err
 	}
 	if field.Optional() && msgp.IsNil(d.data) && v.IsZero() {
-		d.data = d.data[1:]
+		rest := d.data[1:]
+		if field.info.customDecode && d.decode(v, field.info, depth) != nil { // an unmarshaler may record the null, but cannot refuse it
+			v.SetZero()
+		}
+		d.data = rest
 		return nil
 	}
-	if field.quoted && !field.info.customDecode {
+	if field.quoted && (!field.info.customDecode || v.Type() == numberType) {
 		if text, rest, err := msgp.ReadStringZC(d.data); err == nil {
 			d.data = rest
 			return json.Unmarshal(text, v.Addr().Interface())

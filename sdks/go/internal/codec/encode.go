@@ -242,7 +242,7 @@ func encodeStruct(out []byte, v reflect.Value, fields []Field, depth int) (_ []b
 }
 
 func (f *Field) encode(out []byte, v reflect.Value, depth int) ([]byte, error) {
-	if f.quoted && !f.info.customEncode && reflect.Indirect(v).IsValid() {
+	if f.quoted && (!f.info.customEncode || v.Type() == numberType) && reflect.Indirect(v).IsValid() {
 		text, err := json.Marshal(v.Interface())
 		return msgp.AppendStringFromBytes(out, text), err
 	}
