@@ -125,6 +125,20 @@ def test_case_doctor_knows_the_dags(configure, monkeypatch, tmp_path):
     assert (one.subject, one.said.rpartition(": ")[2]) == ("prices.one", "outlets")
 
 
+def test_xcom_backend_with_stub_tasks(configure, monkeypatch):
+    """The backend is reported only if it is a custom one and a Dag has a stub task."""
+    configure({"c": entry(PYTHON, module="m")}, {"c": "c"})
+    for backend, used, expected in (
+        ("shop.Backend", {"c": [Stub("d", "t")]}, ["warning"]),
+        ("shop.Backend", {}, []),
+        ("airflow.sdk.execution_time.xcom.BaseXCom", {"c": [Stub("d", "t")]}, []),
+    ):
+        monkeypatch.setenv("AIRFLOW__CORE__XCOM_BACKEND", backend)
+        monkeypatch.setattr(deployment, "used_queues", used.copy)
+        findings = [one for one in examine(probing=False) if one.check == "xcom-backend"]
+        assert [one.level for one in findings if backend in one.said] == expected
+
+
 def test_invalid_json_setting(configure, monkeypatch):
     """The setting is named."""
     configure({})

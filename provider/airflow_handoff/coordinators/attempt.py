@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff._airflow.supervisor.limits import MAPPED_ARGUMENTS, ask_limit
+from airflow_handoff._airflow.supervisor.limits import MAPPED_ARGUMENTS, TEMPLATES, ask_limit
 from airflow_handoff._airflow.supervisor.native import is_native
 from airflow_handoff._airflow.supervisor.task import BadRequest, TaskSupervisor
 from airflow_handoff.coordinators.launch import Prepared, RunSettings, prepare_safely
@@ -35,6 +35,10 @@ _MAPPED_STUB = (
 _TEMPLATED_STUB = (
     "Airflow does not render the templates in the arguments of a @task.stub ({}). Use @task.runtime instead. "
     "To pass the braces unchanged, return the string from an upstream task."
+)
+_IGNORED_OPTIONS = (
+    "Airflow applies these options to Python tasks only: {}. "
+    "Use `@task.runtime` to run the same program from a Python task."
 )
 #: The start of a Jinja expression. It does not match a Go template such as ``{{ .Name }}``.
 _TEMPLATE = re.compile(r"\{\{-?\s*[A-Za-z_]")
@@ -134,19 +138,37 @@ def _begin(
         run.stop(f"Cannot clear the XComs of the previous attempt: {error}")
         run.end()
         return details
-    if settings.ignores_arguments or supervisor.is_gone or is_native(task["dag_rel_path"]):
+    if supervisor.is_gone or is_native(task["dag_rel_path"]):
         return details
-    if templated := _templated_arguments(details):
-        run.stop(_TEMPLATED_STUB.format(", ".join(templated)))
+    failure = _option_failure(task) if settings.strict_options else None
+    if failure is None and not settings.ignores_arguments:
+        failure = _argument_failure(supervisor, task, details)
+    if failure is not None:
+        run.stop(failure)
         run.end()
-    elif not _has_mapped_arguments(supervisor, task):
-        return details
-    elif supervisor.supports_arguments:
-        run.stop(_MAPPED_STUB)
-        run.end()
-    else:  # This program never receives arguments, so it cannot depend on them.
-        supervisor.emit(_WARNING, _MAPPED_STUB, {})
     return details
+
+
+def _option_failure(task: Mapping[str, Any]) -> str | None:
+    try:
+        ignored = ask_limit(task["client"], task["what"])[1]
+    except Exception as error:
+        return f"The coordinator has strict_options set, but cannot read the options of this task: {error}"
+    # A program can emit the events of its outlets itself, and arguments have their own check.
+    ignored = [name for name in ignored if name not in ("outlets", MAPPED_ARGUMENTS, TEMPLATES)]
+    return _IGNORED_OPTIONS.format(", ".join(ignored)) if ignored else None
+
+
+def _argument_failure(
+    supervisor: TaskSupervisor, task: Mapping[str, Any], details: Mapping[str, Any]
+) -> str | None:
+    if templated := _templated_arguments(details):
+        return _TEMPLATED_STUB.format(", ".join(templated))
+    if _has_mapped_arguments(supervisor, task):
+        if supervisor.supports_arguments:
+            return _MAPPED_STUB
+        supervisor.emit(_WARNING, _MAPPED_STUB, {})  # This program cannot depend on arguments.
+    return None
 
 
 def _templated_arguments(details: Mapping[str, Any]) -> list[str]:
@@ -176,11 +198,7 @@ def _warn_about_ignored(
     if getattr(report, "task_outlets", None):  # The program emitted the asset events itself.
         ignored = [name for name in ignored if name != "outlets"]
     if ignored:
-        text = (
-            f"Airflow applies these options to Python tasks only: {', '.join(ignored)}. "
-            "Use `@task.runtime` to run the same program from a Python task."
-        )
-        supervisor.emit(_WARNING, text, {})
+        supervisor.emit(_WARNING, _IGNORED_OPTIONS.format(", ".join(ignored)), {})
 
 
 @contextlib.contextmanager

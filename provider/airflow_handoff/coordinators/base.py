@@ -135,6 +135,8 @@ class SubprocessCoordinator(Language, Coordinator):
     :param max_frame: The maximum message size, in bytes.
     :param max_line: The maximum log line length, in bytes. Longer lines are truncated and marked.
     :param takes_arguments: Whether the programs can bind arguments. The default depends on the language.
+    :param strict_options: Whether a stub task fails, instead of logging a warning, if it has options that
+        Airflow applies to Python tasks only.
     """
 
     def __init__(
@@ -153,6 +155,7 @@ class SubprocessCoordinator(Language, Coordinator):
         max_frame: int = DEFAULT_MAX_FRAME,
         max_line: int = DEFAULT_MAX_LINE,
         takes_arguments: bool | None = None,
+        strict_options: bool = False,
         **unknown: Any,
     ) -> None:
         super().__init__(bundles_root=bundles_root)
@@ -171,6 +174,7 @@ class SubprocessCoordinator(Language, Coordinator):
             limits=Limits(max_frame=max_frame, max_line=max_line),
             name=type(self).__name__,
             ignores_arguments=takes_arguments is not None and not takes_arguments,
+            strict_options=bool(strict_options),
         )
         # Collect errors instead of raising them, because Airflow keeps constructor errors out of the task
         # log.

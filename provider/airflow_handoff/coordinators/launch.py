@@ -102,6 +102,7 @@ class RunSettings(msgspec.Struct, frozen=True):
     :param name: The coordinator name for metrics and traces.
     :param slow_fix: The advice to include in a startup timeout error.
     :param ignores_arguments: Whether the coordinator is configured with ``takes_arguments=False``.
+    :param strict_options: Whether a stub task with ignored options fails before its code runs.
     """
 
     startup_timeout: float = 10.0
@@ -111,6 +112,7 @@ class RunSettings(msgspec.Struct, frozen=True):
     name: str = "coordinator"
     slow_fix: str = "raise task_startup_timeout if it needs longer"
     ignores_arguments: bool = False
+    strict_options: bool = False
 
 
 class Prepared(msgspec.Struct, frozen=True):

@@ -69,3 +69,20 @@ def test_coordinator_written_for_airflow(stage: Any) -> None:
     result = stage.run(coordinator)
     assert (result.state, result.api.xcoms) == ("success", {"return_value": "t"})
     assert coordinator.settings.startup_timeout == 30
+
+
+@pytest.mark.parametrize(
+    ("strict", "options", "state", "logged"),
+    [
+        (False, [None, "on_failure_callback"], "success", "on_failure_callback"),
+        (True, [None, "on_failure_callback"], "failed", "on_failure_callback"),
+        (True, [None, "outlets"], "success", "outlets"),
+        (True, None, "failed", "not installed on the API server"),
+    ],
+)
+def test_strict_options(stage: Any, strict: bool, options: Any, state: str, logged: str) -> None:
+    """A task that fails because of its options does not run its code."""
+    stage.api.limit = options
+    result = stage.script("set_xcom(True); succeed()", strict_options=strict)
+    assert (result.state, bool(result.api.xcoms)) == (state, state == "success")
+    assert logged in "".join(result.lines("error" if state == "failed" else "warning"))

@@ -18,6 +18,8 @@ from airflow_handoff.exceptions import HandoffError
 
 #: The entry in the ignored options for the arguments of ``expand()`` and ``partial()``.
 MAPPED_ARGUMENTS = "mapped arguments"
+#: The entry for arguments that contain braces.
+TEMPLATES = "templates in its arguments"
 #: Attribute names in a serialized task.
 _PYTHON_ONLY_OPTIONS = (
     "outlets",
@@ -83,7 +85,7 @@ def ignored_options(task: Any) -> list[str]:
             found.append(MAPPED_ARGUMENTS)
     elif hasattr(task, "arg_bindings"):
         if any("{{" in str(one.get("value")) for one in task.arg_bindings or ()):
-            found.append("templates in its arguments")
+            found.append(TEMPLATES)
     else:  # Airflow 3.3 derives only dependencies from the arguments.
         given = [*(getattr(task, "op_args", None) or ()), *(getattr(task, "op_kwargs", None) or {}).values()]
         if any(not str(value).startswith("{{ task_instance.xcom_pull(") for value in given):
