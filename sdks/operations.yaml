@@ -3,7 +3,7 @@
 - do: Register a task
   python: [task, Task]
   rust: [Tasks::new, Tasks::task, Tasks::run, Tasks::manifest]
-  go: [New, Tasks.Task, Tasks.Run, Typed, Returning, WithArguments]
+  go: [New, Tasks.Task, Tasks.Run, Typed, TypedWithDefaults, Returning]
 - do: Resume after a deferral
   python: [Task.resume]
   rust: [Tasks::resume]
@@ -18,7 +18,7 @@
   go: [Skip]
 - do: Fail without retries
   python: [Fail]
-  rust: [TaskError::fail]
+  rust: [TaskError::fail_without_retry]
   go: [Fail]
 - do: Fail with a message
   python: [SdkError]
@@ -30,7 +30,7 @@
   go: [Retry, RetryAfter]
 - do: Defer to a trigger
   python: [defer]
-  rust: [Context::defer, Defer::new, Defer::trigger_kwargs, Defer::kwargs, Defer::timeout, Defer::until, Defer::for_duration, TriggerMoment, TriggerDuration]
+  rust: [Context::defer, Defer::new, Defer::trigger_kwargs, Defer::kwargs, Defer::timeout, Defer::until, Defer::for_duration, TaskError::is_suspended]
   go: [Defer, DeferUntil]
 - do: Detect a failed trigger
   python: [TriggerFailed]
@@ -58,12 +58,12 @@
   go: [Context]
 - do: Identify the task instance
   python: [Context.ti_id, Context.dag_id, Context.task_id, Context.run_id, Context.try_number, Context.max_tries, Context.map_index, Context.should_retry, Context.reschedule_count, Context.dag_run, Context.logical_date]
-  rust: [Context::ti_id, Context::dag_id, Context::task_id, Context::run_id, Context::try_number, Context::max_tries, Context::map_index, Context::should_retry, Context::reschedule_count, Context::dag_run, Context::logical_date]
+  rust: [Context::ti_id, Context::dag_id, Context::task_id, Context::run_id, Context::try_number, Context::max_tries, Context::map_index, Context::should_retry, Context::reschedule_count, Context::dag_run, Context::logical_datetime]
   go: [Context]
 - do: Read the run's conf
   python: [Context.conf]
   rust: [Context::conf]
-  go: []
+  go: [Context.Conf]
 - do: Read the startup message
   python: [Context.startup]
   rust: [Context::startup]
@@ -71,7 +71,7 @@
 - do: Pull an XCom
   python: [XComs.pull]
   rust: [Context::xcom, XCom::get, XCom::key, XCom::map_index, XCom::run, XCom::include_prior_dates]
-  go: [Pull, Context.XComInto, Context.XCom]
+  go: [Pull, RawValue]
 - do: Pull the XComs of all mapped instances
   python: [XComs.pull_all]
   rust: [XCom::all]
@@ -91,7 +91,7 @@
 - do: Read a JSON variable
   python: [Variables.get]
   rust: [Context::variable_json, Context::variable_json_if_set]
-  go: []
+  go: [Context.VariableJSON]
 - do: Set a variable
   python: [Variables.set]
   rust: [Context::set_variable, Context::set_variable_json]
@@ -106,12 +106,12 @@
   go: []
 - do: Read a connection
   python: [Context.connection, Connection]
-  rust: [Context::connection, ConnectionResult]
-  go: [Context.Connection]
+  rust: [Context::connection, Connection]
+  go: [Context.Connection, Connection.URL]
 - do: Parse a connection's extra
   python: [Connection.extra_json]
   rust: [ConnectionResult::extra_json]
-  go: []
+  go: [Connection.ExtraInto]
 - do: Use the task state store
   python: [Context.state, TaskStore.get, TaskStore.set, TaskStore.delete, TaskStore.clear]
   rust: [Context::state, TaskStore::get, TaskStore::set, TaskStore::delete, TaskStore::clear]
@@ -135,7 +135,7 @@
 - do: Mask a secret in the log
   python: [Context.mask_secret]
   rust: [Context::mask_secret]
-  go: []
+  go: [Context.MaskSecret]
 - do: Label a mapped instance
   python: [Context.set_map_index_label]
   rust: [Context::set_map_index_label]
@@ -151,11 +151,11 @@
 - do: Send any other request
   python: [Context.request]
   rust: [Context::client, Client::request, Client::ask]
-  go: [Ask, Context.Request]
+  go: [Send, Context.Request]
 - do: Handle an error response
   python: [SupervisorError, NotFound, ApiServerError]
   rust: [Error, Error::is_not_found]
-  go: [Refused, IsNotFound]
+  go: [RequestError, IsNotFound]
 - do: Detect a lost connection
   python: [ConnectionLost]
   rust: [Error]

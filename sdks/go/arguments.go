@@ -29,12 +29,6 @@ func Returning[R any](function func(*Context) (R, error)) Function {
 	return func(ctx *Context) (any, error) { return function(ctx) }
 }
 
-// WithArguments is like Typed, but the non-zero fields of defaults are used for missing arguments.
-// Numbers in fields of type any are float64, as with encoding/json.
-func WithArguments[A any](function func(*Context, A) (any, error), defaults A) Function {
-	return binding(function, defaults, bindRequired(codec.Floats))
-}
-
 func binding[A, R any](function func(*Context, A) (R, error), defaults A, set binder) Function {
 	return func(ctx *Context) (any, error) {
 		arguments := defaults

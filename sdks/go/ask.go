@@ -8,8 +8,8 @@ import (
 	"airflowhandoff/messages"
 )
 
-// Ask sends a message and returns its reply: Ask(ctx, messages.GetDagRunState{DagID: "sales", RunID: ctx.RunID}).
-func Ask[R any](ctx *Context, request messages.Request[R]) (R, error) {
+// Send sends a message and returns its reply: Send(ctx, messages.GetDagRunState{DagID: "sales", RunID: ctx.RunID}).
+func Send[R any](ctx *Context, request messages.Request[R]) (R, error) {
 	var reply R
 	raw, err := ctx.send(request)
 	if err != nil {

@@ -73,7 +73,7 @@ type EventQuery struct {
 // AssetEvents returns the events of an asset.
 func (c *Context) AssetEvents(asset AssetRef, query EventQuery) ([]messages.AssetEventResponse, error) {
 	ascending := !query.NewestFirst
-	reply, err := Ask(c, messages.GetAssetEventByAsset{Name: nilIfZero(asset.Name), URI: nilIfZero(asset.URI),
+	reply, err := Send(c, messages.GetAssetEventByAsset{Name: nilIfZero(asset.Name), URI: nilIfZero(asset.URI),
 		After: query.After, Before: query.Before, Limit: nilIfZero(query.Limit), Ascending: &ascending})
 	return reply.AssetEvents, err
 }
@@ -81,7 +81,7 @@ func (c *Context) AssetEvents(asset AssetRef, query EventQuery) ([]messages.Asse
 // AliasEvents returns the events that were emitted through an asset alias.
 func (c *Context) AliasEvents(alias string, query EventQuery) ([]messages.AssetEventResponse, error) {
 	ascending := !query.NewestFirst
-	reply, err := Ask(c, messages.GetAssetEventByAssetAlias{AliasName: alias,
+	reply, err := Send(c, messages.GetAssetEventByAssetAlias{AliasName: alias,
 		After: query.After, Before: query.Before, Limit: nilIfZero(query.Limit), Ascending: &ascending})
 	return reply.AssetEvents, err
 }

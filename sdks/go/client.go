@@ -3,6 +3,7 @@ package airflowhandoff
 import (
 	"bufio"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -20,20 +21,24 @@ import (
 // All later requests fail too.
 var ErrConnectionLost = errors.New("lost the connection to the supervisor")
 
-// Refused is an error response from the supervisor.
-type Refused struct {
+// RequestError is an error response from the supervisor.
+type RequestError struct {
 	Request string // the type of the request
 	Code    string // such as VARIABLE_NOT_FOUND or API_SERVER_ERROR
 	Detail  any
 }
 
-func (r *Refused) Error() string {
-	return fmt.Sprintf("%s failed: %s %v", r.Request, r.Code, r.Detail)
+func (r *RequestError) Error() string {
+	text := fmt.Sprintf("%s failed: %s", r.Request, r.Code)
+	if detail, err := json.Marshal(r.Detail); err == nil && r.Detail != nil {
+		return text + " " + string(detail)
+	}
+	return text
 }
 
 // IsNotFound reports whether an error means that the requested object does not exist.
 func IsNotFound(err error) bool {
-	var refused *Refused
+	var refused *RequestError
 	return errors.As(err, &refused) && strings.HasSuffix(refused.Code, "_NOT_FOUND")
 }
 
@@ -166,5 +171,5 @@ func (f frame) result(kind string) (fields, error) {
 		return body, nil
 	}
 	detail, _ := body["detail"].Any()
-	return nil, &Refused{Request: kind, Code: body.text("error"), Detail: detail}
+	return nil, &RequestError{Request: kind, Code: body.text("error"), Detail: detail}
 }

@@ -1,10 +1,15 @@
 package airflowhandoff
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
 	"reflect"
+	"strings"
 	"sync"
 
 	"airflowhandoff/messages"
@@ -54,7 +59,7 @@ func newContext(parent context.Context, client *client, startup map[string]any) 
 	return c
 }
 
-// Request sends a message that the messages package does not define, and returns the body of the reply. See also Ask.
+// Request sends a message that the messages package does not define, and returns the body of the reply. See also Send.
 func (c *Context) Request(kind string, fields map[string]any) (map[string]any, error) {
 	reply, err := c.client.request(kind, merged(nil, fields))
 	if err != nil {
@@ -65,35 +70,53 @@ func (c *Context) Request(kind string, fields map[string]any) (map[string]any, e
 
 // Variable returns the value of a variable. Use IsNotFound to detect a missing one.
 func (c *Context) Variable(key string) (string, error) {
-	reply, err := Ask(c, messages.GetVariable{Key: key})
+	reply, err := Send(c, messages.GetVariable{Key: key})
 	if reply.Value == nil {
 		return "", err
 	}
 	return *reply.Value, err
 }
 
+// VariableJSON decodes a variable that contains JSON. Use IsNotFound to detect a missing one.
+func (c *Context) VariableJSON(key string, into any) error {
+	text, err := c.Variable(key)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal([]byte(text), into); err != nil {
+		return fmt.Errorf("cannot read the variable %q: %w", key, err)
+	}
+	return nil
+}
+
+// MaskSecret masks a value in the rest of the task log.
+func (c *Context) MaskSecret(value string) error {
+	_, err := Send(c, messages.MaskSecret{Value: value})
+	return err
+}
+
 // SetVariable writes a variable.
 func (c *Context) SetVariable(key, value string) error {
-	_, err := Ask(c, messages.PutVariable{Key: key, Value: &value})
+	_, err := Send(c, messages.PutVariable{Key: key, Value: &value})
 	return err
 }
 
 // DeleteVariable removes a variable.
 func (c *Context) DeleteVariable(key string) error {
-	_, err := Ask(c, messages.DeleteVariable{Key: key})
+	_, err := Send(c, messages.DeleteVariable{Key: key})
 	return err
 }
 
 // SetMapIndexLabel sets the label of this mapped task instance in the Airflow UI.
 func (c *Context) SetMapIndexLabel(label string) error {
 	c.label = label
-	_, err := Ask(c, messages.SetRenderedMapIndex{})
+	_, err := Send(c, messages.SetRenderedMapIndex{})
 	return err
 }
 
 // SetRunNote sets the note of this Dag run, or removes it if note is empty. It requires Airflow 3.4 or later.
 func (c *Context) SetRunNote(note string) error {
-	_, err := Ask(c, messages.UpdateDagRunNote{TIID: c.id, Note: &note})
+	_, err := Send(c, messages.UpdateDagRunNote{TIID: c.id, Note: &note})
 	return err
 }
 
@@ -102,6 +125,32 @@ type Connection struct {
 	ID, Type                             string
 	Host, Login, Password, Schema, Extra *string
 	Port                                 *int64
+}
+
+// URL returns the connection as type://login:password@host:port/schema, without its extra.
+// Underscores in the type become dashes, as in Airflow. If the host includes a scheme, it replaces the type.
+func (c *Connection) URL() *url.URL {
+	address := &url.URL{Scheme: strings.ReplaceAll(c.Type, "_", "-")}
+	if c.Host != nil {
+		address.Host = *c.Host
+		if parsed, err := url.Parse(*c.Host); err == nil && strings.Contains(*c.Host, "://") {
+			address = parsed
+		} else if ip, err := netip.ParseAddr(*c.Host); err == nil && ip.Is6() {
+			address.Host = "[" + *c.Host + "]"
+		}
+	}
+	if c.Port != nil {
+		address.Host = net.JoinHostPort(address.Hostname(), fmt.Sprint(*c.Port))
+	}
+	if login := cmp.Or(c.Login, new(string)); c.Password != nil {
+		address.User = url.UserPassword(*login, *c.Password)
+	} else if *login != "" {
+		address.User = url.User(*login)
+	}
+	if c.Schema != nil && *c.Schema != "" {
+		address.Path = strings.TrimSuffix(address.Path, "/") + "/" + *c.Schema
+	}
+	return address
 }
 
 // ExtraInto decodes the JSON in the extra field. It leaves the variable unchanged if the field is empty.
@@ -117,7 +166,7 @@ func (c *Connection) ExtraInto(into any) error {
 
 // Connection returns a connection. Use IsNotFound to detect a missing one.
 func (c *Context) Connection(id string) (*Connection, error) {
-	found, err := Ask(c, messages.GetConnection{ConnID: id})
+	found, err := Send(c, messages.GetConnection{ConnID: id})
 	if err != nil {
 		return nil, err
 	}

@@ -42,7 +42,7 @@ type DagTask struct {
 	inlets, outlets []string
 	function        Function
 	branches        bool
-	policy          Policy
+	policy          RetryPolicyFunc
 	resumes         map[string]Function
 }
 
@@ -57,7 +57,8 @@ type Group struct {
 	id  string
 }
 
-// Asset is the name or URI of an asset.
+// Asset declares an asset in a native Dag, and serves as both its name and its URI. A running task looks up an
+// existing asset with an [AssetRef].
 type Asset string
 
 // NewDag creates a Dag with no tasks and no schedule.
@@ -165,7 +166,8 @@ func branching(function Function) Function {
 
 // Approval adds an approval task. If the request is rejected, its direct downstream tasks are skipped.
 //
-// The question can include upstream results. For a quorum, reminders or notifications, use ApprovalWith.
+// Prefer [Dag.ApproveValue] or [Dag.ApprovalWith]. Unlike them, this task has no policy and releases no value, but
+// it also runs under Airflow's coordinator.
 func (d *Dag) Approval(id string, question func(*Context) (Question, error)) *DagTask {
 	return d.Task(id, func(ctx *Context) (any, error) {
 		asked, err := question(ctx)
@@ -202,6 +204,7 @@ func (g *Group) Group(id string) *Group { return g.dag.Group(g.id + "." + id) }
 func (d *Dag) Run() int { return New().Dag(d).Run() }
 
 // Arg passes an argument to the task. If the value is a task, it becomes an upstream task and its result is passed.
+// The name and the type are checked when the task runs.
 func (d *DagTask) Arg(name string, value any) *DagTask {
 	if other, _ := value.(*DagTask); other != nil {
 		d.After(other)
@@ -271,7 +274,7 @@ func (d *DagTask) Outlet(asset Asset) *DagTask {
 }
 
 // RetryPolicy sets the retry policy of the task.
-func (d *DagTask) RetryPolicy(policy Policy) *DagTask {
+func (d *DagTask) RetryPolicy(policy RetryPolicyFunc) *DagTask {
 	d.policy = policy
 	return d
 }

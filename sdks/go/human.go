@@ -83,7 +83,7 @@ func (c *Context) AskHuman(question Question) (Answer, error) {
 		}
 		detail.Params[name] = map[string]any{"value": plain, "description": nil, "schema": map[string]any{}}
 	}
-	if _, err := Ask(c, detail); err != nil {
+	if _, err := Send(c, detail); err != nil {
 		return Answer{}, err
 	}
 	message := messages.AwaitInputTask{NextMethod: askMethod, Timeout: isoTimeout(question.Timeout),

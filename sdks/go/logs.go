@@ -100,7 +100,7 @@ func logValue(value any) any {
 	switch value.(type) {
 	case string, bool, int64, uint64:
 		return value
-	case error:
+	case error, time.Duration:
 		return fmt.Sprint(value)
 	}
 	text, err := json.Marshal(value)

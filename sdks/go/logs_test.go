@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/slogtest"
+	"time"
 )
 
 func captureLogs(t *testing.T) *bytes.Buffer {
@@ -50,9 +51,10 @@ func TestHandlerContract(t *testing.T) {
 
 func TestDefaultLoggerKeepsLevelAndAttributes(t *testing.T) {
 	output := captureLogs(t)
-	slog.Warn("slow", "ratio", math.NaN(), "event", "click", slog.Group("db", "rows", 3))
+	slog.Warn("slow", "ratio", math.NaN(), "event", "click", "took", 1500*time.Millisecond, slog.Group("db", "rows", 3))
 	record := parseRecord(t, output)
-	for key, want := range (object{"event": "slow", "level": "warning", "ratio": "NaN", "event_": "click", "db.rows": 3.0}) {
+	for key, want := range (object{"event": "slow", "level": "warning", "ratio": "NaN", "event_": "click", "took": "1.5s",
+		"db.rows": 3.0}) {
 		if record[key] != want {
 			t.Errorf("%s: got %v, want %v", key, record[key], want)
 		}

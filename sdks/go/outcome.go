@@ -24,6 +24,8 @@ type outcome struct {
 	reason  string
 	after   *time.Duration
 	suspend terminal
+	// unexpected marks an ordinary error, as opposed to a retry that the function requested.
+	unexpected bool
 }
 
 func (o *outcome) Error() string { return o.reason }
@@ -94,7 +96,11 @@ func (o *outcome) report(ctx *Context, reason string) terminal {
 		log.Error("Failed with no retries left. " + reason)
 		return state("failed")
 	}
-	log.Warn("Retrying. " + reason)
+	if o.unexpected {
+		log.Error("Failed, and will be retried. " + reason)
+	} else {
+		log.Warn("Retrying. " + reason)
+	}
 	retry := messages.RetryTask{EndDate: now(), RetryReason: strings.ToValidUTF8(reason[:min(len(reason), 500)], "?")}
 	if o.after != nil {
 		seconds := o.after.Seconds()

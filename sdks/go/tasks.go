@@ -1,6 +1,3 @@
-// Package airflowhandoff runs Airflow tasks that are written in Go.
-//
-// A program registers task functions and then calls Run. Airflow starts one process for each try of a task.
 package airflowhandoff
 
 import (
@@ -27,16 +24,17 @@ const OldestSchemaVersion = messages.OldestSchemaVersion
 // Version is the release of this SDK.
 const Version = "0.2.0"
 
-// Function implements a task. A result other than nil is stored as the task's XCom. See also Typed and Returning.
+// Function implements a task. Create one with [Typed], or with [Returning] if the task has no arguments.
+// A result other than nil is stored as the task's XCom.
 type Function func(*Context) (any, error)
 
-// Policy decides how to handle a task's error. It returns Retry, Fail, or nil for Airflow's default behavior.
-type Policy func(error, *Context) error
+// RetryPolicyFunc decides how to handle a task's error. It returns Retry, Fail, or nil for Airflow's default behavior.
+type RetryPolicyFunc func(error, *Context) error
 
 // Tasks is the set of tasks that a program implements.
 type Tasks struct {
 	functions map[string]Function
-	policies  map[string]Policy
+	policies  map[string]RetryPolicyFunc
 	order     [][2]string
 	dags      []*Dag
 	resumes   map[[3]string]Function
@@ -45,7 +43,7 @@ type Tasks struct {
 
 // New returns an empty set of tasks.
 func New() *Tasks {
-	return &Tasks{functions: map[string]Function{}, policies: map[string]Policy{}, resumes: map[[3]string]Function{},
+	return &Tasks{functions: map[string]Function{}, policies: map[string]RetryPolicyFunc{}, resumes: map[[3]string]Function{},
 		grace: defaultGracePeriod}
 }
 
@@ -61,7 +59,7 @@ func (t *Tasks) Task(dagID, taskID string, function Function) *Tasks {
 }
 
 // RetryPolicy sets the retry policy of a task.
-func (t *Tasks) RetryPolicy(dagID, taskID string, policy Policy) *Tasks {
+func (t *Tasks) RetryPolicy(dagID, taskID string, policy RetryPolicyFunc) *Tasks {
 	t.policies[dagID+"\x00"+taskID] = policy
 	return t
 }
@@ -180,23 +178,22 @@ func (t *Tasks) execute(ctx *Context) terminal {
 	if err == nil {
 		return success(ctx)
 	}
-	result := &outcome{kind: ErrRetry}
-	if selected := outcomeOf(err); selected != nil {
-		result = selected
-	} else {
-		Logger(sdkLogger).Error("The task function failed.", "error", err)
+	result, reason := outcomeOf(err), err.Error()
+	if result == nil {
+		result = &outcome{kind: ErrRetry, unexpected: true}
 		if policy := t.policies[key]; policy != nil && errors.As(policy(err, ctx), &result) {
-			err = result
+			Logger(sdkLogger).Error("The task function failed.", "error", err)
+			reason = result.Error()
 		}
 	}
-	return result.report(ctx, err.Error())
+	return result.report(ctx, reason)
 }
 
 func clearXComs(ctx *Context) error {
 	for _, key := range ctx.server.XComKeysToClear {
 		request := messages.DeleteXCom{DagID: ctx.DagID, RunID: ctx.RunID, TaskID: ctx.TaskID, Key: key,
 			MapIndex: &ctx.MapIndex}
-		if _, err := Ask(ctx, request); err != nil {
+		if _, err := Send(ctx, request); err != nil {
 			return err
 		}
 	}
@@ -215,7 +212,7 @@ func call(function Function, ctx *Context) (err error) {
 	for _, each := range ctx.server.ArgBindings {
 		binding, _ := each.(map[string]any)
 		if binding["kind"] == "literal" && binding["from_default"] != true && !ctx.bound && ctx.resumed == nil {
-			Logger(sdkLogger).Warn("The task function ignores an argument. Register it with Typed or WithArguments.",
+			Logger(sdkLogger).Warn("The task function ignores an argument. Register it with Typed.",
 				"given", binding["name"])
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"airflowhandoff/internal/codec"
 	"airflowhandoff/messages"
@@ -121,7 +122,7 @@ func TestResultAboveMaxMapLengthIsStoredWithoutALength(t *testing.T) {
 	store := ctx.client.exchange
 	ctx.client.exchange = func(request object) (fields, error) {
 		if request["mapped_length"] != nil {
-			return nil, &Refused{Code: "API_SERVER_ERROR", Detail: object{"reason": "unmappable_return_value_length"}}
+			return nil, &RequestError{Code: "API_SERVER_ERROR", Detail: object{"reason": "unmappable_return_value_length"}}
 		}
 		return store(request)
 	}
@@ -201,4 +202,54 @@ func TestConnectionExtra(t *testing.T) {
 	text, extra := `{"sslmode": "require"}`, map[string]string{}
 	expect(t, errors.Join((&Connection{}).ExtraInto(&extra), (&Connection{Extra: &text}).ExtraInto(&extra)), nil)
 	expect(t, extra, map[string]string{"sslmode": "require"})
+}
+
+func TestFailureIsLoggedOnce(t *testing.T) {
+	for _, retry := range []bool{false, true} {
+		output, ctx := captureLogs(t), NewTestContext(TestInputs{})
+		ctx.ShouldRetry = retry
+		err := &Refused{Request: "GetConnection", Code: "CONNECTION_NOT_FOUND", Detail: object{"conn_id": "db"}}
+		New().Task("test", "test", returns(nil, err)).execute(ctx)
+		record := parseRecord(t, output) // fails for more than one record
+		expect(t, record["level"], "error")
+		expect(t, strings.HasSuffix(record["event"].(string), `CONNECTION_NOT_FOUND {"conn_id":"db"}`), true)
+	}
+}
+
+func TestRawValueKeepsAPythonClass(t *testing.T) {
+	order := object{"__classname__": "shop.Order", "__version__": int64(0), "__data__": object{"amount": int64(420)}}
+	ctx := NewTestContext(TestInputs{XComs: object{"up": order}, Arguments: object{"order": order}})
+	pulled, _, _ := Pull[RawValue](ctx, "up", XComQuery{})
+	bound, _ := Typed(func(_ *Context, args struct{ Order RawValue }) (RawValue, error) { return args.Order, nil })(ctx)
+	stored, err := codec.Normalize([]any{pulled, bound})
+	expect(t, []any{stored, err}, []any{[]any{order, order}, nil})
+}
+
+func TestConnectionURL(t *testing.T) {
+	port := int64(8443)
+	for host, want := range map[string]string{"db.example": "my-db://db.example:8443", "::1": "my-db://[::1]:8443",
+		"https://api.example/v1": "https://api.example:8443/v1"} {
+		expect(t, (&Connection{Type: "my_db", Host: &host, Port: &port}).URL().String(), want)
+	}
+}
+
+func TestMaskSecret(t *testing.T) {
+	ctx := NewTestContext(TestInputs{})
+	requests := record(ctx)
+	expect(t, ctx.MaskSecret("hunter2"), nil)
+	expect(t, []any{(*requests)[0]["type"], (*requests)[0]["value"]}, []any{"MaskSecret", "hunter2"})
+}
+
+func TestRunDates(t *testing.T) {
+	day := func(n int) time.Time { return time.Date(2027, 1, n, 0, 0, 0, 0, time.UTC) }
+	run := object{"logical_date": day(1), "data_interval_start": day(2), "data_interval_end": day(3), "run_after": day(4)}
+	unscheduled := NewTestContext(TestInputs{})
+	_, _, hasInterval := unscheduled.DataInterval()
+	_, hasDate := unscheduled.LogicalDate()
+	expect(t, []bool{hasInterval, hasDate}, []bool{false, false})
+
+	ctx := newContext(unscheduled, nil, object{"ti_context": object{"dag_run": run}})
+	date, hasDate := ctx.LogicalDate()
+	start, end, hasInterval := ctx.DataInterval()
+	expect(t, []any{date, start, end, ctx.RunAfter(), hasDate, hasInterval}, []any{day(1), day(2), day(3), day(4), true, true})
 }

@@ -12,7 +12,7 @@ import (
 type TestInputs struct {
 	Context     context.Context // cancel it to simulate SIGTERM
 	Params      map[string]any
-	Arguments   map[string]any            // for Typed and WithArguments
+	Arguments   map[string]any            // for Typed
 	XComs       map[string]any            // return values by task ID
 	KeyedXComs  map[string]map[string]any // other XComs by task ID and key
 	Variables   map[string]string
@@ -94,7 +94,7 @@ func (m memoryStore) handle(request object) (object, error) {
 		delete(m, key)
 	default:
 		if m[key] == nil && key.kind != "XCOM" {
-			return nil, &Refused{Request: name, Code: key.kind + "_NOT_FOUND", Detail: key.key}
+			return nil, &RequestError{Request: name, Code: key.kind + "_NOT_FOUND", Detail: key.key}
 		}
 	}
 	return m[key], nil

@@ -2,15 +2,16 @@ package airflowhandoff
 
 import "airflowhandoff/internal/codec"
 
-// DateTime embeds a time.Time and arrives in Python as a datetime in UTC, with microsecond precision.
-// A plain time.Time arrives as an RFC 3339 string.
+// DateTime is struct{ time.Time }, and has the methods of [time.Time]. It arrives in Python as a datetime in UTC,
+// with microsecond precision. A plain time.Time arrives as an RFC 3339 string.
 type DateTime = codec.DateTime
 
-// Date embeds a time.Time and arrives in Python as a date.
+// Date is struct{ time.Time }, and has the methods of [time.Time]. It arrives in Python as a date.
+// Its String, MarshalText and MarshalJSON methods use the format 2006-01-02.
 type Date = codec.Date
 
-// TimeDelta embeds a time.Duration and arrives in Python as a timedelta.
-// A plain time.Duration arrives as a number of nanoseconds.
+// TimeDelta is struct{ time.Duration }, and has the methods of [time.Duration]. It arrives in Python as a timedelta,
+// and its JSON form is a number of seconds. A plain time.Duration arrives as a number of nanoseconds.
 type TimeDelta = codec.TimeDelta
 
 // Decimal is a string such as "19.99" that arrives in Python as a Decimal.
@@ -18,6 +19,10 @@ type Decimal = codec.Decimal
 
 // UUID is a string that arrives in Python as a UUID.
 type UUID = codec.UUID
+
+// RawValue is a value exactly as Airflow stores it. Read one with [Pull] or as an argument, and return it to pass a
+// Python object on with its class.
+type RawValue = codec.Raw
 
 // convert stores a value in the variable that into points to.
 func convert(value, into any, mode codec.Mode) error {

@@ -25,22 +25,6 @@ func Pull[T any](ctx *Context, taskID string, query XComQuery) (value T, found b
 	return value, found, err
 }
 
-// XComInto decodes the return value of a task in this Dag run, and reports whether it exists.
-// As with encoding/json, numbers in values of type any are float64, and null leaves a field unchanged.
-func (c *Context) XComInto(taskID string, into any) (bool, error) {
-	return c.pullInto(taskID, XComQuery{}, into, codec.Lenient)
-}
-
-// XCom returns an XCom of a task in this Dag run exactly as Airflow stores it, or nil if it does not exist.
-// Python objects remain in their serialized form, so they can be passed on unchanged. Use Pull to decode them.
-func (c *Context) XCom(taskID string, query XComQuery) (any, error) {
-	raw, err := c.pull(taskID, query)
-	if err != nil {
-		return nil, err
-	}
-	return raw.Any()
-}
-
 func (c *Context) pull(taskID string, query XComQuery) (codec.Raw, error) {
 	reply, err := c.send(messages.GetXCom{DagID: c.DagID, RunID: c.RunID, TaskID: taskID,
 		Key: cmp.Or(query.Key, returnValueKey), MapIndex: query.MapIndex})
@@ -76,7 +60,7 @@ func (c *Context) Push(key string, value any) error {
 func (c *Context) push(key string, value any, length *int64) error {
 	_, err := c.send(messages.SetXCom{DagID: c.DagID, RunID: c.RunID, TaskID: c.TaskID, MapIndex: &c.MapIndex,
 		Key: key, Value: value, MappedLength: length})
-	if _, denied := err.(*Refused); err != nil && !denied {
+	if _, denied := err.(*RequestError); err != nil && !denied {
 		return fmt.Errorf("cannot store XCom %q: %w", key, err)
 	}
 	return err

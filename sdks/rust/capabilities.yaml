@@ -68,7 +68,7 @@ capabilities:
     supported: true
     since: '3.3'
     sdk_version: 0.1.0
-    note: airflow-handoff-pack
+    note: handoff bundle pack
   retry-policy:
     supported: true
     since: '3.3'

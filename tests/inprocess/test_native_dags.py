@@ -55,7 +55,7 @@ def test_answer_selects_the_branch(human: Human, choice: str, paid: str) -> None
     human.will("approve", choice)
     run = human.run(EXAMPLE, {"limit": 2})
     assert run.state == "success"
-    assert [request.subject for request in run.asked] == ["Pay 37?"]
+    assert [(request.subject, "37" in request.body) for request in run.asked] == [("Pay this total?", True)]
     assert (run.states["books.pay"], run.states["books.lock"], run.states["small"]) == (paid, paid, "skipped")
     assert run.states["scale", 3] == "success"
 

@@ -78,11 +78,12 @@ def whole(name: str, build: Callable[[], None]) -> Any:
 def test_native_dag_requests_approval(run: Any, name: str) -> None:
     """The Dag is parsed, asks its question and resumes with the answer."""
     asked = run.hitl()
-    assert [request["subject"] for request in asked] == ["Pay 37?"]
+    assert [(request["subject"], "37" in request["body"]) for request in asked] == [("Pay this total?", True)]
     assert run.answer("approve", "Approve").status_code == 200
     assert run.wait_run() == "success", run.describe()
     scaled = [run.xcom("scale", map_index=index) for index in range(4)]
     assert scaled == [2, 11, 3, 21]  # as Airflow's Python combines several lists
+    assert run.xcom("books.pay") == 37
     states = run.states()
     assert (states["scale", 3], states["small"], states["books.lock"]) == ("success", "skipped", "success")
     source = run.stack.get(f"dagSources/sales_{name}")["content"]

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import functools
+import os
 import re
 import shutil
+import sys
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -94,8 +97,7 @@ def build_readme_python() -> None:
 
 
 def build_readme_rust() -> None:
-    """Follow the Rust README: its files, its build, its packer."""
-    build_rust()
+    """Follow the Rust README: its files, its build and its commands."""
     crate = README_ROOT / "rust"
     (crate / "src").mkdir(parents=True, exist_ok=True)
     (crate / ".cargo").mkdir(exist_ok=True)
@@ -107,12 +109,12 @@ def build_readme_rust() -> None:
     host = re.search(r"^host: (.*)$", about, re.MULTILINE)[1]
     (crate / ".cargo" / "config.toml").write_text(config.replace("x86_64-unknown-linux-gnu", host))
     (crate / "src" / "main.rs").write_text(blocks("rust", "rust")[0].replace('"numbers"', '"readme_static"'))
-    run([tool("cargo"), "build", "--release"], crate, CARGO_TARGET_DIR=str(RUST / "target"))
-    program = RUST / "target" / host / "release" / "numbers"
-    bundles = README_ROOT / "static"
-    bundles.mkdir(exist_ok=True)
-    packer = RUST / "target" / "debug" / "airflow-handoff-pack"
-    run([packer, program, "--source", crate / "src" / "main.rs", "-o", bundles / "numbers"], crate)
+    commands = blocks("rust", "shell")[0]
+    commands = commands.replace("target/x86_64-unknown-linux-gnu", str(RUST / "target" / host))
+    shutil.rmtree(README_ROOT / "static", ignore_errors=True)
+    commands = commands.replace("/opt/airflow/bundles", str(README_ROOT / "static"))
+    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+    run(["bash", "-ec", commands], crate, CARGO_TARGET_DIR=str(RUST / "target"), PATH=path)
 
 
 @pytest.mark.parametrize(

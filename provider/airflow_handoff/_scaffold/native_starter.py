@@ -56,6 +56,7 @@ mod tests {{
 _GO = """package main
 
 import (
+	"log/slog"
 	"os"
 	"time"
 
@@ -81,7 +82,7 @@ func total(_ *handoff.Context, args struct{{ Rows []int }}) (int, error) {{
 }}
 
 func publish(_ *handoff.Context, args struct{{ Total int }}) (int, error) {{
-	handoff.Logger("{project}").Info("published", "total", args.Total)
+	slog.Info("published", "total", args.Total)
 	return args.Total, nil
 }}
 

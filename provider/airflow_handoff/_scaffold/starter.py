@@ -6,6 +6,7 @@ import json
 import re
 import shutil
 from collections.abc import Mapping
+from importlib.metadata import distribution  # noqa: TID251 - for Handoff's license, not for a version
 from pathlib import Path
 
 from airflow_handoff.exceptions import ConformanceError
@@ -96,6 +97,7 @@ tracing = {{ version = "0.1", default-features = false, features = ["std"] }}
 _GO = """package main
 
 import (
+	"log/slog"
 	"os"
 	"time"
 
@@ -110,7 +112,7 @@ func double(ctx *handoff.Context) ([]int64, error) {{
 	if !found {{
 		return nil, handoff.RetryAfter(time.Minute, "the input is not ready")
 	}}
-	handoff.Logger("{project}").Info("doubling", "count", len(values))
+	slog.Info("doubling", "count", len(values))
 	for index := range values {{
 		values[index] *= 2
 	}}
@@ -266,11 +268,15 @@ def write_go_module(folder: Path, project: str, sdk: str | Path) -> list[Path]:
 
 
 def _copied(sources: Path, target: Path) -> list[Path]:
-    """Copy the sources of an SDK, without its tests and build output."""
+    """Copy the sources of an SDK and its license, without its tests and build output."""
     ignored = shutil.ignore_patterns(
         "target", "tests", "*_test.go", "examples", "*.md", "capabilities.*", "Cargo.lock"
     )
     shutil.copytree(sources, target, ignore=ignored)
+    for name in ("LICENSE", "NOTICE"):
+        text = distribution("airflow-provider-handoff").read_text(f"licenses/{name}")
+        if text is not None:  # A repackaged installation may keep its licenses elsewhere.
+            (target / name).write_text(text, encoding="utf-8")
     return sorted(path for path in target.rglob("*") if path.is_file())
 
 
@@ -278,4 +284,5 @@ def _coordinators(language: str, folder: Path) -> str:
     """Return the value of ``[sdk] coordinators`` that runs the project from its folder."""
     name, keyword, path = _COORDINATORS[language]
     classpath = f"airflow_handoff.coordinators.{name}"
-    return json.dumps({language: {"classpath": classpath, "kwargs": {keyword: str(folder / path)}}})
+    kwargs = {keyword: str(folder / path), "strict_options": True}
+    return json.dumps({language: {"classpath": classpath, "kwargs": kwargs}})

@@ -3,7 +3,7 @@
 import logging
 from datetime import timedelta
 
-from airflow_handoff_sdk import Asset, TaskGroup, ask_human, dag, task
+from airflow_handoff_sdk import Asset, TaskGroup, approval, dag, task
 
 log = logging.getLogger(__name__)
 
@@ -25,13 +25,8 @@ def sales_python():
         return sum(rows)
 
     @task.branch
-    def choose(ctx):
-        return "approve" if ctx.xcom.pull("total") > 5 else "small"
-
-    @task.branch
-    def approve(ctx):
-        answer = ask_human(f"Pay {ctx.xcom.pull('total')}?", ["Approve", "Reject"])
-        return ["books.unlock"] if answer.choice == "Approve" else []
+    def choose(amount: int):
+        return "approve" if amount > 5 else "small"
 
     @task
     def small():
@@ -42,19 +37,20 @@ def sales_python():
         log.info("books are open")
 
     @task(outlets=[Asset("books")])
-    def pay():
-        log.info("paid")
+    def pay(amount: int):
+        return amount
 
     @task
     def lock():
         log.info("books are closed")
 
-    choice = total(scale.partial(plus=1).expand(row=extract(), factor=[1, 10])) >> choose()
-    approved = choice >> approve()
+    amount = total(scale.partial(plus=1).expand(row=extract(), factor=[1, 10]))
+    choice = choose(amount)
+    approved = choice >> approval("approve", subject="Pay this total?", value=amount)
     choice >> small()
     with TaskGroup("books"):
         opened = approved >> unlock()
-        opened >> pay() >> lock().as_teardown(setups=opened)
+        opened >> pay(approved) >> lock().as_teardown(setups=opened)
 
 
 sales_python()

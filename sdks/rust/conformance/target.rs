@@ -20,7 +20,7 @@ fn fail(_: &Context) -> TaskResult<()> {
 }
 
 fn fail_for_good(_: &Context) -> TaskResult<()> {
-    Err(TaskError::fail("never again"))
+    Err(TaskError::fail_without_retry("never again"))
 }
 
 fn skip(_: &Context) -> TaskResult<()> {

@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 
 use airflow_handoff_sdk::python::{Date, DateTime, Decimal, TimeDelta, Uuid};
-use airflow_handoff_sdk::{Context, Fallible, TaskError, TaskResult, Tasks};
+use airflow_handoff_sdk::{Context, TaskError, TaskResult, Tasks};
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +25,7 @@ struct Batch {
 }
 
 #[cfg(feature = "tokio")]
-async fn sort(ctx: Context, Batch { mut invoices }: Batch) -> anyhow::Result<Vec<Invoice>> {
+async fn sort(ctx: Context, Batch { mut invoices }: Batch) -> TaskResult<Vec<Invoice>> {
     log::warn!(count = invoices.len(); "sorting");
     invoices.sort_by_key(|invoice| invoice.due);
     let first = invoices.first().context("there are no invoices")?.due;
@@ -33,9 +33,9 @@ async fn sort(ctx: Context, Batch { mut invoices }: Batch) -> anyhow::Result<Vec
     Ok(invoices)
 }
 
-fn load_template(ctx: &Context) -> anyhow::Result<String> {
+fn load_template(ctx: &Context) -> TaskResult<String> {
     let path = ctx.variable_if_set("invoice_template")?.ok_or(TaskError::skip("no template is set"))?;
-    std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))
+    Ok(std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?)
 }
 
 struct Lock;
@@ -53,7 +53,7 @@ async fn watch(_: Context) -> TaskResult<()> {
 }
 
 fn main() -> ExitCode {
-    let tasks = Tasks::new().task("invoices", "load_template", Fallible(load_template));
+    let tasks = Tasks::new().task("invoices", "load_template", load_template);
     #[cfg(feature = "tokio")]
     let tasks = tasks.task("invoices", "sort", sort).task("invoices", "watch_rust", watch);
     tasks.run()

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use airflow_handoff_sdk::{AssetRef, Context, Dag, Question, TaskResult};
+use airflow_handoff_sdk::{ApprovalPolicy, AssetRef, Context, Dag, TaskResult};
 use serde::Deserialize;
 
 fn extract(ctx: &Context) -> TaskResult<Vec<i64>> {
@@ -31,9 +31,17 @@ fn total(_: &Context, given: Rows) -> TaskResult<i64> {
     Ok(given.rows.iter().sum())
 }
 
-fn choose(ctx: &Context) -> TaskResult<&'static str> {
-    let total: i64 = ctx.xcom("total").get()?.unwrap_or_default();
-    Ok(if total > 5 { "approve" } else { "small" })
+#[derive(Deserialize)]
+struct Payment {
+    amount: i64,
+}
+
+fn choose(_: &Context, given: Payment) -> TaskResult<&'static str> {
+    Ok(if given.amount > 5 { "approve" } else { "small" })
+}
+
+fn pay(_: &Context, given: Payment) -> TaskResult<i64> {
+    Ok(given.amount)
 }
 
 fn done(_: &Context) -> TaskResult<()> {
@@ -50,17 +58,12 @@ fn main() -> ExitCode {
     let rows = sales.task("extract", extract).retries(2).retry_delay(Duration::from_secs(5));
     let scaled = sales.task("scale", scale).expand("row", rows).expand("factor", [1, 10]).arg("plus", 1);
     let sum = sales.task("total", total).arg("rows", scaled);
-    let choice = sales.branch("choose", choose).after(sum);
-    let approve = sales
-        .approval("approve", |ctx| {
-            let total: i64 = ctx.xcom("total").get()?.unwrap_or_default();
-            Ok(Question::new(format!("Pay {total}?")))
-        })
-        .after(choice);
+    let choice = sales.branch("choose", choose).arg("amount", sum);
+    let approved = sales.approve_value("approve", sum, ApprovalPolicy::new("Pay this total?")).after(choice);
     sales.task("small", done).after(choice);
     let books = sales.group("books");
-    let opened = books.task("unlock", done).after(approve);
-    let paid = books.task("pay", done).after(opened).outlet(AssetRef::Name("books"));
+    let opened = books.task("unlock", done).after(approved);
+    let paid = books.task("pay", pay).arg("amount", approved).after(opened).outlet(AssetRef::Name("books"));
     books.task("lock", done).after(paid).as_teardown([opened]);
     sales.run()
 }

@@ -26,7 +26,7 @@ fn succeed(ctx: &Context) -> TaskResult<(String, Option<Cursor>, Option<Vec<i64>
 
 /// Fail although a retry is left.
 fn fail(_: &Context) -> TaskResult<()> {
-    Err(TaskError::fail("the file is corrupt"))
+    Err(TaskError::fail_without_retry("the file is corrupt"))
 }
 
 /// Skip.

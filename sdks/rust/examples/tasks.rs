@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::{Duration, UNIX_EPOCH};
 
+use airflow_handoff_sdk::python::{chrono, DateTime, TimeDelta};
 use airflow_handoff_sdk::{
     AssetRef, Context, Decision, Defer, Downstream, Emission, Field, Question, TaskError, TaskResult, Tasks,
-    TriggerDuration, TriggerMoment, Value,
+    Value,
 };
 use serde::{Deserialize, Serialize};
 
@@ -24,7 +25,7 @@ fn skips(_: &Context) -> TaskResult<()> {
 }
 
 fn fails(_: &Context) -> TaskResult<()> {
-    Err(TaskError::fail("the file is corrupt"))
+    Err(TaskError::fail_without_retry("the file is corrupt"))
 }
 
 fn retries(_: &Context) -> TaskResult<()> {
@@ -169,8 +170,8 @@ struct Limits {
 
 #[derive(Serialize)]
 struct Wait {
-    moment: TriggerMoment,
-    poll: TriggerDuration,
+    moment: DateTime,
+    poll: TimeDelta,
 }
 
 type Read = (i64, i64, Option<Limits>, i64, Option<String>);
@@ -180,7 +181,7 @@ fn typed_reach(ctx: &Context) -> TaskResult<Read> {
     ctx.state().set("cursor", &5, Some((UNIX_EPOCH + Duration::from_secs(60)).into()))?;
     let (conf, read): (Limits, Limits) = (ctx.conf()?, ctx.variable_json("limits")?);
     let extra: Limits = ctx.connection("db")?.extra_json()?;
-    let date = ctx.logical_date().map(str::to_owned);
+    let date = ctx.logical_datetime().map(|date| date.0.to_rfc3339_opts(chrono::SecondsFormat::Secs, true));
     Ok((conf.low, read.low, ctx.variable_json_if_set("gone")?, extra.low, date))
 }
 
@@ -189,8 +190,8 @@ fn reschedules_at(ctx: &Context) -> TaskResult<()> {
 }
 
 fn defers_until(ctx: &Context) -> TaskResult<()> {
-    let moment = TriggerMoment(UNIX_EPOCH + Duration::from_millis(90_500));
-    let wait = Wait { moment, poll: TriggerDuration(Duration::from_secs(5)) };
+    let moment = DateTime((UNIX_EPOCH + Duration::from_millis(90_500)).into());
+    let wait = Wait { moment, poll: TimeDelta(chrono::TimeDelta::seconds(5)) };
     ctx.defer(Defer::new("some.Trigger", "woken").trigger_kwargs(&wait))
 }
 

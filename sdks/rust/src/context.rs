@@ -14,11 +14,13 @@ use crate::messages::*;
 use crate::msgpack::{Reader, Token};
 use crate::outcome::{Defer, Park, Parked, TaskError, TaskResult};
 use crate::plan::{Definition, TaskDefinition};
+use crate::python::DateTime;
 use crate::replay::{self, Replay};
 use crate::ser::to_bytes;
 use crate::time;
 use crate::value::Value;
 use crate::when::When;
+use crate::Connection;
 
 type Map = BTreeMap<String, Value>;
 
@@ -170,6 +172,14 @@ impl Context {
     /// A stub task gets the defaults from Handoff's API server plugin. Without it, only the run's `conf` is
     /// known.
     ///
+    /// ```
+    /// # use airflow_handoff_sdk::testing::TestContext;
+    /// let ctx = TestContext::new().param("limit", 3).build();
+    /// assert_eq!(ctx.param::<u32>("limit")?, 3);
+    /// assert_eq!(ctx.param::<Option<String>>("region")?, None);
+    /// # Ok::<(), airflow_handoff_sdk::Error>(())
+    /// ```
+    ///
     /// # Errors
     /// Returns [`Error::Mismatch`] if the param has another type, or if it does not exist and `T` is not an
     /// `Option`.
@@ -208,12 +218,26 @@ impl Context {
         Ok(())
     }
 
+    /// Returns the run's logical date, if it has one.
+    pub fn logical_datetime(&self) -> Option<DateTime> {
+        self.dag_run().logical_date.as_ref()?.parse().ok().map(DateTime)
+    }
+
     /// Returns the run's logical date in RFC 3339 format, if it has one.
+    #[deprecated(note = "use `logical_datetime`")]
     pub fn logical_date(&self) -> Option<&str> {
         self.dag_run().logical_date.as_deref()
     }
 
     /// Starts a query for the XComs of a task in this run.
+    ///
+    /// ```
+    /// # use airflow_handoff_sdk::testing::TestContext;
+    /// let ctx = TestContext::new().xcom("extract", [1, 2, 3]).build();
+    /// assert_eq!(ctx.xcom("extract").get::<Vec<i64>>()?, Some(vec![1, 2, 3]));
+    /// assert_eq!(ctx.xcom("extract").key("rejected").get::<Vec<i64>>()?, None);
+    /// # Ok::<(), airflow_handoff_sdk::Error>(())
+    /// ```
     pub fn xcom<'a>(&'a self, task_id: &'a str) -> XCom<'a> {
         XCom {
             context: self,
@@ -284,9 +308,25 @@ impl Context {
 
     /// Returns a connection.
     ///
+    /// ```
+    /// # use airflow_handoff_sdk::{testing::TestContext, Connection};
+    /// # let (host, extra) = (Some("db.example".into()), Some(r#"{"sslmode": "require"}"#.into()));
+    /// # let db = Connection { conn_id: "db".into(), host, extra, ..Default::default() };
+    /// # let ctx = TestContext::new().connection(db).build();
+    /// #[derive(serde::Deserialize)]
+    /// struct Options {
+    ///     sslmode: String,
+    /// }
+    ///
+    /// let db = ctx.connection("db")?;
+    /// assert_eq!(db.host.as_deref(), Some("db.example"));
+    /// assert_eq!(db.extra_json::<Options>()?.sslmode, "require");
+    /// # Ok::<(), airflow_handoff_sdk::Error>(())
+    /// ```
+    ///
     /// # Errors
     /// Use [`Error::is_not_found`] to detect a missing connection.
-    pub fn connection(&self, conn_id: &str) -> Result<ConnectionResult, Error> {
+    pub fn connection(&self, conn_id: &str) -> Result<Connection, Error> {
         self.client.ask(&GetConnection { conn_id: conn_id.into(), ..Default::default() })
     }
 
@@ -308,7 +348,15 @@ impl Context {
         optional(self.variable(key))
     }
 
-    /// Sets a variable.
+    /// Sets a variable. As in Python, this also replaces its description.
+    ///
+    /// ```
+    /// # use airflow_handoff_sdk::testing::TestContext;
+    /// # let ctx = TestContext::new().build();
+    /// ctx.set_variable("region", "eu", Some("The region of the last import"))?;
+    /// assert_eq!(ctx.variable("region")?, "eu");
+    /// # Ok::<(), airflow_handoff_sdk::Error>(())
+    /// ```
     ///
     /// # Errors
     /// See [`Client::request`].
@@ -354,6 +402,15 @@ impl Context {
     }
 
     /// Returns the state store, whose values persist across the tries of this task instance.
+    ///
+    /// ```
+    /// # use airflow_handoff_sdk::testing::TestContext;
+    /// # let ctx = TestContext::new().build();
+    /// let page: u32 = ctx.state().get("page")?.unwrap_or(0);
+    /// ctx.state().set("page", &(page + 1), None)?;
+    /// assert_eq!(ctx.state().get("page")?, Some(1));
+    /// # Ok::<(), airflow_handoff_sdk::Error>(())
+    /// ```
     pub fn state(&self) -> TaskStore<'_> {
         TaskStore(self)
     }
@@ -408,7 +465,20 @@ impl Context {
         self.client.request(&SkipDownstreamTasks { tasks, ..Default::default() }).map(drop)
     }
 
-    /// Defers the task until a trigger fires: `return ctx.defer(...)`.
+    /// Defers the task until a trigger fires.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use airflow_handoff_sdk::{testing::TestContext, Context, Defer, TaskResult, Tasks};
+    /// fn wait(ctx: &Context) -> TaskResult<()> {
+    ///     ctx.defer(Defer::for_duration(Duration::from_secs(3600), "report"))
+    /// }
+    ///
+    /// let tasks = Tasks::new()
+    ///     .task("sales", "wait", wait)
+    ///     .resume("sales", "wait", "report", |_: &Context| Ok("an hour has passed"));
+    /// assert!(wait(&TestContext::new().build()).unwrap_err().is_suspended());
+    /// ```
     ///
     /// # Errors
     /// Always returns an error, which the task must return so that the process exits.

@@ -236,8 +236,8 @@ impl Dag {
 
     /// Adds an approval task. If the request is rejected, its direct downstream tasks are skipped.
     ///
-    /// The question can include upstream results. For a quorum, reminders or notifications, use
-    /// [`Dag::approval_with`].
+    /// Prefer [`Dag::approve_value`] or [`Dag::approval_with`]. Unlike them, this task has no policy and
+    /// releases no value, but it also runs under Airflow's coordinator.
     #[track_caller]
     pub fn approval(
         &self,
@@ -262,12 +262,25 @@ impl Dag {
         const UNSUPPORTED: &str =
             "An approval policy requires Handoff's ExecutableCoordinator and an up-to-date bundle manifest.";
         self.plan.borrow_mut().approvals.insert(id.into(), policy.0);
-        self.task(id, |_: &Context| Err::<(), _>(TaskError::fail(UNSUPPORTED)))
+        self.task(id, |_: &Context| Err::<(), _>(TaskError::fail_without_retry(UNSUPPORTED)))
     }
 
     /// Adds an approval that shows the result of a task, and returns exactly that value once it is approved.
     ///
     /// Pass the approval as an argument to the tasks that use the value.
+    ///
+    /// ```
+    /// # use airflow_handoff_sdk::{ApprovalPolicy, Context, Dag};
+    /// #[derive(serde::Deserialize)]
+    /// struct Payment {
+    ///     amount: i64,
+    /// }
+    ///
+    /// let dag = Dag::new("payment");
+    /// let total = dag.task("total", |_: &Context| Ok(4200));
+    /// let approved = dag.approve_value("approve", total, ApprovalPolicy::new("Pay this amount?"));
+    /// dag.task("pay", |_: &Context, payment: Payment| Ok(payment.amount)).arg("amount", approved);
+    /// ```
     #[track_caller]
     pub fn approve_value<'a>(&'a self, id: &str, value: DagTask<'a>, policy: ApprovalPolicy) -> DagTask<'a> {
         let source = value.step(|step| step.id.clone());

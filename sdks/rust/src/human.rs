@@ -196,6 +196,14 @@ impl Context {
     /// start in a new process, and this call returns the answer. Code before the call must therefore be cheap
     /// and safe to repeat. A resume function runs again with the same event.
     ///
+    /// ```
+    /// # use airflow_handoff_sdk::{Context, Question, TaskResult};
+    /// fn choose(ctx: &Context) -> TaskResult<String> {
+    ///     let answer = ctx.ask_human(Question::new("Which region?").options(["eu", "us"]))?;
+    ///     Ok(answer.choice().to_owned())
+    /// }
+    /// ```
+    ///
     /// # Errors
     /// Propagate every error with `?`, because the first call suspends the task by returning one. If a
     /// request without defaults times out, [`TaskError::Error`] contains a [`HumanTimeout`], which fails the

@@ -62,7 +62,7 @@ impl<E: Into<Boxed>> From<E> for TaskError {
         let carried = chain(&error).find_map(|cause| cause.downcast_ref::<Carrier>());
         match carried.map(|carrier| &carrier.0) {
             Some(TaskError::Skip(reason)) => TaskError::skip(reason),
-            Some(TaskError::Fail(reason)) => TaskError::fail(reason),
+            Some(TaskError::Fail(reason)) => TaskError::fail_without_retry(reason),
             Some(TaskError::Retry { after, reason }) => {
                 TaskError::Retry { after: *after, reason: reason.clone() }
             }

@@ -70,7 +70,11 @@ pub use human::{Answer, Field, Question};
 pub use outcome::{Decision, Defer, HumanTimeout, TaskError, TaskResult, TriggerFailed};
 pub use tasks::Tasks;
 pub use value::Value;
+#[allow(deprecated)]
 pub use when::{TriggerDuration, TriggerMoment, When};
+
+/// An Airflow connection. Fields that are not set are `None`.
+pub type Connection = messages::ConnectionResult;
 
 /// The result of a request to the supervisor.
 pub type Result<T> = std::result::Result<T, Error>;

@@ -6,9 +6,10 @@ use serde::Serialize;
 
 use crate::error::Error;
 use crate::messages::{AwaitInputTask, DeferTask, RescheduleTask};
+use crate::python::DateTime;
 use crate::time;
 use crate::value::Value;
-use crate::when::TriggerMoment;
+use crate::when::for_trigger;
 
 /// The result of a task function.
 pub type TaskResult<T> = Result<T, TaskError>;
@@ -17,6 +18,23 @@ pub type TaskResult<T> = Result<T, TaskError>;
 ///
 /// `?` converts other errors, including `anyhow::Error` and boxed errors. Airflow then retries the task if it
 /// has retries left.
+///
+/// ```
+/// # use airflow_handoff_sdk::testing::TestContext;
+/// # use airflow_handoff_sdk::{Context, TaskError, TaskResult};
+/// fn limit(ctx: &Context) -> TaskResult<u32> {
+///     let text = ctx.variable_if_set("limit")?.ok_or(TaskError::skip("no limit is set"))?;
+///     match text.parse()? {
+///         0 => Err(TaskError::fail_without_retry("the limit must be positive")),
+///         limit => Ok(limit),
+///     }
+/// }
+///
+/// let with = |text| limit(&TestContext::new().variable("limit", text).build());
+/// assert!(matches!(with("0"), Err(TaskError::Fail(_))));
+/// assert!(matches!(with("many"), Err(TaskError::Error(_))));
+/// assert!(matches!(limit(&TestContext::new().build()), Err(TaskError::Skip(_))));
+/// ```
 #[derive(Debug)]
 pub enum TaskError {
     /// The task is skipped.
@@ -32,7 +50,7 @@ pub enum TaskError {
     },
     /// The function failed.
     Error(Box<dyn std::error::Error + Send + Sync>),
-    /// The task is deferred, rescheduled or awaiting input. Created by [`Context`](crate::Context).
+    /// The task is suspended. Created by [`Context`](crate::Context); see [`TaskError::is_suspended`].
     Park(Parked),
 }
 
@@ -42,9 +60,15 @@ impl TaskError {
         TaskError::Skip(reason.into())
     }
 
-    /// Fails the task without retries.
-    pub fn fail(reason: impl Into<String>) -> TaskError {
+    /// Fails the task, even if it has retries left.
+    pub fn fail_without_retry(reason: impl Into<String>) -> TaskError {
         TaskError::Fail(reason.into())
+    }
+
+    /// The former name of [`fail_without_retry`](TaskError::fail_without_retry).
+    #[deprecated(note = "use `fail_without_retry`")]
+    pub fn fail(reason: impl Into<String>) -> TaskError {
+        TaskError::fail_without_retry(reason)
     }
 
     /// Retries the task after its `retry_delay`.
@@ -57,9 +81,14 @@ impl TaskError {
         TaskError::Retry { after: Some(after), reason: reason.into() }
     }
 
-    /// Fails this try with a message.
+    /// Fails this try with a message, like any other error. Airflow retries the task if it has retries left.
     pub fn message(text: impl Into<String>) -> TaskError {
         TaskError::Error(text.into().into())
+    }
+
+    /// Returns whether this error defers or reschedules the task, or makes it await input.
+    pub fn is_suspended(&self) -> bool {
+        matches!(self, TaskError::Park(_))
     }
 }
 
@@ -157,7 +186,7 @@ impl Defer {
     /// Waits until a given time, using the standard provider's trigger.
     pub fn until(moment: SystemTime, resume: impl Into<String>) -> Defer {
         let trigger = "airflow.providers.standard.triggers.temporal.DateTimeTrigger";
-        Defer::new(trigger, resume).trigger_kwargs(&BTreeMap::from([("moment", TriggerMoment(moment))]))
+        Defer::new(trigger, resume).trigger_kwargs(&BTreeMap::from([("moment", DateTime(moment.into()))]))
     }
 
     /// Waits for a duration, using the standard provider's trigger.
@@ -165,11 +194,11 @@ impl Defer {
         Defer::until(SystemTime::now() + wait, resume)
     }
 
-    /// Sets the trigger's arguments from a map or struct. Use [`TriggerMoment`] for timestamps and
-    /// [`TriggerDuration`](crate::TriggerDuration) for durations.
+    /// Sets the trigger's arguments from a map or struct. Use [`DateTime`] for timestamps and
+    /// [`TimeDelta`](crate::python::TimeDelta) for durations.
     pub fn trigger_kwargs(mut self, kwargs: &impl Serialize) -> Defer {
         match Value::from_json(kwargs) {
-            Ok(value) => self.message.trigger_kwargs = Some(value),
+            Ok(value) => self.message.trigger_kwargs = Some(for_trigger(value)),
             Err(error) => self.problem = Some(error),
         }
         self

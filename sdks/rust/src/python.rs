@@ -2,6 +2,23 @@
 //!
 //! They are needed only for writing. Python's values can also be read into strings, numbers,
 //! [`Duration`](std::time::Duration) and the types of other crates.
+//!
+//! ```
+//! # use airflow_handoff_sdk::testing::TestContext;
+//! use airflow_handoff_sdk::python::{chrono::Datelike, Date, Decimal};
+//!
+//! #[derive(serde::Serialize, serde::Deserialize)]
+//! struct Invoice {
+//!     due: Date,
+//!     amount: Decimal,
+//! }
+//!
+//! let draft = Invoice { due: Date("2027-01-15".parse()?), amount: Decimal("19.90".into()) };
+//! let ctx = TestContext::new().xcom("draft", draft).build();
+//! let read: Invoice = ctx.xcom("draft").get()?.unwrap();
+//! assert_eq!((read.due.0.year(), read.amount.0.as_str()), (2027, "19.90"));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 pub use chrono;
 use serde::{de, ser, Deserialize, Deserializer, Serialize, Serializer};

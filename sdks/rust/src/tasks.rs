@@ -51,6 +51,22 @@ impl Tasks {
 
     /// Registers the function of a task.
     ///
+    /// ```
+    /// # use airflow_handoff_sdk::{Context, TaskResult, Tasks};
+    /// // The arguments of the call in the Dag.
+    /// #[derive(serde::Deserialize)]
+    /// struct Order {
+    ///     unit_price: i64,
+    ///     count: Option<i64>,
+    /// }
+    ///
+    /// fn price(_: &Context, order: Order) -> TaskResult<i64> {
+    ///     Ok(order.unit_price * order.count.unwrap_or(1))
+    /// }
+    ///
+    /// let tasks = Tasks::new().task("sales", "price", price);
+    /// ```
+    ///
     /// # Panics
     /// Panics if the task is already registered.
     pub fn task<K>(mut self, dag_id: &str, task_id: &str, body: impl Handler<K>) -> Tasks {

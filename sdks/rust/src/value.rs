@@ -8,6 +8,9 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 use crate::time;
 
 /// Any value that the wire protocol can carry.
+///
+/// Prefer a type that implements `Deserialize`. Use this one to pass a Python object on with its class, which
+/// `serde_json::Value` drops.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub enum Value {
     /// null

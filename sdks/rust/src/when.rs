@@ -1,11 +1,15 @@
+// The deprecated types of this module still need their implementations.
+#![allow(deprecated)]
+
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Serialize, Serializer};
 
+use crate::python::DateTime;
 use crate::time;
 use crate::value::Value;
 
-/// An absolute or relative time.
+/// An absolute or relative time. Create one from a `Duration`, a `SystemTime` or a [`DateTime`] with `into`.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum When {
     /// At this time.
@@ -29,6 +33,12 @@ impl From<SystemTime> for When {
     }
 }
 
+impl From<DateTime> for When {
+    fn from(moment: DateTime) -> Self {
+        When::At(moment.0.into())
+    }
+}
+
 impl From<Duration> for When {
     fn from(delay: Duration) -> Self {
         When::After(delay)
@@ -36,15 +46,38 @@ impl From<Duration> for When {
 }
 
 /// A trigger argument that the triggerer deserializes as a `datetime`.
+#[deprecated(note = "use `python::DateTime`")]
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TriggerMoment(pub SystemTime);
 
 /// A trigger argument that the triggerer deserializes as a `timedelta`.
+#[deprecated(note = "use `python::TimeDelta`")]
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TriggerDuration(pub Duration);
 
 fn typed(kind: &str, seconds: f64) -> Value {
     [("__type", Value::from(kind)), ("__var", Value::Float(seconds))].into()
+}
+
+/// Rewrites timestamps and durations in the form that the triggerer of every Airflow version deserializes.
+pub(crate) fn for_trigger(value: Value) -> Value {
+    let data = value.get("__data__");
+    let (kind, seconds) = match value.get("__classname__").and_then(Value::as_str) {
+        Some("datetime.datetime") => ("datetime", data.and_then(|data| data.get("timestamp"))),
+        Some("datetime.timedelta") => ("timedelta", data),
+        _ => ("", None),
+    };
+    let is_object = data.is_some();
+    if let Some(&Value::Float(seconds)) = seconds {
+        return typed(kind, seconds);
+    }
+    match value {
+        Value::Array(items) => Value::Array(items.into_iter().map(for_trigger).collect()),
+        Value::Map(entries) if !is_object => {
+            Value::Map(entries.into_iter().map(|(key, value)| (key, for_trigger(value))).collect())
+        }
+        other => other,
+    }
 }
 
 impl Serialize for TriggerMoment {

@@ -94,7 +94,7 @@ fn outcomes_pass_through_other_error_types() {
     let ctx = TestContext::new().build();
     let suspended = || ctx.reschedule::<()>(Duration::from_secs(60)).unwrap_err();
     assert!(matches!(anyhow::Error::from(suspended()).context("polling").into(), TaskError::Park(_)));
-    assert!(matches!(anyhow::Error::from(TaskError::fail("no")).into(), TaskError::Fail(_)));
+    assert!(matches!(anyhow::Error::from(TaskError::fail_without_retry("no")).into(), TaskError::Fail(_)));
     assert!(matches!(suspended().boxed().into(), TaskError::Park(_)));
     let task = || -> TaskResult<u8> { Ok("x".parse().context("the limit")?) };
     assert_eq!(task().unwrap_err().to_string(), "the limit");

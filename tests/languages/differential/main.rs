@@ -36,7 +36,7 @@ fn params(ctx: &Context) -> TaskResult<(Option<i64>, String, Option<String>)> {
 }
 
 fn run(ctx: &Context) -> TaskResult<Value> {
-    Ok(json!([ctx.conf::<Value>()?, ctx.logical_date(), ctx.dag_run().run_after.as_str() > "2001"]))
+    Ok(json!([ctx.conf::<Value>()?, ctx.logical_datetime(), ctx.dag_run().run_after.as_str() > "2001"]))
 }
 
 fn backend(ctx: &Context) -> TaskResult<Value> {

@@ -152,7 +152,8 @@ def test_starter_configuration_is_valid(tmp_path, language):
     coordinators, queues = (json.loads(line.split(" = ", 1)[1]) for line in block.splitlines())
     (entry,) = coordinators.values()
     assert f'queue="{next(iter(queues))}"' in (folder / "dag.py").read_text()
-    (place,) = entry["kwargs"].values()
+    place, strict = entry["kwargs"].values()
+    assert strict is True
     assert Path(place).exists() or f"-o {Path(place).relative_to(folder)}/" in shown
     module, name = entry["classpath"].rsplit(".", 1)
     getattr(importlib.import_module(module), name)(**entry["kwargs"])

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from airflow_handoff._scaffold.starter import write_starter
 from airflow_handoff.capabilities.evidence import evidence_text, read_evidence_beside
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.conformance.case import Holdings
@@ -117,17 +118,11 @@ def test_the_go_sdk_conforms(tmp_path):
 
 @pytest.mark.slow
 def test_the_readme_of_the_go_sdk_leads_to_a_running_task(tmp_path):
-    """Its files, built in an empty folder, double what they are given."""
+    """Its program is the one that ``handoff init`` writes, and doubles its input."""
     readme = (SDKS / "go" / "README.md").read_text(encoding="utf-8")
-    module, program = (
-        re.search(rf"^```{kind}\n(.*?)^```", readme, re.M | re.S)[1] for kind in ("text", "go")
-    )
     folder = tmp_path / "numbers"
-    folder.mkdir()
-    (folder / "go.mod").write_text(module.replace("../sdks/go", str(SDKS / "go")))
-    (folder / "main.go").write_text(program)
-    if go := shutil.which("go"):
-        subprocess.run([go, "mod", "tidy"], cwd=folder, check=True, capture_output=True)
+    write_starter("go", folder, sdk=str(SDKS / "go"))
+    assert (folder / "main.go").read_text() == re.search(r"^```go\n(.*?)^```", readme, re.M | re.S)[1]
     bundle = build_go(tmp_path, folder)
     target, given = make_target([str(bundle)]), Holdings(xcoms={"values": {"return_value": [1, 2]}})
     trial = try_task(target, "numbers.double", has=given)

@@ -75,6 +75,17 @@ def _fields(file: Path) -> Iterator[str]:
 
 
 def _sources(folder: str) -> Iterator[str]:
+    """Yield each declaration, and repeat it under the other name of each type alias that it mentions."""
+    lines = list(_declarations(folder))
+    yield from lines
+    for file in (ROOT / folder).iterdir():
+        text = file.read_text() if file.suffix in MEMBERS else ""
+        for alias, name in re.findall(r"^(?:pub )?type (\w+) = (?:messages::)?(\w+);?$", text, re.MULTILINE):
+            yield from (re.sub(rf"\b{name}\b", alias, line) for line in lines)
+            yield from (re.sub(rf"\b{alias}\b", name, line) for line in lines if file.suffix == ".rs")
+
+
+def _declarations(folder: str) -> Iterator[str]:
     for file in (ROOT / folder).iterdir():
         if file.suffix in MEMBERS and not file.name.endswith("_test.go"):
             yield from _fields(file)

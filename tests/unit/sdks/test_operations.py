@@ -40,12 +40,13 @@ def members(node: ast.ClassDef) -> set[str]:
 
 
 def rust_names() -> set[str]:
-    """Return the public types of the Rust SDK and their public functions, messages and values aside."""
+    """Return the Rust SDK's public types and functions, except messages, values and deprecated names."""
     found: set[str] = set()
     for path in (SDKS / "rust" / "src").glob("*.rs"):
         if path.name in ("messages.rs", "options.rs", "value.rs", "revive.rs", "logs.rs"):
             continue
         text = path.read_text().split("#[cfg(test)]\nmod tests")[0]
+        text = re.sub(r"#\[deprecated.*\n(#.*\n)* *pub ", "", text)
         found |= set(re.findall(r"^pub (?:struct|enum|type|trait) (\w+)", text, re.MULTILINE))
         for kind, body in re.findall(r"^impl(?:<[^>]*>)? (\w+)(?:<[^>]*>)? \{\n(.*?)^\}", text, re.M | re.S):
             if kind != "Value" and path.name != "approval.rs":  # setters are listed by their type

@@ -74,6 +74,8 @@ def test_programs_for_version_0_1_compile(tmp_path):
         serde = {{ version = "1", features = ["derive"] }}
         serde_json = "1"
         tracing = {{ version = "0.1", default-features = false, features = ["std"] }}
+        [lints.rust]
+        deprecated = "allow"
     """)
     target = os.environ.get("CARGO_TARGET_DIR", str(SDK / "target"))
     assert (

@@ -48,7 +48,7 @@ func refunds(_ *handoff.Context, args batch) (negative []invoice, err error) {
 }
 
 // audit saves the ledger's count, and later reports it together with the latest asset event.
-func audit(ctx *handoff.Context) (any, error) {
+func audit(ctx *handoff.Context) (map[string]any, error) {
 	var count int
 	if _, err := ctx.AssetState(ledger).Get("count", &count); err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func audit(ctx *handoff.Context) (any, error) {
 	return nil, handoff.DeferUntil(time.Now().Add(10*time.Second), "report")
 }
 
-func report(ctx *handoff.Context) (any, error) {
+func report(ctx *handoff.Context) (map[string]any, error) {
 	events, err := ctx.AssetEvents(ledger, handoff.EventQuery{Limit: 1, NewestFirst: true})
 	if err != nil {
 		return nil, err
@@ -84,7 +84,8 @@ func main() {
 		Task("invoices", "book", handoff.Typed(book)).
 		Task("invoices", "total", handoff.Typed(total)).
 		Task("invoices", "refunds", handoff.Typed(refunds)).
-		Task("invoices", "audit", audit).Resume("invoices", "audit", "report", report).
-		Task("invoices", "watch_go", watch).
+		Task("invoices", "audit", handoff.Returning(audit)).
+		Resume("invoices", "audit", "report", handoff.Returning(report)).
+		Task("invoices", "watch_go", handoff.Returning(watch)).
 		Run())
 }

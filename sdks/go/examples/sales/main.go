@@ -2,76 +2,62 @@
 package main
 
 import (
-	"fmt"
+	"log/slog"
 	"os"
 	"time"
 
 	handoff "airflowhandoff"
 )
 
-func extract(ctx *handoff.Context) (any, error) {
+func extract(ctx *handoff.Context) (rows []int, err error) {
 	var limit int
-	if err := ctx.Param("limit", &limit); err != nil {
-		return nil, err
-	}
-	rows := []int{}
+	err = ctx.Param("limit", &limit)
 	for row := 1; row <= limit; row++ {
 		rows = append(rows, row)
 	}
-	return rows, nil
+	return rows, err
 }
 
-type one struct{ Row, Factor, Plus int }
-
-func scale(_ *handoff.Context, given one) (any, error) {
-	return given.Row*given.Factor + given.Plus, nil
+func scale(_ *handoff.Context, args struct{ Row, Factor, Plus int }) (int, error) {
+	return args.Row*args.Factor + args.Plus, nil
 }
 
-type rows struct{ Rows []int }
-
-func total(_ *handoff.Context, given rows) (any, error) {
-	sum := 0
-	for _, row := range given.Rows {
+func total(_ *handoff.Context, args struct{ Rows []int }) (sum int, err error) {
+	for _, row := range args.Rows {
 		sum += row
 	}
 	return sum, nil
 }
 
-func choose(ctx *handoff.Context) (any, error) {
-	var total int
-	if _, err := ctx.XComInto("total", &total); err != nil {
-		return nil, err
-	}
-	if total > 5 {
+type payment struct{ Amount int }
+
+func choose(_ *handoff.Context, args payment) (string, error) {
+	if args.Amount > 5 {
 		return "approve", nil
 	}
 	return "small", nil
 }
 
-func question(ctx *handoff.Context) (handoff.Question, error) {
-	var total int
-	_, err := ctx.XComInto("total", &total)
-	return handoff.Question{Subject: fmt.Sprintf("Pay %d?", total)}, err
-}
+func pay(_ *handoff.Context, args payment) (int, error) { return args.Amount, nil }
 
 func done(*handoff.Context) (any, error) {
-	handoff.Logger("sales").Info("done")
+	slog.Info("done")
 	return nil, nil
 }
 
 func main() {
 	sales := handoff.NewDag("sales_go").Schedule("@daily").Tags("example").Param("limit", 3).
 		StartDate(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
-	numbers := sales.Task("extract", extract).Retries(2).RetryDelay(5 * time.Second)
-	scaled := sales.Task("scale", handoff.WithArguments(scale, one{})).
+	numbers := sales.Task("extract", handoff.Returning(extract)).Retries(2).RetryDelay(5 * time.Second)
+	scaled := sales.Task("scale", handoff.Typed(scale)).
 		Expand("row", numbers).Expand("factor", []int{1, 10}).Arg("plus", 1)
-	sum := sales.Task("total", handoff.WithArguments(total, rows{})).Arg("rows", scaled)
-	choice := sales.Branch("choose", choose).After(sum)
-	approve := sales.Approval("approve", question).After(choice)
-	sales.Task("small", done).After(choice)
+	sum := sales.Task("total", handoff.Typed(total)).Arg("rows", scaled)
+	choice := sales.Branch("choose", handoff.Typed(choose)).Arg("amount", sum)
+	approved := sales.ApproveValue("approve", sum, handoff.ApprovalPolicy{Subject: "Pay this total?"}).After(choice)
+	sales.Task("small", handoff.Returning(done)).After(choice)
 	books := sales.Group("books")
-	opened := books.Task("unlock", done).After(approve)
-	paid := books.Task("pay", done).After(opened).Outlet("books")
-	books.Task("lock", done).After(paid).AsTeardown(opened)
+	opened := books.Task("unlock", handoff.Returning(done)).After(approved)
+	paid := books.Task("pay", handoff.Typed(pay)).Arg("amount", approved).After(opened).Outlet("books")
+	books.Task("lock", handoff.Returning(done)).After(paid).AsTeardown(opened)
 	os.Exit(sales.Run())
 }

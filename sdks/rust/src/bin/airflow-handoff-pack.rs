@@ -8,6 +8,8 @@ const USAGE: &str = "usage: airflow-handoff-pack PROGRAM [--source FILE] -o BUND
 PROGRAM is an executable whose main() calls Tasks::run(). It is run with --airflow-metadata to get its
 manifest. FILE is embedded as the source code that the Airflow UI shows.
 
+This command is deprecated. Use `handoff bundle pack`, which packs programs in any language.
+
 example: airflow-handoff-pack target/release/numbers --source src/main.rs -o bundles/numbers";
 
 struct Options {
