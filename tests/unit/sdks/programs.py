@@ -6,6 +6,7 @@ import os
 import shutil
 import subprocess
 import sys
+from collections.abc import Collection
 from pathlib import Path
 
 import pytest
@@ -16,19 +17,28 @@ from airflow_handoff.sdk_path import python_sdk_path, sdk_sources
 SOURCES = Path(__file__).resolve().parents[2] / "languages"
 
 
-def build(language: str, name: str, parent: Path) -> list[str]:
-    """Build the program in ``tests/languages/<name>`` and return its command."""
+def build(
+    language: str, name: str, parent: Path, sdk: Path | None = None, omit: Collection[str] = ()
+) -> list[str]:
+    """Build the program in ``tests/languages/<name>`` and return its command.
+
+    :param sdk: the folder of another version of the SDK.
+    :param omit: the names of Go files to leave out.
+    """
     if language == "python":
-        runner = ["env", f"PYTHONPATH={python_sdk_path()}", sys.executable, "-m", "airflow_handoff_sdk.run"]
+        path = sdk / "src" if sdk else python_sdk_path()
+        runner = ["env", f"PYTHONPATH={path}", sys.executable, "-m", "airflow_handoff_sdk.run"]
         return [*runner, str(SOURCES / name / "main.py")]
-    folder, sdk = parent / language / name, sdk_sources(language)
-    write_starter(language, folder, sdk=str(sdk))
+    folder, current = parent / language / name, sdk_sources(language)
+    write_starter(language, folder, sdk=str(sdk or current))
     if language == "go":
-        shutil.copy(SOURCES / name / "main.go", folder)
-        command, program = ["go", "build"], folder / name
+        for source in (SOURCES / name).glob("*.go"):
+            if source.name not in omit:
+                shutil.copy(source, folder)
+        command, program = ["go", "build", "-mod=mod"], folder / name
     else:
         shutil.copy(SOURCES / name / "main.rs", folder / "src")
-        target = Path(os.environ.get("CARGO_TARGET_DIR", sdk / "target"))
+        target = Path(os.environ.get("CARGO_TARGET_DIR", current / "target"))
         command, program = ["cargo", "build", "-q", f"--target-dir={target}"], target / "debug" / name
     if shutil.which(command[0]) is None:
         (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)(f"{command[0]} is not installed")
