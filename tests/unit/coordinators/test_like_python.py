@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import sys
+from pathlib import Path
 from typing import Any
 
 import attrs
 import pytest
+from tests.unit.sdks import programs
 
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.coordinators.base import SubprocessCoordinator
+from airflow_handoff.coordinators.launch import Launch
 
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
 
@@ -86,3 +89,18 @@ def test_strict_options(stage: Any, strict: bool, options: Any, state: str, logg
     result = stage.script("set_xcom(True); succeed()", strict_options=strict)
     assert (result.state, bool(result.api.xcoms)) == (state, state == "success")
     assert logged in "".join(result.lines("error" if state == "failed" else "warning"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("language", "form"), [("go", "go"), ("rust", "rust"), ("python", "sdk")])
+def test_param_without_the_plugin(stage: Any, tmp_path: Path, language: str, form: str) -> None:
+    """Every SDK explains a missing default. The Python task survives, because it calls ``params.get``."""
+    command = programs.build(language, "differential", tmp_path)
+
+    class Coordinator(SubprocessCoordinator):
+        def launch(self, what: Any, **kwargs: Any) -> Launch:
+            return Launch(command=command, schema_version="2026-06-16")
+
+    result = stage.run(Coordinator(), dag_id="differential", task_id=f"{form}_params")
+    assert "without Handoff on the API server" in "".join(result.lines("warning", "error"))
+    assert result.state == ("success" if language == "python" else "failed")
