@@ -39,7 +39,7 @@ METAPACKAGE = {"3.4": "apache-airflow==3.4.0"}
 EXTRAS = ["airflow", "client", "server"]
 #: Only the newest environment checks style and builds the documentation.
 GROUPS = {"3.1": ["test"], "3.2": ["test"], "3.3": ["test", "git"]}
-GROUPS[NEWEST] = ["test", "lint", "docs", "node", "git"]
+GROUPS[NEWEST] = ["test", "lint", "docs", "node", "git", "ai"]
 #: Groups of environments. FAB needs separate ones because its pins conflict with the test tools.
 SEVERAL = {"all": list(PINS), "fab": [f"{version}-fab" for version in PINS]}
 for _version in SEVERAL["all"]:
