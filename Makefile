@@ -4,6 +4,7 @@ PYTHON ?= python3
 VERSIONS := $(patsubst constraints/airflow-%.txt,%,$(filter-out %-fab.txt %-3.1.0.txt,$(sort $(wildcard constraints/airflow-*.txt))))
 NEWEST := $(lastword $(VERSIONS))
 OLDER := $(filter-out $(NEWEST),$(VERSIONS))
+OLDEST := $(firstword $(VERSIONS))
 AIRFLOW ?= $(NEWEST)
 LANGUAGE ?=
 # Extra pytest arguments, for example: make unit ARGS="-k quorum"
@@ -46,11 +47,12 @@ clean: ## Remove environments, caches and build results
 
 # -- checks; the budgets are CPU seconds
 
-test: environments ## Run linters, type checks, unit tests and one system test (a few minutes)
-	@$(BUDGET) "make test" 500 $(call TOGETHER,3) smoke types unit compat inprocess lint
+test: $(call ready,$(OLDEST) $(NEWEST)) ## Run linters, type checks, unit tests and one system test (a few minutes)
+	@$(BUDGET) "make test" 500 $(call TOGETHER,3) unit smoke types compat-$(OLDEST) inprocess lint
 
 test-system: environments $(call ready,$(NEWEST)-fab) tools ## Run system, compatibility and SDK tests
-	@$(BUDGET) "make test-system" 2000 $(call TOGETHER,2) system slow fab model
+	@$(BUDGET) "make test-system" 2000 $(call TOGETHER,2) system slow fab model \
+		$(filter-out compat-$(OLDEST),$(COMPAT))
 
 test-full: environments $(FAB) $(MINIMUM) tools ## Run all tests on all versions, databases and executors
 	@scripts/install-mysql.sh
@@ -71,8 +73,12 @@ types: $(call ready,$(NEWEST)) ## Type-check the provider and the Python SDK
 unit: $(call ready,$(NEWEST)) ## Run unit tests on the latest Airflow
 	@$(BIN)/python $(TESTS) -n 2 -m "$(QUICK)" tests/unit tests/integration
 
-compat: $(call ready,$(OLDER)) ## Run compatibility unit tests on older Airflow versions
-	@for version in $(OLDER); do .venv-$$version/bin/python $(TESTS) -m "$(QUICK)" tests/unit/compat || exit 1; done
+COMPAT := $(OLDER:%=compat-%)
+compat: $(COMPAT) ## Run compatibility unit tests on older Airflow versions
+# A test that skips itself on newer versions must run here.
+$(COMPAT): compat-%: .venv-%/ready
+	@.venv-$*/bin/python $(TESTS) -m "$(QUICK)" tests/unit/compat \
+		$$(grep -rl --include=*.py --exclude-dir=compat 'skipif(HAS_' tests/unit)
 
 inprocess: $(call ready,$(NEWEST)) ## Run in-process Dag tests
 	@$(BIN)/python $(TESTS) -m "$(QUICK)" tests/inprocess
@@ -165,5 +171,5 @@ bench-answers: environments ## Benchmark answers; see docs/reference/benchmarks.
 bench-whole-dags: bench-native-dags # The former name.
 
 .PHONY: help venv environments constraints tools clean test test-system test-full test-language lint types unit \
-	compat inprocess smoke system slow fab model model-long model-mutations mysql chaos full-unit $(FULL_UNIT) \
+	compat $(COMPAT) inprocess smoke system slow fab model model-long model-mutations mysql chaos full-unit $(FULL_UNIT) \
 	full-system full-deployments full-history docs release demo features $(BENCHMARKS) bench-answers

@@ -16,6 +16,8 @@ from airflow_handoff.operators.runtime import ExternalRuntimeOperator
 from airflow_handoff.process import boot as ahead
 from airflow_handoff.testing.human import Human
 
+pytestmark = pytest.mark.slow
+
 PROGRAM = """
 from airflow_handoff_sdk import Skip, ask_human, task
 

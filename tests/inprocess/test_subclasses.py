@@ -13,7 +13,10 @@ from tests.inprocess import subclasses as mine
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator, Question
 
-pytestmark = pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="once is enough: with the newest Airflow")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="once is enough: with the newest Airflow"),
+]
 
 
 def flow(operator: Callable[..., Any], **arguments: Any) -> DAG:

@@ -17,6 +17,7 @@ from tests.system import conftest as campaign
 ROOT = Path(__file__).resolve().parents[2]
 
 
+@pytest.mark.slow  # `make test` creates only two of them.
 @pytest.mark.parametrize("version", environment.SEVERAL["all"])
 def test_environments_are_complete(version):
     """Each has its Airflow, a supported Python and the test tools."""

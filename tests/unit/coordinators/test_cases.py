@@ -395,10 +395,11 @@ def test_reported_state_counts_whatever_the_exit_code(stage: Any, state: str) ->
 def test_suspension(stage: Any, message: str, state: str) -> None:
     """The task is suspended even if its program keeps running."""
     started = time.monotonic()
-    result = stage.script(f"print(ask({message})); time.sleep(600)")
+    result = stage.script(f"print(ask({message}), flush=True); time.sleep(600)")
     assert result.api.states == [state]
     assert time.monotonic() - started < 60  # the program would sleep for ten minutes
-    assert "(None, None)" in result.text or "after it had reported" in result.text
+    assert "(None, None)" in result.text
+    assert any("after it had reported" in line for line in result.lines("warning"))
 
 
 def test_request_is_created_before_suspension(stage: Any) -> None:
