@@ -533,6 +533,7 @@ def arguments(cls: type[Any]) -> Iterator[tuple[str, str]]:
     """Yield each parameter that the docstring of a class describes, in Markdown."""
     pattern = r":param (\w+): (.*?)(?=\s*:(?:param|raises)|\n\n|\s*\Z)"
     for name, text in re.findall(pattern, cls.__doc__ or "", re.DOTALL):
+        text = re.sub(r":\w+:`~?(?:[\w.]+\.)?(\w+)`", r"`\1`", text)  # Markdown has no Sphinx roles.
         yield name, " ".join(text.split()).replace("``", "`").replace("|", "\\|")
 
 

@@ -85,7 +85,7 @@ def test_the_commands_that_the_pages_show_exist(command):
         assert sub is None or handoff.get_command(context, sub) is not None, f"no such command: {command}"
     else:
         extras = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
-        for named in re.findall(r"airflow-provider-handoff\[([\w,]+)\]", command):
+        for named in re.findall(r"(?:handoff|\.)\[(.*?)\]", command):
             assert set(named.split(",")) <= set(extras)
 
 
@@ -116,7 +116,13 @@ def test_links_resolve(page):
 def test_pages_need_no_sphinx_to_be_read(page):
     """The pages must also render on GitHub."""
     if not page.stem.startswith("sdk-"):  # these begin as `handoff new-language` writes them
-        assert re.findall(r"\{(?:doc|ref|download)\}`|\{(?:literal)?include\}", page.read_text()) == []
+        assert (
+            re.findall(
+                r"\{(?:doc|ref|download)\}`|\{(?:literal)?include\}|:(?:class|func|meth|data):`",
+                re.sub(r"(?s)```\{eval-rst.*?```", "", page.read_text()),
+            )
+            == []
+        )
 
 
 @pytest.mark.parametrize(
