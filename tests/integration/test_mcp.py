@@ -126,3 +126,17 @@ def test_pending_requests_are_paged_and_filtered() -> None:
     second = call(mine=True, cursor=first[-1]["next_cursor"])
     assert [item["task_id"] for item in first + second] == [f"t{n:03}" for n in range(0, 120, 2)]
     assert "next_cursor" not in second[-1]
+
+
+def test_a_page_is_one_call() -> None:
+    """The server's cursor is passed through."""
+    server = ScriptedServer()
+    page = {"hitl_details": [detail("oldest")], "next_cursor": "second"}
+    server.script("GET", "/handoff/v1/inbox", httpx.Response(200, json=page))
+    client = HandoffClient("http://airflow.test", "t", transport=httpx.MockTransport(server))
+    arguments = {"mine": True, "limit": 1, "cursor": "first"}
+    (item,) = asyncio.run(build(client, allow_answer=False).call_tool("pending_requests", arguments)).content
+    assert json.loads(item.text)["next_cursor"] == "second"
+    assert [dict(call.url.params) for call in server.calls] == [
+        {"mine": "true", "cursor": "first", "limit": "1"}
+    ]

@@ -116,3 +116,18 @@ def test_newer_run_warning(airflow, arguments, warns):
     run.ok("rita", "POST", run.path.removesuffix("/R"), dag_run_id="S", logical_date=None)
     run.advance()
     assert ("A newer run" in page(run)) == warns
+
+
+def test_vote_that_cannot_be_saved_keeps_its_input(airflow, monkeypatch):
+    monkeypatch.setattr("airflow_handoff.server.services.answer.AnswerService.max_wait", 0)
+    run = Run(airflow, QUORUM)
+    run.advance()
+    assert run.answer("ada").is_success  # Its task does not start to count it.
+    response = run.answer("bob", quantity=77, channel="page")
+    assert (response.status_code, "was not saved" in response.text, 'value="77"' in response.text) == (
+        425,
+        True,
+        True,
+    )
+    in_slack = run.answer("bob", quantity=77, channel="slack").text
+    assert ("was not saved" in in_slack, "Quantity: 77" in in_slack) == (True, True), in_slack

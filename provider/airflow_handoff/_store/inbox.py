@@ -38,6 +38,7 @@ class Filters:
         ID.
     :param started_by: The allowed names of the user who triggered the run.
     :param since: For closed requests, the earliest time of the last activity. *until* is the latest.
+    :param after: For :func:`keys`, the creation time and ID of the previous page's last request.
     """
 
     dag_ids: Collection[str] | None = None
@@ -48,6 +49,7 @@ class Filters:
     started_by: Sequence[str] | None = None
     since: datetime | None = None
     until: datetime | None = None
+    after: tuple[datetime, str] | None = None
 
     def conditions(self, table: Any) -> list[Any]:
         """Return the conditions on the Dag, run and task columns of a model."""
@@ -73,6 +75,7 @@ class Key(NamedTuple):
     dag_id: str
     assignees: str
     is_open: bool
+    created_at: datetime
 
 
 def select_requests(filters: Filters, *columns: Any) -> Any:
@@ -180,7 +183,14 @@ def _select_keys(filters: Filters, active: bool) -> Any:
     from sqlalchemy import Text, cast, func
 
     assignees = func.coalesce(cast(HITLDetail.assignees, Text), "null")
-    query = select_requests(filters, cast(TI.id, Text), TI.dag_id, assignees, _is_open())
+    query = select_requests(
+        filters, cast(TI.id, Text), TI.dag_id, assignees, _is_open(), HITLDetail.created_at
+    )
+    if filters.after is not None:
+        at, ti_id = filters.after
+        query = query.where(
+            HITLDetail.created_at >= at, (HITLDetail.created_at > at) | (TI.id > native(TI.id, ti_id))
+        )
     return query.where(TI.state.in_(ACTIVE_STATES)) if active else query
 
 

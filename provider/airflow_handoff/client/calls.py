@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Callable, Generator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
 from urllib.parse import quote
 
@@ -40,8 +40,8 @@ SEEN = "Handoff-Seen"
 LOGIN = "/auth/token"
 #: The options of an approval.
 APPROVE, REJECT = "Approve", "Reject"
-#: Seconds for which to retry an answer while its task is not ready.
-RETRY_TIMEOUT = 60.0
+#: Seconds for which to retry an answer while its task is not ready. Each earlier vote takes one task start.
+RETRY_TIMEOUT = 300.0
 NO_ROUTES = "The server has no /handoff endpoints. Install Handoff in the API server's environment."
 _CHECK_URL = "Check that the URL points to the API server and includes any path prefix."
 _CHECK_VERSION = "Check that the URL points to the API server and that its Handoff version is up to date."
@@ -62,9 +62,13 @@ class Call:
 
 @dataclass(frozen=True)
 class Pause:
-    """A delay before the next call."""
+    """A delay before the next call.
+
+    :param reason: A message for a user who is waiting.
+    """
 
     seconds: float
+    reason: str = field(default="", compare=False)
 
 
 @dataclass(frozen=True)
@@ -256,6 +260,16 @@ def pending(
     ]
 
 
+def oldest(filters: Mapping[str, Any], limit: int) -> Operation[tuple[list[Request], str | None]]:
+    """Return one page of pending requests, oldest first, and the cursor of the next.
+
+    :raises RequestNotFound: If the plugin is missing or too old.
+    """
+    params = {name: value for name, value in filters.items() if value not in (None, "", "~")}
+    page = yield from ask(Call("GET", "/handoff/v1/inbox", {**params, "limit": limit}))
+    return list(map(_request, part(page, "hitl_details", list))), page.get("next_cursor")
+
+
 def _pending_pages(filters: Mapping[str, Any]) -> Operation[list[Request]]:
     params = {name: value for name, value in filters.items() if value not in (None, "~")}
     found: list[Request] = []
@@ -434,7 +448,11 @@ def _with_retries(call: Call, retry_timeout: float, clock: Callable[[], float]) 
         except NotSettled as early:
             if clock() + early.retry_after > give_up:
                 raise
-            yield Pause(early.retry_after)
+            if call.method == "POST" and isinstance(early.body, Mapping) and "digest" in early.body:
+                # Another vote may correct the values before the retry.
+                seen = {name: early.body.get(name) for name in ("digest", "try_number")}
+                call = replace(call, json={**seen, **call.json})
+            yield Pause(early.retry_after, "The task is not ready, so the answer is not saved yet. Retrying.")
 
 
 def trigger(dag_id: str, conf: Mapping[str, Any] | None = None, run_id: str | None = None) -> Operation[str]:

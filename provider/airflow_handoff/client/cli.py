@@ -40,6 +40,7 @@ EXIT_CODES: Mapping[int, str] = {
     7: "Server unreachable",
     74: "Output could not be written",
 }
+_FIRST_PAGE = 200
 #: Exit codes that read-only commands never return.
 WRITE_ERRORS = (1, 5)
 
@@ -83,7 +84,7 @@ def with_connection(command: F) -> F:
 
 def client_of(connection: profile.Connection) -> HandoffClient:
     """Return a client for the resolved server."""
-    return HandoffClient(connection.url, connection.token, refresh_token=connection.refresh)
+    return HandoffClient(connection.url, connection.token, refresh_token=connection.refresh, on_retry=_warn)
 
 
 @click.command(
@@ -169,8 +170,30 @@ def pending(
             _watch(poll, every, as_json, connection.url)
         elif as_json:
             print_result([entry(r, connection.url) for r in poll()], True)
-        else:
+        elif answered or set(filters) - {"task_id"}:
             present.table(poll(), "No answered requests." if answered else "No pending requests.")
+        else:
+            _print_pending(client, {**filters, "dag_id": dag_id, "run_id": run_id}, is_mine, poll)
+
+
+def _print_pending(
+    client: HandoffClient,
+    filters: Mapping[str, Any],
+    is_mine: Callable[[Request], bool],
+    poll: Callable[[], list[Request]],
+) -> None:
+    """Print the oldest requests before loading the rest, which takes seconds for a long list."""
+    try:
+        first, has_more = client.run(calls.oldest(filters, _FIRST_PAGE))
+    except RequestNotFound:
+        first, has_more = [], "unknown"
+    first = list(filter(is_mine, first))
+    if first:
+        present.table(first, "")
+    shown = {request.ref for request in first}
+    rest = [request for request in poll() if request.ref not in shown] if has_more else []
+    if rest or not first:
+        present.table(rest, "No pending requests.", header=not first)
 
 
 def _watch(poll: Callable[[], list[Request]], every: float, as_json: bool, url: str) -> None:

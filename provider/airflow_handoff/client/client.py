@@ -32,6 +32,7 @@ class HandoffClient:
     :param timeout: The timeout for each HTTP request, in seconds.
     :param transport: A custom httpx transport, for example in tests.
     :param refresh_token: Called after a 401 or 403. If it returns a new token, the request is retried once.
+    :param on_retry: Called with a message before an answer is sent again because its task was not ready.
     """
 
     def __init__(
@@ -42,8 +43,9 @@ class HandoffClient:
         timeout: float = TIMEOUT,
         transport: httpx.BaseTransport | None = None,
         refresh_token: Callable[[], str | None] | None = None,
+        on_retry: Callable[[str], object] = lambda _: None,
     ) -> None:
-        self._token, self._refresh_token = token, refresh_token
+        self._token, self._refresh_token, self._on_retry = token, refresh_token, on_retry
         self.base_url = _base(base_url)
         with _settings():
             self._http = httpx.Client(headers=_headers(token), timeout=timeout, transport=transport)
@@ -73,6 +75,8 @@ class HandoffClient:
 
     def _perform(self, step: Call | Pause) -> Reply | ServerUnreachable | None:
         if isinstance(step, Pause):
+            if step.reason:
+                self._on_retry(step.reason)
             time.sleep(step.seconds)
             return None
         reply = self._send(step)
@@ -141,7 +145,7 @@ class HandoffClient:
         try_number: int | None = None,
         digest: str | None = None,
     ) -> dict[str, Any]:
-        """Answer a request, retrying for up to 60 seconds if its task is not ready.
+        """Answer a request, retrying for up to five minutes if its task is not ready.
 
         :param ref: The request, as for :meth:`show`.
         :param options: The selected option or options.

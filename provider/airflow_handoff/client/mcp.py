@@ -14,10 +14,10 @@ from typing import Any
 import click
 
 from airflow_handoff import __version__
-from airflow_handoff.client import times
+from airflow_handoff.client import calls, times
 from airflow_handoff.client.cli import client_of, entry, server_options
 from airflow_handoff.client.client import HandoffClient
-from airflow_handoff.client.errors import ClientError, InvalidUse
+from airflow_handoff.client.errors import ClientError, InvalidUse, RequestNotFound
 from airflow_handoff.client.profile import Connection, resolve
 from airflow_handoff.client.request import Request
 from airflow_handoff.hitl.markdown import as_text
@@ -60,8 +60,8 @@ def build(client: HandoffClient, *, allow_answer: bool) -> Any:
     ) -> list[dict[str, Any]]:
         """List up to ``limit`` (1 to 200) pending requests, oldest first. ``~`` matches any Dag or run.
 
-        Set ``mine`` to omit requests that you cannot answer. If there are more results, the last item has a
-        ``next_cursor``. Pass it as ``cursor`` to continue.
+        Set ``mine`` to omit requests that are not waiting for you. If there are more results, the last item
+        has a ``next_cursor``. Pass it as ``cursor`` to continue.
         """
         with tool_errors():
             return _page(client, mine, limit, cursor, dag_id=dag_id, run_id=run_id)
@@ -104,14 +104,27 @@ def _page(client: HandoffClient, mine: bool, limit: int, cursor: str, **scope: A
     """Return the requests after *cursor*, which is a sort key and so stays valid as requests are answered."""
     if not 1 <= limit <= MAX_LIMIT:
         raise InvalidUse(f"limit must be between 1 and {MAX_LIMIT}, got {limit}.")
+    try:
+        found, following = client.run(calls.oldest({**scope, "mine": mine, "cursor": cursor}, limit))
+    except RequestNotFound:
+        found, following = _page_of_all(client, mine, limit, cursor, **scope)
+    if following and not found:  # All of them were answered while the page was loading.
+        return _page(client, mine, limit, following, **scope)
+    items = [_entry(one, client.base_url) for one in found]
+    if following:
+        items[-1]["next_cursor"] = following
+    return items
+
+
+def _page_of_all(
+    client: HandoffClient, mine: bool, limit: int, cursor: str, **scope: Any
+) -> tuple[list[Request], str | None]:
+    """Load the whole list, because the plugin is missing or too old to return it in order."""
     requests = {f"{times.parsed(one.asked_at)} {one.ref}": one for one in client.pending(**scope)}
     if mine and any(one.mine is None for one in requests.values()):
         raise InvalidUse("The mine filter requires Handoff on the API server.")
     keys = sorted(key for key, one in requests.items() if key > cursor and (one.mine or not mine))
-    items = [_entry(requests[key], client.base_url) for key in keys[:limit]]
-    if len(keys) > limit:
-        items[-1]["next_cursor"] = keys[limit - 1]
-    return items
+    return [requests[key] for key in keys[:limit]], keys[limit - 1] if len(keys) > limit else None
 
 
 @click.command(

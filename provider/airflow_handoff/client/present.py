@@ -20,13 +20,13 @@ from airflow_handoff.hitl.markdown import as_text
 _MAX_WRAPPED_ROWS = 500
 
 
-def table(requests: Sequence[Request], otherwise: str) -> None:
+def table(requests: Sequence[Request], otherwise: str, header: bool = True) -> None:
     """Print a table of requests with callbacks last, or *otherwise* if there are none."""
     if not requests:
         click.echo(otherwise)
         return
     headings = ("request", "subject", "options", "assignees", "created")
-    _print_table(headings, map(_cells, sorted(requests, key=is_callback)))
+    _print_table(headings, map(_cells, sorted(requests, key=is_callback)), header)
     for request in requests:
         warn(request)
 

@@ -190,6 +190,14 @@ def test_early_answer_is_retried(server: ScriptedServer, client: HandoffClient) 
     assert len(server.bodies) == 3
 
 
+def test_retry_is_bound_to_the_question_that_was_pending() -> None:
+    """Otherwise it would approve a correction that the user has not seen."""
+    operation = calls.decide("run-1", "review", True)
+    operation.send(None)
+    assert operation.send(calls.Reply(425, {"digest": "before", "try_number": 1}, retry_after=0)).reason
+    assert operation.send(None).json == {"approved": True, "data": {}, "digest": "before", "try_number": 1}
+
+
 def test_early_answer_retries_are_limited() -> None:
     """The last server error is raised."""
     now = [0.0]

@@ -386,6 +386,16 @@ def test_case_audit_without_permission(server: ScriptedServer) -> None:
     assert "only your own answers" in result.stderr
 
 
+def test_pending_prints_the_first_page_before_it_loads_the_rest(server: ScriptedServer) -> None:
+    """No request appears twice."""
+    first = {"hitl_details": [detail("oldest")], "next_cursor": "more"}
+    server.script("GET", "/handoff/v1/inbox", httpx.Response(200, json=first))
+    everything = httpx.Response(200, json={"hitl_details": [detail("newest"), detail("oldest")]})
+    server.script("GET", "/handoff/v1/pending", httpx.Response(503), everything)
+    assert re.findall("oldest|newest|subject", run("pending").stdout) == ["subject", "oldest"]
+    assert re.findall("oldest|newest|subject", run("pending").stdout) == ["subject", "oldest", "newest"]
+
+
 def test_time_formats(server: ScriptedServer, monkeypatch: pytest.MonkeyPatch) -> None:
     """Lists use relative times, ``show`` local time, and JSON UTC."""
     asked = datetime.now(timezone.utc) - timedelta(minutes=3, seconds=5)

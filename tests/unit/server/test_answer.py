@@ -298,9 +298,6 @@ async def test_question_marker_works_without_plugin(api, dag_id):
 @pytest.mark.parametrize("channel", CHANNELS)
 async def test_slow_suspension_returns_425(api, dag_id, channel, monkeypatch):
     """The response includes Retry-After."""
-    monkeypatch.setattr(
-        "airflow_handoff.server.services.answer.AnswerService.running_wait", 0.2, raising=False
-    )
     _shorten_waits(api, monkeypatch)
     rows.add_task(dag_id, "run", "gate", state="running", queued_age=90)
     response = await give(api, channel, dag_id, "gate")
@@ -310,12 +307,7 @@ async def test_slow_suspension_returns_425(api, dag_id, channel, monkeypatch):
 
 def _shorten_waits(api, monkeypatch):
 
-    ready = answer.AnswerService._ready
-    monkeypatch.setattr(
-        answer.AnswerService,
-        "_ready",
-        lambda self, *rest: ready(answer.AnswerService(self.settle, 0.2, self.turn), *rest),
-    )
+    monkeypatch.setattr(answer.AnswerService, "max_wait", 0.2)
 
 
 @pytest.mark.parametrize("channel", CHANNELS)

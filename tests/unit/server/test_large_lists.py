@@ -46,6 +46,23 @@ async def test_pending_matches_the_listing_through_airflow(api: Api, dag_id: str
             assert item[name] == expected[item["task_instance"]["id"]][name]
 
 
+async def test_inbox_pages_are_oldest_first(api: Api, dag_id: str) -> None:
+    """Answering the requests of one page does not make the cursor skip any."""
+    for number, age in enumerate((100, 400, 300, 200)):
+        ask(dag_id, f"task{number}", people=["bob"] if number == 2 else [], age=age)
+    path = f"/handoff/v1/inbox?dag_id={dag_id}&limit=1"
+
+    async def tasks(path: str) -> str:
+        return "".join(
+            item["task_instance"]["task_id"][-1] for item in await follow(api, path, "hitl_details")
+        )
+
+    assert (await tasks(path), await tasks(f"{path}&mine=true")) == ("1230", "130")
+    cursor = (await api.call("GET", path)).json()["next_cursor"]
+    assert (await api.approve(dag_id, "task1")).status_code == 200
+    assert await tasks(f"{path}&cursor={cursor}") == "230"
+
+
 async def test_audit_cursor_and_offset_agree(api: Api, dag_id: str) -> None:
     """Older clients still page by offset."""
     for number in range(5):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+from dataclasses import replace
 from datetime import timedelta
 from types import SimpleNamespace
 from typing import Any
@@ -21,11 +22,11 @@ from starlette.routing import Mount
 from airflow_handoff._store import audit_log, records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Excluded, Level, Rules
-from airflow_handoff.hitl.question import Question, Respondent
+from airflow_handoff.hitl.question import Question, Respondent, Vote
 from airflow_handoff.hitl.state import LOOK_UP, RequestState, unwrapped
 from airflow_handoff.operators.hitl import HITLOperator
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
-from airflow_handoff.server.services import recovery
+from airflow_handoff.server.services import answer, recovery
 
 pytestmark = pytest.mark.asyncio
 
@@ -107,6 +108,26 @@ async def test_a_page_shows_a_vote_that_is_being_counted(api, dag_id):
         assert 'class="primary">Approve' in other
     assert (await api.approve(dag_id, "gate", user="bob")).status_code == 200
     assert "status approved" in (await api.call("GET", address, user="bob", cookie=True)).text
+
+
+async def test_delay_is_limited_while_other_votes_keep_arriving(api, dag_id, monkeypatch):
+    """The limit does not start again with each counted vote."""
+    ask(dag_id, required_approvals=100, form={})
+    assert (await api.approve(dag_id, "gate", user="alice")).status_code == 200
+    read, clock, votes = answer._read, SimpleNamespace(now=0.0), []
+
+    async def after_another_vote(*arguments):
+        request = await read(*arguments)
+        clock.now += 10
+        votes.append(Vote(chosen_options=("Approve",), respondent=Respondent.of(f"user{len(votes)}")))
+        return replace(request, state=request.state.model_copy(update={"votes": tuple(votes)}))
+
+    monkeypatch.setattr(answer, "_read", after_another_vote)
+    monkeypatch.setattr(answer, "POLL_INTERVAL", 0)
+    monkeypatch.setattr(answer, "time", SimpleNamespace(monotonic=lambda: clock.now))
+    response = await api.approve(dag_id, "gate", user="bob")
+    assert (response.status_code, len(votes)) == (425, 4)
+    assert response.json().keys() >= {"digest", "try_number"}
 
 
 async def test_excluded_user_sees_reason(api, dag_id):

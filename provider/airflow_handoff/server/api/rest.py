@@ -40,7 +40,7 @@ _PROBLEMS: dict[int | str, dict[str, Any]] = {
         409: "The request is not pending or has changed, or the run ID is ambiguous.",
         413: "The body is too large.",
         415: "The body is not application/json.",
-        425: "The task is still running. Retry after the number of seconds in Retry-After.",
+        425: "The task is not ready, and nothing was saved. Retry after Retry-After seconds.",
     }.items()
 }
 _READ: dict[int | str, dict[str, Any]] = {status: _PROBLEMS[status] for status in (400, 401, 403, 404, 409)}
@@ -219,6 +219,12 @@ async def list_requests(request: Request, user: User, airflow: Client) -> models
 def list_pending(user: User, query: Annotated[listing.PendingQuery, Query()]) -> Response:
     """List pending requests by cursor, including those whose latest vote is still being counted."""
     return Response(listing.pending(user, query), media_type="application/json")
+
+
+@router.get("/inbox", responses=_READ, response_model=models.PendingRequests)
+def list_oldest(user: User, query: Annotated[listing.InboxQuery, Query()]) -> Response:
+    """List pending requests, oldest first. To read all of them, `/v1/pending` is faster."""
+    return Response(listing.oldest(user, query), media_type="application/json")
 
 
 @router.get("/dags/{dag_id}/runs/{run_id}/requests/{task_id}", responses=_READ)

@@ -39,7 +39,7 @@ from airflow_handoff.server.services.validation import Submission, asked_again, 
 
 log = logging.getLogger(__name__)
 
-#: Seconds that an answer waits for a task that has created its request but is still running.
+#: Seconds that a task may need to suspend after it has created its request.
 RUNNING_WAIT = 15.0
 #: Seconds between polls of such a task.
 POLL_INTERVAL = 0.4
@@ -55,8 +55,11 @@ AFTER_ROLLBACK = 0.5
 AT_ONCE = 4
 #: Triggers that can be cancelled while they poll. Others can kill Airflow 3.1's triggerer.
 RESUMABLE_TRIGGERS = ("airflow_handoff.triggers.hitl.HITLTrigger",)
-_COUNTING = "Another vote is being counted. Try again in a few seconds."
-_RUNNING = "The task is still running. Try again in a few seconds."
+_REASONS = {
+    "counting": "Another vote is being counted",
+    "running": "The task is still running",
+    "settling": "The task is not ready",
+}
 
 
 @dataclass(frozen=True)
@@ -86,6 +89,11 @@ class AnswerService:
     def configured(cls) -> AnswerService:
         """Return the service of this process, configured by ``[handoff] settle_seconds``."""
         return cls(resume_delay(), turn=WriteLimiter(1 if answers.is_sqlite() else AT_ONCE))
+
+    @property
+    def max_wait(self) -> float:
+        """Seconds after which a delayed answer gets 425: 30, unless the resume delay is unusually long."""
+        return self.running_wait + max(self.running_wait, self.settle.total_seconds())
 
     async def answer(
         self, task_key: TaskKey, given: Submission, airflow: AirflowClient | None = None
@@ -136,23 +144,25 @@ class AnswerService:
     async def _take(
         self, task_key: TaskKey, given: Submission, airflow: AirflowClient | None
     ) -> AcceptedAnswer:
-        request = await _read(task_key)
+        request, give_up = await _read(task_key), time.monotonic() + self.max_wait
         for attempt in itertools.count(1):
-            request, decided = await self._ready(task_key, given, request)
+            request, decided = await self._ready(task_key, given, request, give_up)
             async with self.turn:
                 result = await self._write(request, given, decided, airflow)
             if isinstance(result, AcceptedAnswer):
                 return result
-            if attempt >= (MAX_VOTE_ATTEMPTS if request.state and request.state.policy else ATTEMPTS):
+            if request.state and request.state.policy:
+                _check_can_wait(request, give_up if attempt < MAX_VOTE_ATTEMPTS else 0, "counting")
+            elif attempt >= ATTEMPTS:
                 break
             request = await _read(task_key, request)
         raise ApiError(409, str(result))
 
     async def _ready(
-        self, task_key: TaskKey, given: Submission, request: OpenRequest
+        self, task_key: TaskKey, given: Submission, request: OpenRequest, give_up: float
     ) -> tuple[OpenRequest, Decision | None]:
-        """Validate the answer and wait until Airflow can safely accept it."""
-        read, give_up, counted, delayed = request, 0.0, None, False
+        """Validate the answer and wait until Airflow can safely accept it, at most until *give_up*."""
+        read, delayed = request, False
         # The user may already have seen a correction that is being counted. Validation checks the digest.
         is_ahead = (
             request.digest != given.expected.get("digest") == request.once_counted().digest
@@ -160,20 +170,17 @@ class AnswerService:
             else False
         )
         while True:
-            if (votes := len(request.state.votes) if request.state else 0) != counted:
-                # Other votes are being counted, one after the other.
-                give_up, counted = time.monotonic() + self.running_wait, votes
             counting = request.vote_being_counted is not None
             if counting or request.status is RequestStatus.BUSY:
-                _check_can_wait(request, give_up, _COUNTING if counting else _RUNNING)
                 why, wait = "counting" if counting else "running", POLL_INTERVAL
             elif (validated := await self._validate(request, given)) is None:
-                give_up, delayed, why, wait = time.monotonic() + self.running_wait, True, "running", 0.0
+                delayed, why, wait = True, "running", 0.0
             elif (wait := request.settled_in(datetime.now(timezone.utc), self.settle)) <= 0:
                 return validated
             else:
                 # Add a margin, because the resume delay must be strictly exceeded.
                 why, wait = "settling", wait + 0.02
+            _check_can_wait(request, give_up, why)
             if not delayed:
                 telemetry.held(why)
             delayed = True
@@ -223,13 +230,17 @@ class AnswerService:
         return AcceptedAnswer(response, request)
 
 
-def _check_can_wait(request: OpenRequest, give_up: float, message: str) -> None:
+def _check_can_wait(request: OpenRequest, give_up: float, why: str) -> None:
     record = request.record
     if record.dag_paused and record.state == "scheduled":
         text = f"Dag {record.dag_id} is paused, so your answer cannot be counted and was not saved. "
         raise ApiError(409, f"{text}Answer again when the Dag is unpaused.", code="paused")
     if time.monotonic() >= give_up:
-        raise ApiError(425, message, retry_after=5)
+        text = f"{_REASONS[why]}, so your answer was not saved. Try again in a few seconds."
+        # A client sends these with its retry, so that it cannot approve a correction made in the meantime.
+        has_votes = request.state is not None and request.state.policy is not None
+        seen: Any = {"digest": request.digest, "try_number": record.try_number} if has_votes else {}
+        raise ApiError(425, text, retry_after=5, **seen)
 
 
 async def _read(task_key: TaskKey, earlier: OpenRequest | None = None) -> OpenRequest:

@@ -34,6 +34,8 @@ class Listed(NamedTuple):
     requests: tuple[OpenRequest, ...]
     total: int
     capped: bool = False
+    #: The key of the page's last request, as it was when the list was sorted.
+    last: inbox.Key | None = None
 
 
 def listed(
@@ -60,8 +62,9 @@ def listed(
         viewer = Viewer(user)
         viewer.assume_permission(dag_ids)
         keys = list(islice(_waiting_for(viewer, keys, processing, view == "votes"), cap + 1))
-    records = inbox.load([key.ti_id for key in keys[offset : offset + limit]])
-    return Listed(tuple(map(OpenRequest.leniently, records.values())), min(len(keys), cap), len(keys) > cap)
+    page = keys[offset : offset + limit]
+    requests = tuple(map(OpenRequest.leniently, inbox.load([key.ti_id for key in page]).values()))
+    return Listed(requests, min(len(keys), cap), len(keys) > cap, page[-1] if page else None)
 
 
 def is_pending(request: OpenRequest) -> bool:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime, timezone
+from dataclasses import replace
+from datetime import datetime, timedelta, timezone
 from typing import Any, cast
 from uuid import UUID
 
@@ -29,6 +30,7 @@ from airflow_handoff.server.services import shown_question
 from airflow_handoff.server.services.access import Access, Viewer
 from airflow_handoff.server.services.identity import require_session
 from airflow_handoff.server.services.inbox import ANSWER, READ, is_pending
+from airflow_handoff.server.services.inbox import listed as inbox_page
 from airflow_handoff.server.services.request import OpenRequest, TaskKey
 from airflow_handoff.server.services.respondents import (
     unknown_users,
@@ -42,6 +44,7 @@ _LIST_FILTERS = ("state", "responded_by_user_id", "responded_by_user_name", "ord
 
 # Airflow passes larger numbers to the database, which fails.
 _MAX_DIGITS = 9
+_EPOCH, _MICROSECOND = datetime(1970, 1, 1, tzinfo=timezone.utc), timedelta(microseconds=1)
 
 
 def _filter(name: str, schema: Mapping[str, Any], text: str = "Same as in Airflow's API.") -> dict[str, Any]:
@@ -84,14 +87,43 @@ async def listed(filters: Sequence[tuple[str, str]], user: Any, airflow: Airflow
     return Requests(hitl_details=page["hitl_details"], total_entries=page["total_entries"])
 
 
-class PendingQuery(BaseModel):
-    """Filters for pending requests."""
-
+class _Query(BaseModel):
     dag_id: str = Field("", max_length=1000)
     run_id: str = Field("", max_length=1000)
     task_id: str = Field("", max_length=1000)
     limit: int = Field(100, ge=1, le=1000)
+
+    def filters_for(self, user: Any) -> inbox.Filters:
+        if not apiserver.may_access(user, *READ, self.dag_id or None):
+            raise ApiError(403, "You do not have permission to read these requests.")
+        return inbox.Filters([self.dag_id] if self.dag_id else None, "", self.run_id, self.task_id)
+
+
+class PendingQuery(_Query):
+    """Filters for pending requests."""
+
     cursor: UUID | None = Field(None, description="The `next_cursor` of the previous page.")
+
+
+class InboxQuery(_Query):
+    """Filters for the oldest pending requests."""
+
+    mine: bool = Field(False, description="Only requests that are waiting for the caller's answer.")
+    cursor: str | None = Field(
+        None, pattern="^[0-9]{1,17}-[0-9a-f]{32}$", description="The `next_cursor` of the previous page."
+    )
+
+
+def oldest(user: Any, query: InboxQuery) -> bytes:
+    """Return a page of the inbox as the JSON of ``PendingRequests``. Blocks on the database."""
+    filters, cursor = query.filters_for(user), None
+    if query.cursor:
+        microseconds, ti_id = query.cursor.split("-")
+        filters = replace(filters, after=(_EPOCH + int(microseconds) * _MICROSECOND, str(UUID(ti_id))))
+    found = inbox_page(user, "mine" if query.mine else "all", filters, "oldest", query.limit, 0)
+    if (found.capped or found.total > query.limit) and found.last:
+        cursor = f"{(found.last.created_at - _EPOCH) // _MICROSECOND}-{UUID(found.last.ti_id).hex}"
+    return _page(found.requests, _Viewer(user), cursor)
 
 
 def pending(user: Any, query: PendingQuery) -> bytes:
@@ -99,21 +131,25 @@ def pending(user: Any, query: PendingQuery) -> bytes:
 
     Each request is serialized immediately, because holding thousands of them as objects is slow.
     """
-    if not apiserver.may_access(user, *READ, query.dag_id or None):
-        raise ApiError(403, "You do not have permission to read these requests.")
-    filters = inbox.Filters([query.dag_id] if query.dag_id else None, "", query.run_id, query.task_id)
+    filters = query.filters_for(user)
     page = inbox.ids_after(filters, str(query.cursor) if query.cursor else None, query.limit)
     readable = permitted_dags(user, set(page.values()), READ)
     writable = permitted_dags(user, readable, ANSWER)
     if writable != set(page.values()):
         require_session(user)
     found = inbox.stream([ti_id for ti_id, dag_id in page.items() if dag_id in readable])
-    viewer, items = _Viewer(user), []
+    viewer = _Viewer(user)
     viewer.assume_permission(writable)
-    for request in filter(is_pending, map(OpenRequest.leniently, found)):
-        item = _detail(request.record) | _additions(request.once_counted(), viewer)
-        items.append(to_json(item, inf_nan_mode="null"))
-    cursor = list(page)[-1] if len(page) == query.limit else None
+    return _page(
+        map(OpenRequest.leniently, found), viewer, list(page)[-1] if len(page) == query.limit else None
+    )
+
+
+def _page(requests: Iterable[OpenRequest], viewer: _Viewer, cursor: str | None) -> bytes:
+    items = (
+        to_json(_detail(request.record) | _additions(request.once_counted(), viewer), inf_nan_mode="null")
+        for request in filter(is_pending, requests)
+    )
     return b'{"hitl_details":[%b],"next_cursor":%b}' % (b",".join(items), to_json(cursor))
 
 

@@ -15,6 +15,7 @@ from airflow_handoff._store import keys, records
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import slack
 from airflow_handoff.hitl.approvers import open_to
+from airflow_handoff.hitl.fields import display
 from airflow_handoff.hitl.question import COMMENT, REJECT, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.token import LinkClaim
@@ -130,11 +131,22 @@ async def _answer(interaction: Interaction) -> str:
         request, given = await run_in_threadpool(_submission, interaction)
         accepted = await AnswerService.configured().answer(request.task_key, given)
     except ApiError as error:
+        if error.status == 425:
+            return f"{error.detail}{_entered(request, given)}"
         return f"Your answer was not saved. {sentence(error.detail)}"
     except Exception:
         log.exception("Could not store the answer of Slack member %s", interaction.member)
         return "Airflow could not confirm your answer. Try again in a few seconds."
     return f"Answer saved. {confirmation(request, given.chosen_options)}\n{accepted.progress or ''}".strip()
+
+
+def _entered(request: OpenRequest, given: Submission) -> str:
+    """Repeat a modal's input, because it closed when it was submitted."""
+    form, values = request.question.form, given.params_input
+    changes = display.changes(form, display.defaults(form), values, slack.FORMATS)
+    lines = [f"{change.label}: {change.after}" for change in changes]
+    lines += [f"Comment: {values[COMMENT]}"] if values.get(COMMENT) else []
+    return "\n".join(["\nYou entered:", *lines]) if lines else ""
 
 
 def _try_modal(client: Any, interaction: Interaction) -> str | None:
