@@ -32,6 +32,7 @@ COLUMNS = {
     "outcome": ("Outcome", 16),
     "values": ("Values", 40),
     "body": ("Body", 40),
+    "truncated": ("Truncated", 12),
     "dag_version": ("Dag version", 14),
     "bundle_version": ("Bundle version", 20),
     "map_index": ("Map index", 13),

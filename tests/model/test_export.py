@@ -13,6 +13,7 @@ from airflow.utils.session import create_session
 from sqlalchemy import delete, select
 from tests.model.run import Forms, Run
 from tests.model.scenarios import APPROVAL, CALLBACK, QUORUM, RESULT_QUORUM, TIMEOUT, Scenario
+from tests.model.test_history import rows as history_rows
 from tests.unit.spreadsheets import read_sheets
 
 from airflow_handoff.decorators import ask
@@ -94,7 +95,7 @@ def test_automatic_approval(airflow, arguments, decision, outcome):
     assert [(one["subject"], one["chosen_options"]) for one in entries(run)] == [("Pay?", ["Approve"])]
 
 
-@pytest.mark.parametrize("notifies", [True, False])
+@pytest.mark.parametrize("notifies", [pytest.param(True, marks=pytest.mark.full), False])
 def test_withdrawal(airflow, notifies):
     run = Run(airflow, QUORUM, retries=0, **({} if notifies else {"notifiers": []}))
     vote(run, "ada")
@@ -107,7 +108,7 @@ def test_withdrawal(airflow, notifies):
     assert len(entries(run, search="pay?")) == 2
 
 
-@pytest.mark.parametrize("target", ["task", "run"])
+@pytest.mark.parametrize("target", ["task", pytest.param("run", marks=pytest.mark.full)])
 def test_mark_success(airflow, target):
     run = Run(airflow, QUORUM)
     vote(run, "ada")
@@ -146,12 +147,14 @@ def test_vote_counts_after_a_retry(airflow):
     assert [(one["try_number"], one["counted"]) for one in entries(run)] == [(1, True), (2, True)]
 
 
+@pytest.mark.full
 def test_callback_counts(airflow):
     run = Run(airflow, CALLBACK)
     run.approve()
     assert [(one["channel"], one["counted"]) for one in entries(run)] == [("callback", True)]
 
 
+@pytest.mark.full
 def test_each_question_of_a_task_has_its_outcome(airflow):
     def two_questions():
         ask("First?", options=["A"])
@@ -196,6 +199,26 @@ def test_download_follows_the_history_filters(airflow):
     assert airflow.call("admin", "GET", "/handoff/history/export?since=31.1.2027").status_code == 400
 
 
+def test_result_beside_a_body_is_found_and_exported(airflow):
+    run = Run(airflow, APPROVAL)
+    with DAG(run.dag_id) as dag:
+        task.approval(task_id="ask", body="Please check.")(_payee)()
+    airflow.deploy(dag)
+    run.recreate()
+    vote(run, "ada")
+    (row,), _ = download(run, text="Söhne GmbH")
+    assert (row["Body"], row["Values"], row["Truncated"]) == (
+        "Please check.",
+        '{"payee": "Söhne GmbH"}',
+        "no",
+    )
+    assert [len(history_rows(run, text=word)) for word in ("Söhne GmbH", "Töchter")] == [1, 0]
+
+
+def _payee():
+    return {"payee": "Söhne GmbH"}
+
+
 def test_download_without_audit_permission_says_that_it_is_incomplete(airflow):
     run = Run(airflow, QUORUM)
     run.approve()
@@ -204,6 +227,7 @@ def test_download_without_audit_permission_says_that_it_is_incomplete(airflow):
     assert "Incomplete" in about
 
 
+@pytest.mark.full
 def test_search_finds_requests_without_snapshots(airflow, monkeypatch):
     monkeypatch.setenv("AIRFLOW__HANDOFF__AUDIT_SNAPSHOTS", "False")
     run = Run(airflow, APPROVAL, subject="Pay Söhne?")

@@ -69,7 +69,9 @@ def permitted(run, user):
     }
 
 
-@pytest.mark.parametrize("channel", ["rest", "airflow", "page", "link"])
+@pytest.mark.parametrize(
+    "channel", ["rest", "page", *(pytest.param(one, marks=pytest.mark.full) for one in ("airflow", "link"))]
+)
 def test_approver_answers(airflow, channel):
     mail = RequestMail(addresses={"approver": "approver@example.org"})
     run = Run(airflow, APPROVAL, assigned_users=["approver"], notifiers=[mail])

@@ -27,7 +27,7 @@ def delegations(run):
     return run.ok("ada", "GET", "/handoff/v1/delegations")["delegations"]
 
 
-@pytest.mark.parametrize("channel", ["rest", "airflow"])
+@pytest.mark.parametrize("channel", [pytest.param("rest", marks=pytest.mark.full), "airflow"])
 def test_delegate_answers_only_from_the_first_day(airflow, channel):
     run = Run(airflow, APPROVAL, response_timeout=None)
     run.advance()

@@ -32,7 +32,7 @@ def vote(run, user, approved=True, task_id="ask", **body):
     run.advance()
 
 
-@pytest.mark.parametrize("suffix", ["", "@example.org"])
+@pytest.mark.parametrize("suffix", [pytest.param("", marks=pytest.mark.full), "@example.org"])
 def test_closed_request_keeps_its_votes(airflow, suffix):
     mail = RequestMail(addresses={f"ada{suffix}": "ada@example.org"})
     users = [f"{name}{suffix}" for name in ("ada", "bob", "cleo")]

@@ -10,11 +10,12 @@ from __future__ import annotations
 import functools
 import heapq
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime
 from typing import Any, NamedTuple
 
 from airflow_handoff._store import audit_log
-from airflow_handoff._store.inbox import ACTIVE_STATES, Filters, Order, select_requests
+from airflow_handoff._store.inbox import ACTIVE_STATES, Filters, Order, row_has_word, select_requests
 from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import iteration_column, map_index_column
 from airflow_handoff._store.sql import (
@@ -105,14 +106,25 @@ def _sorted(query: Any, order: Order, limit: int) -> list[Key]:
 
 def _select_answered(filters: Filters) -> Any:
     from airflow.models.hitl import HITLDetail
+    from airflow.models.log import Log
     from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import func
+    from sqlalchemy import and_, func, select, tuple_
 
     task = (HITLDetail.ti_id, TI.dag_id, TI.run_id, TI.task_id)
     rest = (HITLDetail.responded_at, func.substr(HITLDetail.subject, 1, 100), TI.state.in_(ACTIVE_STATES))
-    return select_requests(filters, *task, *rest).where(
+    query = select_requests(replace(filters, text=""), *task, *rest).where(
         HITLDetail.responded_at.is_not(None), *within(HITLDetail.responded_at, filters.since, filters.until)
     )
+    if not filters.words:
+        return query
+    # If a Dag sets a body, the row lacks the result. The outcome's entry has it.
+    outcomes = select(Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number).where(
+        Log.event == Event.OUTCOME,
+        *within(Log.dttm, filters.since, None),
+        *(_has_word(Log, word) for word in filters.words),
+    )
+    attempt = tuple_(TI.dag_id, TI.run_id, TI.task_id, map_index_column(), TI.try_number)
+    return query.where(and_(*map(row_has_word, filters.words)) | attempt.in_(outcomes))
 
 
 def _select_logged(filters: Filters) -> Any:

@@ -90,10 +90,11 @@ def select_requests(filters: Filters, *columns: Any) -> Any:
         run = select(DagRun.id).where(DagRun.dag_id == TI.dag_id, DagRun.run_id == TI.run_id)
         run = run.where(DagRun.triggering_user_name.in_(filters.started_by)).correlate(TI)
         query = query.where(run.exists())
-    return query.where(*filters.conditions(TI), *map(_has_word, filters.words))
+    return query.where(*filters.conditions(TI), *map(row_has_word, filters.words))
 
 
-def _has_word(word: str) -> Any:
+def row_has_word(word: str) -> Any:
+    """Match the requests of :func:`select_requests` that contain a search term."""
     from airflow.models.hitl import HITLDetail
     from airflow.models.taskinstance import TaskInstance as TI
     from sqlalchemy import or_

@@ -9,11 +9,12 @@ from typing import Any
 from pydantic_core import from_json
 
 _KEYS = (
-    "body values value description source schema type title format const items properties required comment"
+    *("body", "values", "types", "body_is_result", "truncated", "value", "description", "source", "schema"),
+    *("type", "title", "format", "const", "items", "properties", "required", "comment"),
 )
 #: The JSON in which questions and forms are stored, which a search must not find.
 _SYNTAX = (
-    *(f'"{key}":' for key in _KEYS.split()),
+    *(f'"{key}":' for key in _KEYS),
     *(f'"{name}"' for name in ("string", "integer", "number", "boolean", "array", "object", "null", "task")),
     *(f": {literal}" for literal in ("null", "true", "false")),
 )

@@ -29,7 +29,7 @@ COLUMNS = (
 )
 FULL_COLUMNS = (
     *COLUMNS,
-    *("iteration", "decision", "subject", "body", "values", "counted", "outcome"),
+    *("iteration", "decision", "subject", "body", "values", "truncated", "counted", "outcome"),
     *("dag_version", "bundle_version"),
 )
 

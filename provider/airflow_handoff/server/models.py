@@ -359,6 +359,7 @@ class AuditDecision(AuditEntry):
     subject: str | None
     body: str | None = Field(description="The recorded body as plain text.")
     values: dict[str, Any] | str | None = Field(description="The result and form values. Text if truncated.")
+    truncated: bool = Field(description="Whether the body or the values were too large to record in full.")
     counted: bool | None = Field(description="False for a vote that was replaced, cancelled or invalid.")
     outcome: str | None = Field(description="The request's outcome, such as approved or pending.")
     dag_version: int | None

@@ -16,7 +16,7 @@ from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff._store.keys import Event
 from airflow_handoff.hitl.markdown import as_text
 from airflow_handoff.server.models import Audit, AuditDecision
-from airflow_handoff.server.services import audit
+from airflow_handoff.server.services import audit, snapshots
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 
 _CLOSING = (Event.OUTCOME, Event.WITHDRAWN, Event.MARKED)
@@ -50,8 +50,9 @@ def read(user: Any, query: audit.AuditQuery) -> Audit:
                     **effect._asdict(),
                     decision=decision,
                     subject=question.get("subject"),
-                    body=plain(question.get("body")) or None,
-                    values=_values(question.get("values"), fields["params_input"]),
+                    body=plain(snapshots.description(question)) or None,
+                    values=question.get("values") or audit.masked(fields["params_input"]),
+                    truncated=bool(question.get("truncated") or line.facts.get("omitted")),
                     dag_version=line.facts.get("dag_version"),
                     bundle_version=line.facts.get("bundle_version"),
                 )
@@ -166,8 +167,3 @@ def _decision(line: LogEntry) -> str | None:
     return (
         "rule" if outcome.endswith("_by_rule") else outcome if outcome in ("superseded", "refused") else None
     )
-
-
-def _values(snapshot: Any, submitted: Mapping[str, Any]) -> Any:
-    """Return the form's values. The snapshot is truncated text if they are large, and may be disabled."""
-    return snapshot if isinstance(snapshot, dict) or not submitted else audit.masked(submitted)
