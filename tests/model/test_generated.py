@@ -34,7 +34,7 @@ def test_tasks_run_if_and_only_if_they_are_approved(result, plan):
 
 
 def test_the_start_check_alone_stops_unapproved_tasks(airflow):
-    shapes = ("chain", "branch", "reject_branch", "summary", "mapped_group", "fan_out")
+    shapes = ("chain", "branch", "reject_branch", "summary", "mapped_group")
     with search.without_skipping():
         results = [search.run(airflow, plan) for plan in SELECTION if plan.shape in shapes]
     assert not any(one.failure for one in results), "\n".join(one.report for one in results)

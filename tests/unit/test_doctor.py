@@ -13,6 +13,7 @@ import struct
 import subprocess
 import sys
 import time
+import warnings
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -27,6 +28,7 @@ from airflow_handoff.doctor import deployment, examination
 from airflow_handoff.doctor.cli import doctor
 from airflow_handoff.doctor.deployment import Stub
 from airflow_handoff.doctor.examination import examine
+from airflow_handoff.doctor.finding import Finding
 from airflow_handoff.exceptions import HandoffError
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -417,6 +419,18 @@ def test_default_base_url_is_a_warning_only_with_signed_links(monkeypatch, url, 
     monkeypatch.setenv("AIRFLOW__API__BASE_URL", url)
     monkeypatch.setenv("AIRFLOW__HANDOFF__SECRET_KEY", key)
     assert [one.level for one in examination.server() if one.check == "base-url"] == [level]
+
+
+def test_output_has_only_findings(monkeypatch, recwarn):
+    """Python warnings from Airflow's dependencies are not shown."""
+
+    def examine(**_):
+        warnings.warn("deprecated", stacklevel=1)
+        return [Finding("base-url", "warning", "subject", "said")]
+
+    monkeypatch.setattr(examination, "examine", examine)
+    assert CliRunner().invoke(doctor).output.endswith("0 errors, 1 warning.\n")
+    assert "deprecated" not in [str(one.message) for one in recwarn]
 
 
 def test_documented_codes_exist():

@@ -7,7 +7,6 @@ one, and add it to one of the two lists.
 from __future__ import annotations
 
 import functools
-import warnings
 from collections.abc import Iterator
 from typing import Any
 
@@ -67,11 +66,9 @@ UNGUARDED = frozenset().union(
 @functools.cache
 def installed() -> frozenset[str]:
     """Return the routes of the REST, UI and execution APIs, such as ``PATCH /api/v2/dags/{dag_id}``."""
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # Airflow's own dependencies warn when they are imported.
-        from airflow.api_fastapi.core_api.routes.public import public_router
-        from airflow.api_fastapi.core_api.routes.ui import ui_router
-        from airflow.api_fastapi.execution_api.routes import execution_api_router
+    from airflow.api_fastapi.core_api.routes.public import public_router
+    from airflow.api_fastapi.core_api.routes.ui import ui_router
+    from airflow.api_fastapi.execution_api.routes import execution_api_router
 
     return frozenset((*_of(public_router), *_of(ui_router), *_of(execution_api_router, "/execution")))
 

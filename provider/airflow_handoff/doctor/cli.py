@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from dataclasses import asdict
+from warnings import catch_warnings, simplefilter
 
 import click
 
@@ -29,7 +30,8 @@ def doctor(as_json: bool, no_probe: bool, everything: bool) -> None:
     from airflow_handoff.compat.versions import require_airflow
 
     require_airflow("handoff doctor")
-    with own_output():
+    with own_output(), catch_warnings():
+        simplefilter("ignore")  # The checks import Airflow's API server, whose dependencies warn.
         from airflow_handoff.doctor.examination import examine
 
         findings = examine(probing=not no_probe, progress=lambda line: click.echo(f"... {line}", err=True))

@@ -6,7 +6,6 @@ import json
 import ssl
 import urllib.error
 import urllib.request
-import warnings
 from collections.abc import Iterator, Mapping
 from http.client import HTTPException
 from itertools import chain
@@ -41,9 +40,7 @@ def check_patches() -> Iterator[Finding]:
 
 
 def _problems(patch: Patch) -> list[str]:
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # Airflow's own dependencies warn when they are imported.
-        problems = incompatibilities(patch.requires)
+    problems = incompatibilities(patch.requires)
     try:
         return problems + [f"{one} does not exist" for one in patch.routes if one not in routes.installed()]
     except (ImportError, AttributeError) as error:

@@ -341,7 +341,7 @@ def _mapped_group(make):
 
 
 def _summary(make):
-    yield make.ask("ask", APPROVALS, mapping="expand")
+    yield make.ask("ask", APPROVALS, mapping=make.draw(ALIGNED))
     rules = {"require": make.draw(("all", "majority", "any", 2)), "on_reject": make.draw(("skip", "fail"))}
     yield Node("summary", "summary", ("ask",), "all_done", arguments=rules)
     yield _work("prepare", "summary", reads=False)
@@ -402,7 +402,7 @@ SHAPES = {
     "teardowns": _teardowns,
 }
 #: These have more variants than the others.
-_TWICE = ("joins", "unmatched", "form")
+_TWICE = ("joins", "unmatched", "form", "sequence_form")
 #: The number of plans after which every shape has occurred.
 ROUND = len(SHAPES) + len(_TWICE)
 
