@@ -185,8 +185,9 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "audit-log",
-            ("_store.audit_log",),
-            "Stores votes and reassignments in the audit log.",
+            ("_store.audit_log", "_store.marked"),
+            "Stores votes and reassignments in the audit log, and records Mark Success on a request with a "
+            "SQLAlchemy listener.",
             "Provides history and recovery without additional tables.",
             requires=("airflow.models.log:Log.extra",),
         ),
