@@ -12,7 +12,7 @@ from tests.model.generated import endpoints, plans, search
 from tests.model.generated.actions import ACTIONS
 from tests.model.generated.channels import CHANNELS
 
-SEED = 0
+SEED = 3
 SELECTION = list(itertools.islice(search.plans_for(SEED, short=True), plans.ROUND))
 
 

@@ -15,7 +15,7 @@ CALLBACK = "ExternalCallbackOperator"
 OPERATORS = (*APPROVALS, *BRANCHES, *FORMS, CALLBACK)
 
 NOTIFIERS = tuple(
-    f"{name}_notifiers" for name in ("reminder", "answered", "escalated", "timeout", "cancelled")
+    f"{name}_notifiers" for name in ("reminder", "answered", "escalated", "timeout", "cancelled", "event")
 )
 #: The values of each policy argument. ``dags.py`` turns those that are ``True`` into objects.
 POLICY = {
