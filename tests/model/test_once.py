@@ -9,8 +9,12 @@ from airflow.sdk import DAG, task
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL
 
+from airflow_handoff._airflow.plugin_calls import last_cleared_try
+from airflow_handoff._store import attempts, records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT as HAS_STATE_STORE
 from airflow_handoff.decorators import ask, once
+from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.policy import ApprovalPolicy
 
 
 def charging_run(airflow):
@@ -43,6 +47,33 @@ def test_result_survives_a_retry_but_not_a_clear_or_its_run(airflow):
     run.clear()
     run.advance()
     assert len(charges) == 3
+
+
+@pytest.mark.parametrize(
+    ("history", "tries", "calls"),
+    [
+        ("retry", 2, 1),
+        ("clear clear", 1, 3),
+        ("retry clear", 1, 2),
+        ("clear retry", 2, 2),
+        ("retry recreate", 1, 2),
+    ],
+)
+def test_definitions_of_the_last_clear_agree(airflow, history, tries, calls):
+    """The API server reads the attempts, a worker computes their number, and ``once()`` stores a scope."""
+    run, charges = charging_run(airflow)
+    for action in history.split():
+        {"retry": lambda: run.answer("ada"), "clear": run.clear, "recreate": run.recreate}[action]()
+        run.advance(kill_after=1 if action == "retry" else None)
+    ti = airflow.task_instance(run.dag_id, "ask")
+    on_server = len(attempts.read(records.read_attempt(str(ti.id))).current)
+    assert (on_server, ti.try_number - last_cleared_try(ti, 1), len(charges)) == (tries, tries, calls)
+
+
+@pytest.mark.parametrize("rule", [{"approve_if": True}, {"policy": ApprovalPolicy(on_timeout="default")}])
+def test_asking_names_the_arguments_that_it_does_not_support(rule):
+    with pytest.raises(InvalidQuestion, match="does not support"), DAG("unsupported"):
+        task.asking(task_id="ask", **rule)(lambda: None)()
 
 
 @pytest.mark.parametrize("problem", ["separate_execution_api", "cleaned_log"])

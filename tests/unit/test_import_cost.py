@@ -89,6 +89,16 @@ def test_operators_import_no_web_libraries():
     assert not {m for m in modules if m.startswith(("airflow_handoff.server", "airflow_handoff.client"))}
 
 
+def test_workers_do_not_load_the_queries():
+    """Those import Airflow's database models."""
+    modules = loaded_by(
+        "from airflow_handoff.operators import callback, conversation, runtime\n"
+        "import airflow_handoff.notifications.smtp, airflow_handoff.triggers.hitl"
+    )
+    store = {name.rpartition(".")[2] for name in modules if name.startswith("airflow_handoff._store.")}
+    assert store <= {"keys", "formats", "sql", "users", "variables"}
+
+
 @pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="they load no Airflow: once is enough, with the newest")
 @pytest.mark.parametrize(
     "room", ["exceptions", "hitl", "wire", "bundles", "capabilities", "conformance", "process", "client"]

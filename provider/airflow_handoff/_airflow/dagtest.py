@@ -19,8 +19,6 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow.inprocess import in_process_api, write_dag
-from airflow_handoff._store.records import read_instances
-from airflow_handoff._store.xcoms import read_xcoms
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.exceptions import HandoffError
 
@@ -221,6 +219,8 @@ class _Loop:
                 _run_trigger(ti, session)
                 return True
         if suspended:
+            from airflow_handoff._store.records import read_instances
+
             positions = read_instances(suspended[0].dag_id, suspended[0].run_id)
             # Parallel tasks are suspended in arbitrary order, so sort them for reproducible tests.
             suspended.sort(key=lambda ti: (ti.task_id, positions[str(ti.id)]))
@@ -236,6 +236,8 @@ class _Loop:
 
     def ends(self, run: Any) -> list[TaskEnd]:
         from airflow.utils.session import create_session
+
+        from airflow_handoff._store.records import read_instances
 
         with create_session(scoped=False) as session:
             positions = read_instances(run.dag_id, run.run_id)
@@ -419,6 +421,8 @@ def read_xcom(run: RunEnd, task_id: str, key: str, map_index: int, iteration: in
     :param iteration: The loop iteration. Defaults to the latest.
     """
     from airflow.sdk.execution_time.xcom import XCom
+
+    from airflow_handoff._store.xcoms import read_xcoms
 
     def read(value: Any) -> Any:
         return XCom.deserialize_value(SimpleNamespace(value=value))

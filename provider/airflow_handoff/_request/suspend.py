@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 from airflow.sdk.timezone import utcnow
 
-from airflow_handoff._store.audit_log import MYSQL_MAX_BYTES
+from airflow_handoff._store.sql import MYSQL_MAX_BYTES
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.suspension import (
     resume_delay,

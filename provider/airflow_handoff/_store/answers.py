@@ -8,6 +8,13 @@ from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import Any
 
+from airflow import settings
+from airflow.models.taskinstance import TaskInstance as TI
+from airflow.models.trigger import Trigger, handle_event_submit
+from airflow.triggers.base import TriggerEvent
+from airflow.utils.session import create_session
+from sqlalchemy import JSON, Text, cast, func, or_, select, type_coerce, update
+
 from airflow_handoff._store import audit_log
 from airflow_handoff._store.records import (
     SUSPENDED_STATES,
@@ -24,8 +31,6 @@ _BATCH = 200
 
 def is_sqlite() -> bool:
     """Return whether the database is SQLite, which allows only one writer."""
-    from airflow import settings
-
     return settings.engine is not None and settings.engine.dialect.name == "sqlite"
 
 
@@ -34,7 +39,6 @@ def _take_write_lock(session: Any, ti_ids: Sequence[Any]) -> None:
     if session.get_bind().dialect.name != "sqlite":
         return
     from airflow.models.hitl import HITLDetail
-    from sqlalchemy import update
 
     session.execute(
         update(HITLDetail)
@@ -46,9 +50,6 @@ def _take_write_lock(session: Any, ti_ids: Sequence[Any]) -> None:
 
 def _locked_tasks(session: Any, ti_ids: Sequence[Any]) -> dict[str, Any]:
     """Lock task instances in ID order, and return their state and resume kwargs."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import select
-
     query = select(TI.id, TI.state, raw_next_kwargs()).where(TI.id.in_(ti_ids)).order_by(TI.id)
     return {str(task.id): task for task in session.execute(query.with_for_update(of=TI))}
 
@@ -59,9 +60,6 @@ def _locked_task(session: Any, ti_id: Any) -> Any:
 
 def _store_kwargs(session: Any, ti_id: Any, kwargs: Any, **more: Any) -> None:
     """Write serialized resume kwargs. ``updated_at`` is preserved because the resume delay starts there."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import JSON, type_coerce, update
-
     table = TI.__table__
     values = {"next_kwargs": type_coerce(kwargs, JSON), "updated_at": table.c.updated_at, **more}
     session.execute(update(table).where(table.c.id == ti_id).values(values))
@@ -69,9 +67,6 @@ def _store_kwargs(session: Any, ti_id: Any, kwargs: Any, **more: Any) -> None:
 
 def replace_kwargs(ti_id: str, expected: Any, changed: Any) -> bool:
     """Replace the serialized resume kwargs of a suspended task. Return false if they have changed."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-
     with create_session(scoped=False) as session:
         _take_write_lock(session, [native(TI.id, ti_id)])
         task = _locked_task(session, native(TI.id, ti_id))
@@ -84,8 +79,6 @@ def replace_kwargs(ti_id: str, expected: Any, changed: Any) -> bool:
 def lock_open(session: Any, record: RequestRecord) -> Any:
     """Lock a pending request and return its HITL row, or ``None`` if it no longer matches *record*."""
     from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import select
 
     ti_id = native(HITLDetail.ti_id, record.ti_id)
     _take_write_lock(session, [ti_id])
@@ -102,9 +95,6 @@ def note_progress(
     record: RequestRecord, changed: Any, body: str | None, event: str, facts: Mapping[str, Any]
 ) -> bool:
     """Store a callback's progress update and its audit log entry. Return false if the request changed."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-
     with create_session(scoped=False) as session:
         detail = lock_open(session, record)
         if detail is None:
@@ -124,9 +114,6 @@ def reassign(
     facts: Mapping[str, Any],
 ) -> bool:
     """Store new resume kwargs and assignees with an audit log entry. Return false if the request changed."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-
     with create_session(scoped=False) as session:
         detail = lock_open(session, record)
         if detail is None:
@@ -145,10 +132,6 @@ def convert_to_standard(
     :param kwargs: The serialized resume kwargs without Handoff's state.
     :param defaults: The options that Airflow chooses at *deadline*. If ``None``, the task fails then.
     """
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.models.trigger import Trigger
-    from airflow.utils.session import create_session
-
     with create_session(scoped=False) as session:
         detail = lock_open(session, record)
         task = session.get(TI, native(TI.id, record.ti_id))
@@ -196,9 +179,6 @@ def write(answers: Sequence[ValidAnswer], trigger_classes: Sequence[str]) -> lis
     :returns: For each answer, its timestamp or the reason why it was not stored.
     """
     from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
 
     ids = [one.record.ti_id for one in answers]
     with create_session(scoped=False) as session, session.no_autoflush:
@@ -216,8 +196,6 @@ def write(answers: Sequence[ValidAnswer], trigger_classes: Sequence[str]) -> lis
 def _write(
     session: Any, answer: ValidAnswer, locked: Any, detail: Any, trigger_classes: Sequence[str]
 ) -> datetime | str:
-    from airflow.models.taskinstance import TaskInstance as TI
-
     if locked is None or locked.state not in SUSPENDED_STATES or detail is None:
         return "This request is no longer open: its task is not waiting."
     if detail.responded_at is not None:
@@ -246,18 +224,12 @@ def _resumes_at_once(session: Any, task: Any, trigger_classes: Sequence[str]) ->
 
     SQLite reuses trigger IDs, so the trigger's late event would resume another task there.
     """
-    from airflow.models.trigger import Trigger
-    from sqlalchemy import select
-
     if session.get_bind().dialect.name == "sqlite" or task.trigger_id is None:
         return False
     return session.scalar(select(Trigger.classpath).where(Trigger.id == task.trigger_id)) in trigger_classes
 
 
 def _submit(session: Any, task: Any, detail: Any) -> None:
-    from airflow.models.trigger import handle_event_submit
-    from airflow.triggers.base import TriggerEvent
-
     payload = {
         "chosen_options": list(detail.chosen_options or ()),
         "params_input": detail.params_input or {},
@@ -276,11 +248,6 @@ def can_wake() -> bool:
 
 def wake(record: RequestRecord, event: Mapping[str, Any], trigger_classes: Sequence[str]) -> bool:
     """Resume the task of a pending request with *event* instead of an answer, and return whether it was."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.models.trigger import handle_event_submit
-    from airflow.triggers.base import TriggerEvent
-    from airflow.utils.session import create_session
-
     with create_session(scoped=False) as session:
         if lock_open(session, record) is None:
             return False
@@ -316,8 +283,6 @@ def refresh_question(ti_id: str, upsert: dict[str, Any], began: datetime) -> dic
     :returns: The fields that were written.
     """
     from airflow.models.hitl import HITLDetail
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
 
     written = {name: upsert[name] for name in _QUESTION_COLUMNS if name in upsert}
     with create_session(scoped=False) as session:
@@ -344,9 +309,6 @@ def pending(assigned_to: Collection[str] | None = None, *, running: bool = False
     :param running: Select the requests whose task is running instead of suspended.
     """
     from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import Text, cast, func, or_, select
 
     query = select(TI.id).join(HITLDetail, HITLDetail.ti_id == TI.id)
     if running:

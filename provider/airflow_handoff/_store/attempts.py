@@ -9,15 +9,17 @@ from __future__ import annotations
 import importlib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import datetime
 from typing import Any
 from uuid import UUID
 
-from airflow_handoff._store import dags
+from airflow.models.taskinstance import TaskInstance as TI
+from airflow.utils.session import create_session
+from sqlalchemy import JSON, select, type_coerce
+
+from airflow_handoff._store import dags, keys
 from airflow_handoff._store.records import RequestRecord, RequestRow, as_row, native, row_columns
 from airflow_handoff.compat.versions import HAS_REGIONS
-
-_EPOCH = datetime.fromtimestamp(0, timezone.utc)
 
 
 @dataclass(frozen=True)
@@ -54,18 +56,8 @@ class Attempts:
         return (*self.cleared, *self.current)
 
 
-def created_at(ids: Iterable[Any]) -> datetime:
-    """Return when the first of these attempts was created. Their IDs are UUIDv7, which contain the time."""
-    found = [uuid.int >> 80 for one in ids if (uuid := UUID(str(one))).version == 7]
-    return datetime.fromtimestamp(min(found) / 1000, timezone.utc) if found else _EPOCH
-
-
 def read(record: RequestRecord) -> Attempts:
     """Read the attempts of a task instance."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import JSON, select, type_coerce
-
     names = [
         "dag_id",
         "run_id",
@@ -107,21 +99,16 @@ def _is_retry(record: RequestRecord, previous: Attempt, attempt: Attempt) -> boo
 
 def run_created_at(dag_id: str, run_id: str) -> datetime:
     """Return when a Dag run was created. Airflow 3.1 has no column for it."""
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
     ids: list[Any] = []
     with create_session(scoped=False) as session:
         for column in _id_columns():
             ids += session.scalars(select(column).filter_by(dag_id=dag_id, run_id=run_id))
-    return created_at(ids)
+    return keys.created_at(ids)
 
 
 def latest_row(record: RequestRecord, attempts: Iterable[Attempt]) -> RequestRow | None:
     """Return the latest HITL row. Before Airflow 3.4 it moves to each new attempt, even after a clear."""
     from airflow.models.hitl import HITLDetail
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
 
     if record.row is not None or not HAS_REGIONS:
         return record.row
@@ -133,8 +120,6 @@ def latest_row(record: RequestRecord, attempts: Iterable[Attempt]) -> RequestRow
 
 def _id_columns() -> list[Any]:
     """Return the attempt ID column of each table that holds attempts."""
-    from airflow.models.taskinstance import TaskInstance as TI
-
     if HAS_REGIONS:
         return [TI.__table__.c.id]
     history = importlib.import_module("airflow.models.taskinstancehistory").TaskInstanceHistory

@@ -10,18 +10,24 @@ from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from typing import Any
 
+from airflow import settings
+from airflow.models.crypto import get_fernet
+from airflow.models.log import Log
+from airflow.models.taskinstance import TaskInstance as TI
+from airflow.utils.session import create_session
+from cryptography.fernet import InvalidToken
+from sqlalchemy import and_, func, null, or_, select
+
 from airflow_handoff._store.formats import AUDIT_ENTRY
 from airflow_handoff._store.records import (
-    Coordinates,
     RequestRecord,
+    TaskKey,
     iteration_column,
     native,
 )
-from airflow_handoff._store.sql import equals, fetch, within
+from airflow_handoff._store.sql import MYSQL_MAX_BYTES, equals, fetch, within
 from airflow_handoff.compat.versions import HAS_REGIONS
 
-#: The size of text columns such as ``log.extra`` on MySQL.
-MYSQL_MAX_BYTES = 65_535
 #: The fields that are dropped from an oversized entry, in this order. They are listed in ``omitted``.
 _OPTIONAL = ("question", "params_input", "encrypted", "value", "votes", "changed", "note", "comment")
 
@@ -58,8 +64,6 @@ class LogEntry:
 
 def encode(facts: Mapping[str, Any]) -> str:
     """Serialize the details of an entry so that they fit the column."""
-    from airflow import settings
-
     stored = {"version": AUDIT_ENTRY.version, **facts}
     if settings.engine is None or settings.engine.dialect.name != "mysql":
         return json.dumps(stored)
@@ -72,7 +76,7 @@ def encode(facts: Mapping[str, Any]) -> str:
 
 def entry(
     event: str,
-    about: RequestRecord | Coordinates | None,
+    about: RequestRecord | TaskKey | None,
     who: str,
     facts: Mapping[str, Any],
     display_name: str | None = None,
@@ -81,9 +85,6 @@ def entry(
 
     :param about: An attempt, the key of a task instance that may not exist yet, or ``None``.
     """
-    from airflow.models.log import Log
-    from airflow.models.taskinstance import TaskInstance as TI
-
     columns: dict[str, Any] = {}
     if isinstance(about, RequestRecord):
         facts, columns["try_number"] = {"ti_id": about.ti_id, **facts}, about.try_number
@@ -96,32 +97,24 @@ def entry(
 
 def append(
     event: str,
-    about: RequestRecord | Coordinates | None,
+    about: RequestRecord | TaskKey | None,
     who: str,
     facts: Mapping[str, Any],
     display_name: str | None = None,
 ) -> None:
     """Add an :func:`entry` in a separate transaction."""
-    from airflow.utils.session import create_session
-
     with create_session(scoped=False) as session:
         session.add(entry(event, about, who, facts, display_name))
 
 
 def reaches_back_to(at: datetime) -> bool:
     """Return whether the log is complete from *at*. ``airflow db clean`` deletes the oldest entries."""
-    from airflow.models.log import Log
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
     with create_session(scoped=False) as session:
         return session.scalar(select(Log.id).where(Log.dttm <= at).limit(1)) is not None
 
 
 def encrypt(value: Any) -> str:
     """Encrypt a JSON value with Airflow's Fernet key, to hide it from readers of the audit log."""
-    from airflow.models.crypto import get_fernet
-
     return str(get_fernet().encrypt(json.dumps(value).encode()).decode())
 
 
@@ -130,9 +123,6 @@ def decrypt(text: str) -> Any:
 
     :raises ValueError: If the key has changed.
     """
-    from airflow.models.crypto import get_fernet
-    from cryptography.fernet import InvalidToken
-
     try:
         return json.loads(get_fernet().decrypt(text.encode()))
     except InvalidToken:
@@ -141,10 +131,6 @@ def decrypt(text: str) -> Any:
 
 def read_audited_dags(events: Sequence[str]) -> set[str]:
     """Return the IDs of the Dags that have entries of *events*."""
-    from airflow.models.log import Log
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
     query = select(Log.dag_id).where(Log.event.in_(events), Log.dag_id.is_not(None)).distinct()
     with create_session(scoped=False) as session:
         return set(session.scalars(query))
@@ -176,9 +162,6 @@ def read_audit(
     :param after: Read only the entries after this time and ID.
     :param where: Further SQL conditions.
     """
-    from airflow.models.log import Log
-    from sqlalchemy import and_, func, or_
-
     readable: Any = Log.dag_id.is_not(None) if dag_ids is None else Log.dag_id.in_(dag_ids)
     if own is not None:
         readable = or_(readable, and_(Log.owner == own[0], Log.dag_id.in_(own[1])))
@@ -200,9 +183,6 @@ def read_audit(
 
 def read_of_same_tasks(entries: Sequence[LogEntry], events: Sequence[str]) -> list[LogEntry]:
     """Read all entries of *events* for the task instances of *entries*, oldest first."""
-    from airflow.models.log import Log
-    from sqlalchemy import and_, or_
-
     tasks = list({(one.dag_id, one.run_id, one.task_id, one.map_index) for one in entries})
     columns, found = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index), list[LogEntry]()
     # SQLite uses no index for a list of tuples, and limits the depth of an expression.
@@ -214,9 +194,6 @@ def read_of_same_tasks(entries: Sequence[LogEntry], events: Sequence[str]) -> li
 
 def read_where(*conditions: Any, limit: int | None = None, offset: int = 0) -> list[LogEntry]:
     """Read the entries that match SQL conditions, oldest first."""
-    from airflow.models.log import Log
-    from sqlalchemy import select
-
     page = select(Log.id).where(*conditions).order_by(Log.dttm, Log.id).limit(limit).offset(offset).subquery()
     task = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number)
     query = select(Log.dttm, Log.event, Log.owner, *task, Log.extra, _audited_iteration(), Log.id)
@@ -227,10 +204,6 @@ def read_where(*conditions: Any, limit: int | None = None, offset: int = 0) -> l
 
 def _audited_iteration() -> Any:
     """Select the loop iteration of an entry, whose attempt may have finished."""
-    from airflow.models.log import Log
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import null, select
-
     if not HAS_REGIONS:
         return null()
     attempts: Any = Log

@@ -8,6 +8,8 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any
 
+from airflow.models.taskinstance import TaskInstance
+from airflow.models.taskinstance import TaskInstance as TI
 from sqlalchemy import Text, cast, event, select
 from sqlalchemy.orm import Session, object_session
 
@@ -50,8 +52,6 @@ def observing(
 
     :param is_relevant: Takes a Dag ID and a Dag version, and returns whether to observe its runs.
     """
-    from airflow.models.taskinstance import TaskInstance
-
     model: Any = TaskInstance
     listeners: list[tuple[Any, str, Any]] = [
         (model.state, "set", _on_state),
@@ -82,16 +82,12 @@ def _on_archive(ti: Any, working_set: Any, _old: Any, _initiator: Any) -> None:
 
 
 def _on_flush(session: Session, *_: Any) -> None:
-    from airflow.models.taskinstance import TaskInstance
-
     for one in session.deleted if _OBSERVER.get() else ():
         if isinstance(one, TaskInstance):
             _note(session, one, deleted=True)
 
 
 def _on_statement(execution: Any) -> None:
-    from airflow.models.taskinstance import TaskInstance as TI
-
     if _OBSERVER.get() and execution.is_delete and execution.statement.table.name == TI.__tablename__:
         columns = [getattr(TI, name) for name in ("dag_id", "run_id", "dag_version_id", *_key_columns())]
         query = select(*columns).where(execution.statement.whereclause)
@@ -118,7 +114,6 @@ def _key_columns() -> list[str]:
 
 def _read_run(session: Session, dag_id: str, run_id: str) -> dict[Any, tuple[Any, ...]]:
     from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
 
     columns = (TI.task_id, map_index_column(), iteration_column(), TI.state, TI.start_date, TI.updated_at)
     key = [getattr(TI, name).label(f"key_{name}") for name in _key_columns()]

@@ -7,6 +7,15 @@ from collections.abc import Callable, Collection, Mapping
 from datetime import timedelta
 from typing import Any
 
+from airflow.configuration import conf
+from airflow.models.dag import DagModel
+from airflow.models.dag_version import DagVersion
+from airflow.models.dagrun import DagRun
+from airflow.models.serialized_dag import SerializedDagModel
+from airflow.models.taskinstance import TaskInstance as TI
+from airflow.utils.session import create_session
+from sqlalchemy import select
+
 from airflow_handoff._store.records import (
     native,
 )
@@ -21,10 +30,6 @@ def read_dag(dag_id: str, dag_version_id: str | None = None) -> dict[str, dict[s
 
 def read_serialized(dag_id: str, dag_version_id: str | None) -> dict[str, Any]:
     """Return the ``dag`` object of a serialized Dag, or an empty one if there is none."""
-    from airflow.models.serialized_dag import SerializedDagModel
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
     query = select(SerializedDagModel).where(SerializedDagModel.dag_id == dag_id)
     if dag_version_id is not None:
         column = SerializedDagModel.dag_version_id
@@ -37,8 +42,6 @@ def read_serialized(dag_id: str, dag_version_id: str | None) -> dict[str, Any]:
 
 def read_retries(dag_id: str, dag_version_id: str, task_id: str) -> int:
     """Return a task's ``retries`` in one Dag version."""
-    from airflow.configuration import conf
-
     task = read_dag(dag_id, dag_version_id).get(task_id, {})
     retries = task.get("partial_kwargs", task).get("retries")
     return retries if isinstance(retries, int) else int(conf.getint("core", "default_task_retries"))
@@ -55,20 +58,12 @@ def read_run_timeout(dag_id: str, dag_version_id: str) -> timedelta | None:
 @functools.lru_cache(maxsize=512)
 def read_version_number(dag_version_id: str) -> int | None:
     """Return the number under which the Airflow UI shows a Dag version."""
-    from airflow.models.dag_version import DagVersion
-    from sqlalchemy import select
-
     query = select(DagVersion.version_number).where(DagVersion.id == native(DagVersion.id, dag_version_id))
     return next((number for (number,) in fetch(query)), None)
 
 
 def read_task(attempt: str) -> Any:
     """Return the deserialized task of a task instance, at the Dag version that it runs."""
-    from airflow.models.serialized_dag import SerializedDagModel
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
     query = select(TI.task_id, SerializedDagModel).where(
         TI.id == native(TI.id, attempt), SerializedDagModel.dag_version_id == TI.dag_version_id
     )
@@ -79,12 +74,6 @@ def read_task(attempt: str) -> Any:
 
 def read_params(attempt: str) -> dict[str, Any]:
     """Return the params that a Python task would have: those of the Dag and the task, and the run's conf."""
-    from airflow.configuration import conf
-    from airflow.models.dagrun import DagRun
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
     task = read_task(attempt)
     params = {**task.dag.params.dump(), **task.params.dump()}
     if conf.getboolean("core", "dag_run_conf_overrides_params"):
@@ -96,9 +85,6 @@ def read_params(attempt: str) -> dict[str, Any]:
 
 def read_all_tasks() -> list[Any]:
     """Return the deserialized tasks of the latest version of every Dag."""
-    from airflow.models.serialized_dag import SerializedDagModel
-    from airflow.utils.session import create_session
-
     with create_session(scoped=False) as session:
         return [
             task for dag in SerializedDagModel.read_all_dags(session=session).values() for task in dag.tasks
@@ -107,10 +93,6 @@ def read_all_tasks() -> list[Any]:
 
 def any_instance(dag_id: str, run_id: str, task_id: str, matches: Callable[[Any], bool]) -> bool:
     """Return whether any instance of a task in a Dag run matches. This does not need the HITL models."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
     query = select(TI).where(TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id)
     with create_session(scoped=False) as session:
         return any(map(matches, session.scalars(query).unique()))
@@ -120,10 +102,6 @@ def first_of_instances(
     dag_id: str, run_id: str, states: Collection[str], read: Callable[[Any], str | None]
 ) -> str | None:
     """Return the first text that *read* gives for the task instances of a run that are in these states."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
     query = select(TI).where(equals(TI.dag_id, dag_id), equals(TI.run_id, run_id), TI.state.in_(states))
     with create_session(scoped=False) as session:
         return next(filter(None, map(read, session.scalars(query).unique())), None)
@@ -131,10 +109,8 @@ def first_of_instances(
 
 def read_teams(dag_ids: Collection[str]) -> dict[str, str | None]:
     """Return the team of each Dag, omitting Dags that do not exist."""
-    from airflow.models.dag import DagModel
     from airflow.models.dagbundle import DagBundleModel
     from airflow.models.team import Team
-    from sqlalchemy import select
 
     query = select(DagModel.dag_id, Team.name).select_from(DagModel).where(DagModel.dag_id.in_(dag_ids))
     query = query.join(DagBundleModel, DagBundleModel.name == DagModel.bundle_name)

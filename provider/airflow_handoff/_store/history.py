@@ -14,6 +14,11 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any, NamedTuple
 
+from airflow.models.log import Log
+from airflow.models.taskinstance import TaskInstance as TI
+from sqlalchemy import Text, and_, cast, false, func, or_, select, tuple_
+from sqlalchemy.orm import aliased
+
 from airflow_handoff._store import audit_log
 from airflow_handoff._store.inbox import ACTIVE_STATES, Filters, Order, row_has_word, select_requests
 from airflow_handoff._store.keys import Event
@@ -65,17 +70,12 @@ def keys(filters: Filters, order: Order, limit: int) -> list[Key]:
 
 def dag_ids() -> set[str]:
     """Return the Dags that have any request."""
-    from airflow.models.taskinstance import TaskInstance as TI
-
     rows = fetch(select_requests(Filters(), TI.dag_id).distinct())
     return {dag_id for (dag_id,) in rows} | audit_log.read_audited_dags(EVENTS)
 
 
 def entries(attempts: Sequence[Key]) -> list[audit_log.LogEntry]:
     """Read the audit log entries of the given attempts, oldest first."""
-    from airflow.models.log import Log
-    from sqlalchemy import tuple_
-
     tasks = tuple_(Log.dag_id, Log.run_id, Log.task_id).in_({key[1:4] for key in attempts})
     ids = _attempt(Log).in_([str(key.ti_id) for key in attempts])
     return audit_log.read_where(Log.event.in_(EVENTS), tasks, ids) if attempts else []
@@ -83,11 +83,6 @@ def entries(attempts: Sequence[Key]) -> list[audit_log.LogEntry]:
 
 def entry_conditions(filters: Filters) -> list[Any]:
     """Match the audit log entries of the requests that the history lists for *filters*."""
-    from airflow.models.log import Log
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import select
-    from sqlalchemy.orm import aliased
-
     if not filters.words:
         return filters.conditions(Log)
     other = aliased(Log)
@@ -106,9 +101,6 @@ def _sorted(query: Any, order: Order, limit: int) -> list[Key]:
 
 def _select_answered(filters: Filters) -> Any:
     from airflow.models.hitl import HITLDetail
-    from airflow.models.log import Log
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import and_, func, select, tuple_
 
     task = (HITLDetail.ti_id, TI.dag_id, TI.run_id, TI.task_id)
     rest = (HITLDetail.responded_at, func.substr(HITLDetail.subject, 1, 100), TI.state.in_(ACTIVE_STATES))
@@ -128,8 +120,6 @@ def _select_answered(filters: Filters) -> Any:
 
 
 def _select_logged(filters: Filters) -> Any:
-    from airflow.models.log import Log
-
     return _last_entries(dialect()).where(
         *filters.conditions(Log),
         *within(Log.dttm, filters.since, filters.until),
@@ -138,8 +128,6 @@ def _select_logged(filters: Filters) -> Any:
 
 
 def _has_word(log: Any, word: str) -> Any:
-    from sqlalchemy import or_
-
     question = json_between(log.extra, _SUBJECT, '"responded_at": ')
     return or_(contains_json(question, word), contains(log.dag_id, word), contains(log.run_id, word))
 
@@ -147,10 +135,6 @@ def _has_word(log: Any, word: str) -> Any:
 @functools.cache
 def _last_entries(database: str) -> Any:
     """Select the last entry of each attempt that has no pending or answered row in ``hitl_detail``."""
-    from airflow.models.log import Log
-    from sqlalchemy import false, select
-    from sqlalchemy.orm import aliased
-
     other = aliased(Log)
     superseded = select(other.id).where(
         *_same_attempt(other),
@@ -166,9 +150,6 @@ def _last_entries(database: str) -> Any:
 
 def _has_row(database: str) -> Any:
     from airflow.models.hitl import HITLDetail
-    from airflow.models.log import Log
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import Text, cast, func
 
     ti_id: Any = cast(TI.id, Text) if database == "postgresql" else TI.id
     is_same = func.replace(ti_id, "-", "") == func.replace(_attempt(Log), "-", "")
@@ -191,8 +172,6 @@ def _same_task(one: Any, other: Any) -> tuple[Any, ...]:
 
 def _same_attempt(other: Any) -> tuple[Any, ...]:
     """Match the entries that describe the same attempt as the entry of the enclosing query."""
-    from airflow.models.log import Log
-
     same = (other.map_index == Log.map_index, _attempt(other) == _attempt(Log))
     return *_same_task(other, Log), other.event.in_(_DESCRIBED), *same
 

@@ -11,6 +11,10 @@ from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import Any, Literal, NamedTuple
 
+from airflow.models.dagrun import DagRun
+from airflow.models.taskinstance import TaskInstance as TI
+from sqlalchemy import JSON, Text, cast, func, literal_column, or_, select
+
 from airflow_handoff._store import keys as names
 from airflow_handoff._store.records import (
     SUSPENDED_STATES,
@@ -80,10 +84,7 @@ class Key(NamedTuple):
 
 def select_requests(filters: Filters, *columns: Any) -> Any:
     """Select columns of the task instances that have a matching request."""
-    from airflow.models.dagrun import DagRun
     from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import select
 
     query = select(*columns).select_from(TI).join(HITLDetail, HITLDetail.ti_id == TI.id)
     if filters.started_by is not None:
@@ -96,8 +97,6 @@ def select_requests(filters: Filters, *columns: Any) -> Any:
 def row_has_word(word: str) -> Any:
     """Match the requests of :func:`select_requests` that contain a search term."""
     from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import or_
 
     texts = (HITLDetail.subject, HITLDetail.body, TI.dag_id, TI.run_id)
     forms = (HITLDetail.params, HITLDetail.params_input)
@@ -117,8 +116,6 @@ def keys(filters: Filters, order: Order, *, active: bool = True) -> list[Key]:
 def ids_after(filters: Filters, ti_id: str | None, limit: int) -> dict[str, str]:
     """Map a page of active requests to their Dags, in the order of their IDs. No other order has an index."""
     from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import Text, cast
 
     query = select_requests(filters, cast(TI.id, Text), TI.dag_id).where(TI.state.in_(ACTIVE_STATES))
     if ti_id is not None:
@@ -140,8 +137,6 @@ def stream(ti_ids: Sequence[str]) -> Iterator[RequestRecord]:
 def waiting_by_dag() -> dict[str, tuple[int, datetime]]:
     """Return the number of open requests and the creation time of the oldest, by Dag."""
     from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import func
 
     query = select_requests(Filters(), TI.dag_id, func.count(TI.id), func.min(HITLDetail.created_at))
     rows = fetch(query.where(_is_open()).group_by(TI.dag_id))
@@ -161,8 +156,6 @@ def undelivered(limit: int) -> list[RequestRecord]:
 
 def _by_id(query: Any, ti_ids: Sequence[str]) -> dict[str, Any]:
     """Run a query in batches, and key its rows by the given spelling of each ID."""
-    from airflow.models.taskinstance import TaskInstance as TI
-
     found: dict[str, Any] = {}
     for start in range(0, len(ti_ids), 1000):
         batch = {ti_id: native(TI.id, ti_id) for ti_id in ti_ids[start : start + 1000]}
@@ -173,15 +166,12 @@ def _by_id(query: Any, ti_ids: Sequence[str]) -> dict[str, Any]:
 
 def _is_open() -> Any:
     from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
 
     return HITLDetail.responded_at.is_(None) & TI.state.in_(sorted(SUSPENDED_STATES))
 
 
 def _select_keys(filters: Filters, active: bool) -> Any:
     from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import Text, cast, func
 
     assignees = func.coalesce(cast(HITLDetail.assignees, Text), "null")
     query = select_requests(
@@ -197,8 +187,6 @@ def _select_keys(filters: Filters, active: bool) -> Any:
 
 def _state_field(*path: str) -> Any:
     """Select a field of the request state as text, with or without the envelopes of Airflow 3.1."""
-    from sqlalchemy import JSON, Text, cast, func, literal_column
-
     kwargs, plain = literal_column("task_instance.next_kwargs", JSON), (names.STATE, *path)
     wrapped = tuple(part for name in plain for part in ("__var", name))
     return cast(func.coalesce(kwargs[plain].as_string(), kwargs[wrapped].as_string()), Text)
@@ -206,8 +194,6 @@ def _state_field(*path: str) -> Any:
 
 def _sort_columns(order: Order) -> tuple[Any, ...]:
     from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import func
 
     if order == "newest":
         return HITLDetail.created_at.desc(), TI.id

@@ -1,4 +1,8 @@
-"""The names under which Handoff stores data. They never change, and this module imports nothing."""
+"""The names under which Handoff stores data. They never change. Every Airflow process imports this."""
+
+from collections.abc import Iterable
+from datetime import datetime, timezone
+from uuid import UUID
 
 #: The key of the request state in a task's resume kwargs.
 STATE = "handoff"
@@ -79,3 +83,9 @@ class Call:
 
 
 CALLS = tuple(key for name, key in vars(Call).items() if name.isupper())
+
+
+def created_at(ids: Iterable[object]) -> datetime:
+    """Return when the first of these attempts was created. Their IDs are UUIDv7, which contain the time."""
+    found = [uuid.int >> 80 for one in ids if (uuid := UUID(str(one))).version == 7]
+    return datetime.fromtimestamp(min(found, default=0) / 1000, timezone.utc)

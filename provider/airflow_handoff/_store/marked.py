@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from typing import Any
 
+from airflow.models.taskinstance import TaskInstance
 from sqlalchemy import event, inspect
 from sqlalchemy.orm import Session
 
@@ -28,8 +29,6 @@ def recording(describe: Describe) -> Iterator[None]:
 
 
 def _on_flush(session: Session, *_: Any) -> None:
-    from airflow.models.taskinstance import TaskInstance
-
     if (describe := _DESCRIBE.get()) is None:
         return
     for ti in list(session.dirty):

@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+from airflow.models.dagrun import DagRun, DagRunNote
+from airflow.utils.session import create_session
+from sqlalchemy import func, insert, literal, select, update
+from sqlalchemy.exc import IntegrityError
+
 #: Characters that Airflow allows in a note.
 MAX_LENGTH = 1000
 
@@ -12,11 +17,6 @@ def add_to_note(dag_id: str, run_id: str, text: str) -> bool:
     Each step is a single statement, because several tasks may finish at once. As in Airflow, a note that a
     task has changed has no author.
     """
-    from airflow.models.dagrun import DagRun, DagRunNote
-    from airflow.utils.session import create_session
-    from sqlalchemy import func, insert, literal, select, update
-    from sqlalchemy.exc import IntegrityError
-
     run = select(DagRun.id).where(DagRun.dag_id == dag_id, DagRun.run_id == run_id)
     longer = (
         update(DagRunNote)

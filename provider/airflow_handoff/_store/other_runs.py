@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from airflow.models.dagrun import DagRun
+from airflow.models.taskinstance import TaskInstance as TI
+from airflow.utils.session import create_session
+from sqlalchemy import select
+from sqlalchemy.orm import aliased
+
 from airflow_handoff._store.records import RequestRecord, as_record, map_index_column, request_columns
 
 
 def read(record: RequestRecord, states: Collection[str], *, newer: bool, limit: int) -> list[RequestRecord]:
     """Read the task's instances in newer or older runs, newest first. Runs are ordered by ``run_after``."""
-    from airflow.models.dagrun import DagRun
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-    from sqlalchemy.orm import aliased
-
     run = aliased(DagRun)
     with create_session(scoped=False) as session:
         own = session.execute(

@@ -14,7 +14,13 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, NamedTuple
 
+from airflow.jobs.job import Job
+from airflow.models.dag import DagModel
+from airflow.models.dagrun import DagRun
+from airflow.models.taskinstance import TaskInstance as TI
+from airflow.utils.session import create_session
 from pydantic import TypeAdapter
+from sqlalchemy import JSON, Text, and_, case, cast, false, literal_column, null, or_, select, tuple_
 
 from airflow_handoff._store.sql import parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
@@ -66,8 +72,21 @@ class Region(NamedTuple):
 
 #: A loop iteration, given by its number (starting at 1) or, as in Airflow's API, by its region.
 Iteration = int | Region
-#: A task instance key: Dag ID, run ID, task ID, map index and loop iteration.
-Coordinates = tuple[str, str, str, int, Iteration | None]
+
+
+class TaskKey(NamedTuple):
+    """Identifies a task instance. In a loop, *iteration* defaults to the latest."""
+
+    dag_id: str
+    run_id: str
+    task_id: str
+    map_index: int = -1
+    iteration: Iteration | None = None
+
+    def __str__(self) -> str:
+        mapped = f"/{self.map_index}" if self.map_index >= 0 else ""
+        looped = f"/iteration={self.iteration}" if isinstance(self.iteration, int) else ""
+        return f"{self.dag_id}/{self.run_id}/{self.task_id}{mapped}{looped}"
 
 
 @dataclass(frozen=True)
@@ -144,9 +163,9 @@ class RequestRecord:
     bundle_version: str | None = None
 
     @property
-    def coordinates(self) -> Coordinates:
+    def coordinates(self) -> TaskKey:
         """The task instance key, which is the same for all attempts."""
-        return self.dag_id, self.run_id, self.task_id, self.map_index, self.iteration
+        return TaskKey(self.dag_id, self.run_id, self.task_id, self.map_index, self.iteration)
 
 
 @dataclass(frozen=True)
@@ -163,16 +182,12 @@ class RunRecord:
 
 def raw_next_kwargs() -> Any:
     """Select the serialized resume kwargs. Deserializing them could run code or fail."""
-    from sqlalchemy import JSON, literal_column
-
     return literal_column("task_instance.next_kwargs", JSON).label("next_kwargs")
 
 
 @functools.cache
 def map_index_column() -> Any:
     """Select the public map index. On Airflow 3.4 the column also holds loop iterations."""
-    from airflow.models.taskinstance import TaskInstance as TI
-
     if not HAS_REGIONS:
         return TI.map_index
     return importlib.import_module("airflow.models.task_coordinates").public_map_index_expression(TI)
@@ -181,9 +196,6 @@ def map_index_column() -> Any:
 @functools.cache
 def iteration_column() -> Any:
     """Select the loop iteration. Instances of a mapped task are in a nested region."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import case, null, select
-
     if not HAS_REGIONS:
         return null()
     regional: Any = TI
@@ -193,9 +205,6 @@ def iteration_column() -> Any:
 
 
 def _region_columns() -> tuple[Any, ...]:
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import null
-
     if not HAS_REGIONS:
         return null().label("region_id"), null().label("region_index")
     regional: Any = TI
@@ -211,9 +220,6 @@ def _region(found: Any) -> Region | None:
 
 def _is_at(map_index: int, iteration: Iteration | None) -> Any:
     """Match a task instance by map index and iteration, or by region as Airflow does."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import and_, false
-
     if iteration is None:
         return map_index_column() == map_index
     if not isinstance(iteration, Region):
@@ -229,8 +235,6 @@ def _is_at(map_index: int, iteration: Iteration | None) -> Any:
 
 def row_columns(table: Any) -> list[Any]:
     """Select the columns of a :class:`RequestRow` from the ``hitl_detail`` model or its table's columns."""
-    from sqlalchemy import Text, cast
-
     # Parsing JSON one row at a time, in as_row(), spares the garbage collector in long lists.
     texts = [cast(getattr(table, name), Text).label(name) for name in _JSON_COLUMNS]
     return [table.subject, table.body, table.multiple, table.created_at, table.responded_at, *texts]
@@ -240,8 +244,6 @@ def row_columns(table: Any) -> list[Any]:
 def task_columns() -> Any:
     """Select a :class:`RequestRecord` without the details of its Dag, run and scheduler."""
     from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
-    from sqlalchemy import Text, cast, select
 
     return select(
         TI.dag_id,
@@ -265,11 +267,6 @@ def task_columns() -> Any:
 @functools.cache
 def request_columns() -> Any:
     """Select all columns of a :class:`RequestRecord`."""
-    from airflow.jobs.job import Job
-    from airflow.models.dag import DagModel
-    from airflow.models.dagrun import DagRun
-    from airflow.models.taskinstance import TaskInstance as TI
-
     query = task_columns().add_columns(
         TI.dag_version_id,
         Job.latest_heartbeat.label("scheduler_seen_at"),
@@ -351,9 +348,6 @@ def read_request(
     dag_id: str, run_id: str, task_id: str, map_index: int, iteration: Iteration | None = None
 ) -> RequestRecord | None:
     """Read a task instance, or return ``None``. *iteration* defaults to the latest."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-
     query = request_columns().where(
         TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id, _is_at(map_index, iteration)
     )
@@ -363,12 +357,8 @@ def read_request(
         return None if found is None else as_record(found)
 
 
-def read_requests(keys: Sequence[Coordinates]) -> list[RequestRecord]:
+def read_requests(keys: Sequence[TaskKey]) -> list[RequestRecord]:
     """Read several task instances, including all of their loop iterations."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import tuple_
-
     key = tuple_(TI.dag_id, TI.run_id, TI.task_id, map_index_column())
     query = request_columns().where(key.in_([task_key[:4] for task_key in keys]))
     with create_session(scoped=False) as session:
@@ -377,9 +367,6 @@ def read_requests(keys: Sequence[Coordinates]) -> list[RequestRecord]:
 
 def read_attempt(ti_id: str) -> RequestRecord | None:
     """Read a task instance by the ID of its current attempt."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-
     query = request_columns().where(TI.id == native(TI.id, ti_id))
     with create_session(scoped=False) as session:
         found = session.execute(query).one_or_none()
@@ -389,9 +376,6 @@ def read_attempt(ti_id: str) -> RequestRecord | None:
 def read_run_requests(dag_id: str, run_id: str, task_ids: Sequence[str] = ()) -> list[RequestRecord]:
     """Read the task instances of a run that have a request or are listed in *task_ids*."""
     from airflow.models.hitl import HITLDetail
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import or_
 
     query = (
         request_columns()
@@ -407,10 +391,6 @@ def read_run_requests(dag_id: str, run_id: str, task_ids: Sequence[str] = ()) ->
 
 def read_instances(dag_id: str, run_id: str) -> dict[str, tuple[int, int | None]]:
     """Map the attempt IDs of a run to their map index and iteration."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
     query = select(TI.id, map_index_column(), iteration_column()).where(
         TI.dag_id == dag_id, TI.run_id == run_id
     )
@@ -420,10 +400,6 @@ def read_instances(dag_id: str, run_id: str) -> dict[str, tuple[int, int | None]
 
 def read_runs(run_id: str, dag_id: str | None = None) -> list[RunRecord]:
     """Read the runs with this ID, optionally of one Dag."""
-    from airflow.models.dagrun import DagRun
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
     query = select(
         DagRun.dag_id, DagRun.run_id, DagRun.state, DagRun.logical_date, DagRun.start_date, DagRun.end_date
     ).where(DagRun.run_id == run_id)
@@ -445,20 +421,12 @@ def read_runs(run_id: str, dag_id: str | None = None) -> list[RunRecord]:
 
 def read_conf(dag_id: str, run_id: str) -> Any:
     """Read the configuration of a run."""
-    from airflow.models.dagrun import DagRun
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
     with create_session(scoped=False) as session:
         return session.scalar(select(DagRun.conf).where(DagRun.dag_id == dag_id, DagRun.run_id == run_id))
 
 
 def read_run_version(dag_id: str, run_id: str) -> str | None:
     """Return the Dag version of the run's most recently started task, if any."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
     query = select(TI.dag_version_id).where(TI.dag_id == dag_id, TI.run_id == run_id)
     query = query.where(TI.dag_version_id.is_not(None), TI.start_date.is_not(None))
     with create_session(scoped=False) as session:

@@ -13,6 +13,13 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any
 
+from airflow.models.backfill import Backfill, BackfillDagRun
+from airflow.models.dagrun import DagRun
+from airflow.models.log import Log
+from airflow.utils.session import create_session
+from sqlalchemy import event, select, update
+from sqlalchemy.orm import Session
+
 from airflow_handoff._store import audit_log
 from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import RequestRecord
@@ -40,10 +47,6 @@ def recording(
     :param account: Returns the caller's account.
     :param applies: Returns whether to do so for a Dag ID and version ID. ``None`` is the latest version.
     """
-    from airflow.models.backfill import BackfillDagRun
-    from airflow.models.dagrun import DagRun
-    from sqlalchemy import event
-
     for model, listener in ((DagRun, _on_new_run), (BackfillDagRun, _on_backfilled_run)):
         if not event.contains(model, "after_insert", listener):
             event.listen(model, "after_insert", listener)
@@ -63,10 +66,6 @@ def _on_new_run(_mapper: Any, connection: Any, run: Any) -> None:
 
 def _on_backfilled_run(_mapper: Any, connection: Any, link: Any) -> None:
     """Handle a backfill that reprocesses a run. Airflow replaces its configuration but keeps its user."""
-    from airflow.models.backfill import Backfill
-    from airflow.models.dagrun import DagRun
-    from sqlalchemy import select, update
-
     current = _RECORDING.get()
     if current is None or link.dag_run_id is None or link.dag_run_id in current.inserted:
         return
@@ -90,9 +89,6 @@ def _applies(current: _Recording, run: Any) -> bool:
 
 
 def _append(connection: Any, run: Any, name: str | None, account: Mapping[str, str]) -> None:
-    from airflow.models.log import Log
-    from sqlalchemy.orm import Session
-
     # The caller's session is flushing. Unlike a plain INSERT, the ORM lets Airflow add the Dag's team.
     with Session(bind=connection) as session, session.begin():
         session.add(
@@ -109,10 +105,6 @@ def _append(connection: Any, run: Any, name: str | None, account: Mapping[str, s
 
 def recorded(record: RequestRecord) -> Mapping[str, str] | None:
     """Return the account that was recorded for a task's Dag run."""
-    from airflow.models.log import Log
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
     # The condition on task_id lets the database use Airflow's index on (dag_id, task_id, run_id).
     query = select(Log.id, Log.owner_display_name, Log.extra).filter_by(
         dag_id=record.dag_id, task_id=None, run_id=record.run_id, event=Event.RUN_TRIGGERED
@@ -128,10 +120,6 @@ def recorded(record: RequestRecord) -> Mapping[str, str] | None:
 
 def usernames_once_called(name: str) -> set[str]:
     """Return the usernames of the accounts that have triggered any run under this display name."""
-    from airflow.models.log import Log
-    from airflow.utils.session import create_session
-    from sqlalchemy import select
-
     query = select(Log.owner).where(
         Log.event.in_((Event.RUN_TRIGGERED, *_AIRFLOW_EVENTS)), Log.owner_display_name == name
     )

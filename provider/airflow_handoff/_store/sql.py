@@ -8,6 +8,8 @@ from typing import Any
 
 from pydantic_core import from_json
 
+#: The size of text columns such as ``log.extra`` on MySQL.
+MYSQL_MAX_BYTES = 65_535
 _KEYS = (
     *("body", "values", "types", "body_is_result", "truncated", "value", "description", "source", "schema"),
     *("type", "title", "format", "const", "items", "properties", "required", "comment"),

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from datetime import datetime
 
+from airflow.models.taskinstance import TaskInstance as TI
+
 from airflow_handoff._store.inbox import Filters, select_requests
 from airflow_handoff._store.records import RequestRecord, map_index_column
 from airflow_handoff._store.sql import fetch
@@ -11,8 +13,6 @@ from airflow_handoff._store.sql import fetch
 
 def finished_before(record: RequestRecord, at: datetime) -> list[str]:
     """Return their attempt IDs, oldest first. For a mapped task, other map indexes are omitted."""
-    from airflow.models.taskinstance import TaskInstance as TI
-
     query = select_requests(Filters([record.dag_id], run_id=record.run_id), TI.id)
     query = query.where(TI.state.in_(("success", "failed", "skipped")), TI.end_date <= at)
     if record.map_index >= 0:

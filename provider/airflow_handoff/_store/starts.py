@@ -5,6 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from airflow.models.log import Log
+from airflow.models.taskinstance import TaskInstance as TI
+from airflow.models.xcom import XComModel
+from airflow.utils.session import create_session
 from sqlalchemy import Text, and_, case, cast, func, or_, select
 
 from airflow_handoff._store import audit_log
@@ -27,8 +31,6 @@ class Instances:
     """Selected task instances of a run. Each query returns a few rows, however many instances there are."""
 
     def __init__(self, dag_id: str, run_id: str, selected: Mapping[str, Selection]) -> None:
-        from airflow.models.taskinstance import TaskInstance as TI
-
         def matches(task_id: str, one: Selection) -> Any:
             found = [TI.task_id == task_id]
             found += [] if one.map_index is None else [TI.map_index == one.map_index]
@@ -48,8 +50,6 @@ class Instances:
 
     def routings(self) -> list[tuple[str, int, str, Any]]:
         """Return the task, map index, key and value of the XComs that record an exclusion or a rejection."""
-        from airflow.models.xcom import XComModel
-
         TI = self._ti
         stored: Any = XComModel
         names = ("dag_id", "run_id", "task_id", "map_index")
@@ -63,8 +63,6 @@ class Instances:
 
     def audited_rejections(self) -> list[tuple[str, int, Any]]:
         """Return the task, map index and details of each rejection in the audit log."""
-        from airflow.models.log import Log
-
         TI = self._ti
         own = and_(Log.dag_id == TI.dag_id, Log.task_id == TI.task_id, Log.run_id == TI.run_id)
         query = self._finished(TI.id, Log.extra).join(Log, own & (Log.try_number == TI.try_number))
@@ -98,8 +96,6 @@ def _parsed(text: str) -> Any:
 
 def dag_version_of(ti_id: str) -> tuple[str, str, str | None] | None:
     """Return the Dag ID, task ID and Dag version of a task instance."""
-    from airflow.models.taskinstance import TaskInstance as TI
-
     query = select(TI.dag_id, TI.task_id, TI.dag_version_id).where(TI.id == native(TI.id, ti_id))
     rows = fetch(query)
     return next(((dag_id, task_id, version and str(version)) for dag_id, task_id, version in rows), None)
@@ -107,8 +103,6 @@ def dag_version_of(ti_id: str) -> tuple[str, str, str | None] | None:
 
 def latest_iteration(dag_id: str, run_id: str, task_ids: list[str]) -> int | None:
     """Return the last iteration of the loop that contains these tasks."""
-    from airflow.models.taskinstance import TaskInstance as TI
-
     query = select(iteration_column()).select_from(TI).where(TI.task_id.in_(task_ids))
     rows = fetch(query.where(TI.dag_id == dag_id, TI.run_id == run_id))
     return max((number for (number,) in rows if number is not None), default=None)
@@ -119,9 +113,6 @@ def stop(record: RequestRecord, state: str, reason: str, facts: Mapping[str, Any
 
     :param callback: Whether the Dag processor must run the task's failure callback.
     """
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.utils.session import create_session
-
     with create_session(scoped=False) as session:
         ti: Any = session.scalar(
             select(TI).where(TI.id == native(TI.id, record.ti_id)).with_for_update(of=TI)

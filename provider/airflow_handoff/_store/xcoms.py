@@ -8,9 +8,14 @@ from collections.abc import Callable, Collection, Sequence
 from typing import Any
 from uuid import UUID
 
+from airflow.models.taskinstance import TaskInstance as TI
+from airflow.models.xcom import XComModel
+from airflow.utils.session import create_session
+from sqlalchemy import Text, cast, func, select, tuple_
+
 from airflow_handoff._store.records import (
-    Coordinates,
     RequestRecord,
+    TaskKey,
     iteration_column,
     map_index_column,
 )
@@ -24,25 +29,20 @@ def read_xcoms(
     key: str,
     task_ids: Sequence[str] | None = None,
     read: Callable[[Any], Any] | None = None,
-) -> dict[Coordinates, Any]:
+) -> dict[TaskKey, Any]:
     """Read the serialized XComs named *key* of a run.
 
     :param task_ids: The tasks to include. Defaults to all.
     :param read: Converts each stored value. By default, strings are parsed as JSON.
     """
-    from airflow.models.xcom import XComModel
-
     query = _xcoms(key).where(XComModel.dag_id == dag_id, XComModel.run_id == run_id)
     if task_ids is not None:
         query = query.where(XComModel.task_id.in_(task_ids))
     return _by_task_instance(query, read or _decoded)
 
 
-def read_xcoms_of(records: Collection[RequestRecord], key: str) -> dict[Coordinates, Any]:
+def read_xcoms_of(records: Collection[RequestRecord], key: str) -> dict[TaskKey, Any]:
     """Read the serialized XComs named *key* of several task instances."""
-    from airflow.models.xcom import XComModel
-    from sqlalchemy import select, tuple_
-
     if not records:
         return {}
     stored: Any = XComModel
@@ -56,28 +56,20 @@ def read_xcoms_of(records: Collection[RequestRecord], key: str) -> dict[Coordina
     return {task_keys[ti_id]: _decoded(value) for ti_id, value in fetch(query.where(stored.key == key))}
 
 
-def _by_task_instance(xcoms: Any, read: Callable[[Any], Any]) -> dict[Coordinates, Any]:
-    from airflow.utils.session import create_session
-
+def _by_task_instance(xcoms: Any, read: Callable[[Any], Any]) -> dict[TaskKey, Any]:
     with create_session(scoped=False) as session:
         return {
-            (row.dag_id, row.run_id, row.task_id, row.map_index, row.iteration): read(row.value)
+            TaskKey(row.dag_id, row.run_id, row.task_id, row.map_index, row.iteration): read(row.value)
             for row in session.execute(xcoms)
         }
 
 
 def _xcom_index() -> Any:
-    from airflow.models.xcom import XComModel
-
     return map_index_column() if HAS_REGIONS else XComModel.map_index
 
 
 def _xcoms(key: str) -> Any:
     """Select the XComs named *key*, with the latest loop iteration last."""
-    from airflow.models.taskinstance import TaskInstance as TI
-    from airflow.models.xcom import XComModel
-    from sqlalchemy import select
-
     of_task = (XComModel.dag_id, XComModel.run_id, XComModel.task_id, _xcom_index().label("map_index"))
     query = select(*of_task, iteration_column().label("iteration"), XComModel.value).where(
         XComModel.key == key
@@ -97,10 +89,6 @@ def _decoded(value: Any) -> Any:
 
 def xcom_size(dag_id: str, run_id: str, key: str, task_ids: Sequence[str]) -> int:
     """Return the total size of XComs in characters, without loading them."""
-    from airflow.models.xcom import XComModel
-    from airflow.utils.session import create_session
-    from sqlalchemy import Text, cast, func, select
-
     query = select(func.sum(func.length(cast(XComModel.value, Text)))).where(
         XComModel.dag_id == dag_id,
         XComModel.run_id == run_id,

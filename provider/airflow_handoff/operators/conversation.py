@@ -28,7 +28,7 @@ from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Accepted, Refused
 from airflow_handoff.operators import modelform
-from airflow_handoff.operators.hitl import HITLOperator, HumanTimeout
+from airflow_handoff.operators.hitl import ApprovalPolicy, HITLOperator, HumanTimeout
 from airflow_handoff.operators.taskflow import (
     Computed,
     FunctionOperator,
@@ -291,6 +291,12 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
             if name in written:
                 raise InvalidQuestion(f'"{name}" is an argument of ask(), not of @task.asking.')
         kwargs.setdefault("subject", headline(python_callable))
+        policy = kwargs.get("policy")
+        given = {**(policy.written() if isinstance(policy, ApprovalPolicy) else {}), **kwargs}
+        if given.get("approve_if") is not None or given.get("on_timeout") == "default":
+            raise InvalidQuestion(
+                '@task.asking does not support "approve_if" or on_timeout="default". Give ask() defaults.'
+            )
         super().__init__(python_callable=python_callable, options=Computed(), **kwargs)
 
     def execute(self, context: Context) -> Any:

@@ -15,13 +15,13 @@ from dev import rows
 from tests.unit.server.conftest import Api
 
 from airflow_handoff._store import audit_log
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import audit
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.identity import SignedUser
-from airflow_handoff.server.services.request import TaskKey
 from airflow_handoff.server.services.validation import Submission
 
 MONA = Respondent(id="7", name="mona")

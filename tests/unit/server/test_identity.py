@@ -8,6 +8,7 @@ import pytest
 from airflow.utils.types import DagRunTriggeredByType
 from dev import rows
 
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.approvers import MayNot, eligibility
 from airflow_handoff.hitl.policy import Excluded, Rules
@@ -17,7 +18,6 @@ from airflow_handoff.hitl.token import LinkClaim
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.identity import SignedUser
-from airflow_handoff.server.services.request import TaskKey
 from airflow_handoff.server.services.validation import Submission
 
 RITA = {"id": "7f3a", "name": "rita"}

@@ -11,11 +11,12 @@ from typing import Any
 
 import pytest
 
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.limits import WriteLimiter
 from airflow_handoff.server.services import answer
 from airflow_handoff.server.services.access import Access
-from airflow_handoff.server.services.request import OpenRequest, TaskKey
+from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.validation import Submission
 
 

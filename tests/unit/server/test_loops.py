@@ -9,12 +9,13 @@ import pytest
 from dev import rows
 
 from airflow_handoff._store import records
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.hitl import links
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.server.pages import batch
 from airflow_handoff.server.services import recovery
-from airflow_handoff.server.services.request import OpenRequest, TaskKey
+from airflow_handoff.server.services.request import OpenRequest
 
 pytestmark = pytest.mark.asyncio
 

@@ -10,12 +10,12 @@ from dev import rows
 from dev.harness import supervised
 from tests.rules import play
 
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.delegation import Delegated, written
 from airflow_handoff.hitl.verdict import Refused
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.identity import SignedUser
-from airflow_handoff.server.services.request import TaskKey
 from airflow_handoff.server.services.validation import STATUS, Submission
 
 SERVICE = AnswerService(timedelta())

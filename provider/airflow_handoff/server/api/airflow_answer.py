@@ -15,6 +15,7 @@ from starlette.types import ASGIApp
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import audit_log, keys, records
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.server.api.rest import create_app
 from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.errors import ApiError, ProblemResponse
@@ -22,7 +23,6 @@ from airflow_handoff.server.limits import Limits
 from airflow_handoff.server.middleware import airflow_ui
 from airflow_handoff.server.services import audit, shown_question
 from airflow_handoff.server.services.answer import AnswerService
-from airflow_handoff.server.services.request import TaskKey
 from airflow_handoff.server.services.validation import Submission
 
 log = logging.getLogger(__name__)

@@ -14,6 +14,7 @@ from starlette.types import ASGIApp
 
 from airflow_handoff import __version__
 from airflow_handoff._airflow import apiserver
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.callback import Address, Post
 from airflow_handoff.hitl.delegation import Delegated
@@ -25,8 +26,8 @@ from airflow_handoff.server.limits import Limits
 from airflow_handoff.server.pages import app as pages
 from airflow_handoff.server.services import audit, callbacks, decisions, delegations, listing, runs
 from airflow_handoff.server.services.answer import AnswerService
-from airflow_handoff.server.services.request import OpenRequest, TaskKey
-from airflow_handoff.server.services.runs import RequestRef, Run
+from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.runs import RequestPath, Run
 from airflow_handoff.server.services.validation import Submission
 from airflow_handoff.server.slack import endpoint as slack
 
@@ -86,17 +87,17 @@ async def _address(
     return Address(request.path_params.get("dag_id", ""), run_id, callback_key, map_index, iteration)
 
 
-async def _request_ref(
+async def _request_path(
     request: Request,
     run_id: Name,
     approval_key: Name,
     map_index: Annotated[Index | None, Query(description="The map index of a mapped task.")] = None,
     iteration: InLoop = None,
-) -> RequestRef:
-    return RequestRef(Run(request.path_params.get("dag_id"), run_id), approval_key, map_index, iteration)
+) -> RequestPath:
+    return RequestPath(Run(request.path_params.get("dag_id"), run_id), approval_key, map_index, iteration)
 
 
-RequestRefParam = Annotated[RequestRef, Depends(_request_ref)]
+RequestPathParam = Annotated[RequestPath, Depends(_request_path)]
 
 
 _for_answers = functools.partial(_of_a_run, "POST", responses=_PROBLEMS, dependencies=[JSON_ONLY])
@@ -104,7 +105,7 @@ _for_answers = functools.partial(_of_a_run, "POST", responses=_PROBLEMS, depende
 
 @_for_answers("/approve/{approval_key:path}", "Approve or reject a request in a run of the given Dag.")
 async def approve(
-    ref: RequestRefParam, body: models.Approval, user: User, airflow: Client
+    ref: RequestPathParam, body: models.Approval, user: User, airflow: Client
 ) -> models.AnswerTaken:
     """Approve or reject a request by run ID and approval key."""
     request = await run_in_threadpool(runs.find_by_key, user, ref)
@@ -119,7 +120,7 @@ async def approve(
 
 @_for_answers("/answer/{approval_key:path}", "Answer a request in a run of the given Dag.")
 async def answer(
-    ref: RequestRefParam, body: models.Choice, user: User, airflow: Client
+    ref: RequestPathParam, body: models.Choice, user: User, airflow: Client
 ) -> models.AnswerTaken:
     """Answer a request by run ID and approval key."""
     request = await run_in_threadpool(runs.find_by_key, user, ref)
@@ -138,7 +139,7 @@ def _given(
 
 
 async def _answer(
-    request: OpenRequest, ref: RequestRef, given: Submission, airflow: Any
+    request: OpenRequest, ref: RequestPath, given: Submission, airflow: Any
 ) -> models.AnswerTaken:
     accepted = await AnswerService.configured().answer(request.task_key, given, airflow)
     reply = accepted.response

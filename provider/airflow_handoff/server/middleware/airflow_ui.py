@@ -20,7 +20,7 @@ import itsdangerous
 from starlette.requests import Request
 
 from airflow_handoff._store import audit_log, keys, records
-from airflow_handoff._store.records import Coordinates
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.links import prefilled, request_query
@@ -28,7 +28,7 @@ from airflow_handoff.hitl.text import escaped
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.services import shown_question, signing
-from airflow_handoff.server.services.request import OpenRequest, TaskKey, is_managed
+from airflow_handoff.server.services.request import OpenRequest, is_managed
 
 log = logging.getLogger(__name__)
 
@@ -79,7 +79,7 @@ def _link_to_the_page(detail: Any, managed: Mapping[Any, OpenRequest], root: str
         detail["body"] = f"{link}\n\n{detail.get('body') or ''}".rstrip()
 
 
-def _query_of_the_page(request: Request, task_key: Coordinates) -> str:
+def _query_of_the_page(request: Request, task_key: TaskKey) -> str:
     """Return the query of the page that sent the request, if it is the page of the task at *task_key*."""
     task: tuple[str, ...] = ()
     with contextlib.suppress(ValueError):  # The Referer is not a valid URL.

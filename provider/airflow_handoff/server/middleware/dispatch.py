@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from starlette.types import ASGIApp, Receive, Scope, Send
 
-    from airflow_handoff._store.records import Coordinates
+    from airflow_handoff._store.records import TaskKey
     from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 
     Changed = Callable[[Exchange], BufferedResponse]
@@ -180,12 +180,12 @@ def _inner_path(scope: Scope) -> str:
     return path[len(root) :] if root and f"{path}/".startswith(f"{root}/") else path
 
 
-def _task_key(scope: Scope) -> Coordinates | None:
+def _task_key(scope: Scope) -> TaskKey | None:
     """Parse an answer's task instance exactly as Airflow does. Return ``None`` if the URL is invalid."""
     from pydantic import TypeAdapter
     from starlette.datastructures import QueryParams
 
-    from airflow_handoff._store.records import Region
+    from airflow_handoff._store.records import Region, TaskKey
 
     found = _ANSWER.match(_inner_path(scope))
     if found is None:
@@ -196,10 +196,10 @@ def _task_key(scope: Scope) -> Coordinates | None:
     except ValueError:
         return None
     # A larger index would overflow the database column.
-    return (found[1], found[2], found[3], map_index, region) if abs(map_index) < 2**31 else None
+    return TaskKey(found[1], found[2], found[3], map_index, region) if abs(map_index) < 2**31 else None
 
 
-async def _is_managed(task_key: Coordinates) -> bool:
+async def _is_managed(task_key: TaskKey) -> bool:
     from starlette.concurrency import run_in_threadpool
 
     from airflow_handoff._store import dags, records

@@ -16,7 +16,7 @@ from airflow_handoff.compat.versions import HAS_REPLACED_QUESTIONS
 from airflow_handoff.hitl.question import RESUMES, Respondent
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.services import audit
-from airflow_handoff.server.services.request import TaskKey, is_managed
+from airflow_handoff.server.services.request import is_managed
 from airflow_handoff.server.services.respondents import unknown_users, unknown_warning
 
 log = logging.getLogger(__name__)
@@ -57,7 +57,7 @@ def _note_unknown(record: records.RequestRecord, upsert: dict[str, Any]) -> None
     if not unknown:
         return
     detail = " ".join(map(unknown_warning, unknown))
-    noted = audit.read_entries(TaskKey(*record.coordinates), keys.Event.UNKNOWN_ASSIGNEE, limit=1000)
+    noted = audit.read_entries(record.coordinates, keys.Event.UNKNOWN_ASSIGNEE, limit=1000)
     if any((one.facts.get("ti_id"), one.facts.get("detail")) == (record.ti_id, detail) for one in noted):
         return
     log.warning("%s of %s, run %s: %s", record.task_id, record.dag_id, record.run_id, detail)

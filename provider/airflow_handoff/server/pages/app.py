@@ -19,6 +19,7 @@ from starlette.types import ASGIApp
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.server.caller import Client, InLoop, User
 from airflow_handoff.server.errors import ApiError, handle_database_errors
@@ -28,7 +29,7 @@ from airflow_handoff.server.pages.localization import formats_of
 from airflow_handoff.server.scope import RETURN_COOKIE
 from airflow_handoff.server.services import delegations, withdrawal
 from airflow_handoff.server.services.answer import AnswerService
-from airflow_handoff.server.services.request import OpenRequest, TaskKey
+from airflow_handoff.server.services.request import OpenRequest
 
 log = logging.getLogger(__name__)
 

@@ -19,6 +19,7 @@ from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.markdown import as_text
 from airflow_handoff.hitl.question import COMMENT, REJECT
@@ -26,7 +27,7 @@ from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.services.answer import AnswerService
-from airflow_handoff.server.services.request import OpenRequest, TaskKey
+from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.validation import Submission
 
 #: The maximum size of a batch, and the number of answers that are processed concurrently.

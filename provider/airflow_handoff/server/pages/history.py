@@ -11,6 +11,7 @@ from fastapi import Request, Response
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
 from airflow_handoff._store.keys import Event
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.approvers import listed
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.links import request_query
@@ -30,7 +31,6 @@ from airflow_handoff.server.pages.status import (
 from airflow_handoff.server.pages.timeline import action, logged
 from airflow_handoff.server.services import decisions, history, snapshots
 from airflow_handoff.server.services.history import Attempt
-from airflow_handoff.server.services.request import TaskKey
 from airflow_handoff.server.services.runs import outcomes_of
 
 

@@ -31,7 +31,7 @@ from airflow_handoff.server.scope import HIDDEN_QUERY
 from airflow_handoff.server.services import audit, signing
 from airflow_handoff.server.services.answer import MAX_VOTE_ATTEMPTS, AnswerService
 from airflow_handoff.server.services.identity import SignedUser
-from airflow_handoff.server.services.request import OpenRequest, RequestStatus, TaskKey
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.respondents import link_denial
 
 router = APIRouter()
@@ -138,7 +138,7 @@ def _was_answered(record: records.RequestRecord, claim: LinkClaim) -> bool:
     """
     if record.row is None:
         return False
-    task_key = TaskKey(*record.coordinates)
+    task_key = record.coordinates
     lines = audit.read_entries(task_key, audit.ANSWER, limit=MAX_VOTE_ATTEMPTS, since=record.row.created_at)
     facts = (line.facts for line in lines)
     return any((one.get("ti_id"), one.get("digest")) == (claim.ti_id, claim.digest) for one in facts)

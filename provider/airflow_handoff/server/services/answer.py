@@ -23,6 +23,7 @@ from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import answers, keys, records
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat.suspension import resume_delay
 from airflow_handoff.hitl.approvers import was_admitted
 from airflow_handoff.hitl.state import LOOK_UP, RequestState
@@ -34,7 +35,7 @@ from airflow_handoff.server.limits import WriteLimiter
 from airflow_handoff.server.services import audit, other_providers, telemetry
 from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.identity import SignedUser
-from airflow_handoff.server.services.request import OpenRequest, RequestStatus, TaskKey
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.validation import Submission, asked_again, evaluate_answer
 
 log = logging.getLogger(__name__)

@@ -14,7 +14,7 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store import attempts, audit_log, dags, history, keys, records, requesters
 from airflow_handoff._store.inbox import Filters
-from airflow_handoff._store.records import RequestRecord
+from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat import secrets, settings
 from airflow_handoff.hitl.approvers import MayAnswer, eligibility
 from airflow_handoff.hitl.question import COMMENT, Question
@@ -24,7 +24,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Audit, AuditEntry
 from airflow_handoff.server.services import snapshots
 from airflow_handoff.server.services.identity import require_session
-from airflow_handoff.server.services.request import OpenRequest, TaskKey
+from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.validation import Submission
 
 ANSWER, _OUTCOME = keys.Event.ANSWER, keys.Event.OUTCOME
@@ -267,9 +267,7 @@ def masked(values: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _last_event(record: RequestRecord) -> str | None:
-    entries = read_entries(
-        TaskKey(*record.coordinates), keys.Event.REQUESTED, keys.Event.OUTCOME, limit=5_000
-    )
+    entries = read_entries(record.coordinates, keys.Event.REQUESTED, keys.Event.OUTCOME, limit=5_000)
     return next((one.event for one in reversed(entries) if one.facts.get("ti_id") == record.ti_id), None)
 
 

@@ -22,6 +22,7 @@ from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import answers, attempts, audit_log, dags, keys, records, variables
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.callback import Address, InvalidSignature, Post
 from airflow_handoff.hitl.question import FormField, Respondent, form_problems, json_problems
@@ -32,7 +33,7 @@ from airflow_handoff.server.models import CallbackTaken
 from airflow_handoff.server.services import approval_keys, audit, recovery, runs, signing, telemetry
 from airflow_handoff.server.services.answer import POLL_INTERVAL, AnswerService
 from airflow_handoff.server.services.identity import SignedUser
-from airflow_handoff.server.services.request import OpenRequest, RequestStatus, TaskKey
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.validation import Submission
 
 #: Headers of a post.

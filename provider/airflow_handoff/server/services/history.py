@@ -12,9 +12,10 @@ from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store import history, inbox
 from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff._store.keys import Event
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.server.services import audit
 from airflow_handoff.server.services.inbox import READ, is_pending
-from airflow_handoff.server.services.request import OpenRequest, TaskKey
+from airflow_handoff.server.services.request import OpenRequest
 
 #: Counting stops here, because an exact count would scan the whole audit log.
 MAX_COUNT = 200

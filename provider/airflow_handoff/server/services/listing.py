@@ -16,6 +16,7 @@ from starlette.concurrency import run_in_threadpool
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store import inbox, records
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat.suspension import resume_delay
 from airflow_handoff.compat.versions import HAS_ANSWER_HISTORY, HAS_REGIONS
 from airflow_handoff.hitl.approvers import open_to
@@ -31,7 +32,7 @@ from airflow_handoff.server.services.access import Access, Viewer
 from airflow_handoff.server.services.identity import require_session
 from airflow_handoff.server.services.inbox import ANSWER, READ, is_pending
 from airflow_handoff.server.services.inbox import listed as inbox_page
-from airflow_handoff.server.services.request import OpenRequest, TaskKey
+from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.respondents import (
     unknown_users,
     unknown_warning,

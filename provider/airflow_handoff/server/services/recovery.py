@@ -8,15 +8,14 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from airflow_handoff._airflow.plugin_calls import AttemptsInfo
-from airflow_handoff._store import attempts, audit_log
+from airflow_handoff._store import attempts, audit_log, keys
 from airflow_handoff._store.attempts import Attempt
 from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff._store.keys import Event
-from airflow_handoff._store.records import RequestRecord, RequestRow
+from airflow_handoff._store.records import RequestRecord, RequestRow, TaskKey
 from airflow_handoff.hitl.question import COMMENT, SEEN, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.server.services import audit
-from airflow_handoff.server.services.request import TaskKey
 
 MAX_ENTRIES = 5_000
 #: The entry for a new run can be this much younger than the run's task instances.
@@ -27,23 +26,23 @@ def entries_of(record: RequestRecord, *events: str, of: Sequence[Attempt] | None
     """Read the audit log entries of some attempts, by default all of this task instance."""
     of = attempts.read(record).all if of is None else of
     ids, tries = {one.id for one in of}, {one.try_number for one in of}
-    since = attempts.created_at(ids)
+    since = keys.created_at(ids)
 
     def belongs(entry: LogEntry) -> bool:
         if "ti_id" in entry.facts:
             return entry.facts["ti_id"] in ids
         return entry.try_number in tries and entry.when >= since  # Format version 1
 
-    return list(filter(belongs, audit.read_entries(TaskKey(*record.coordinates), *events, limit=MAX_ENTRIES)))
+    return list(filter(belongs, audit.read_entries(record.coordinates, *events, limit=MAX_ENTRIES)))
 
 
 def describe_attempts(record: RequestRecord) -> AttemptsInfo:
     """Describe the attempts since the last clear."""
     ids = [one.id for one in attempts.read(record).current]
-    queued = early_callbacks(TaskKey(*record.coordinates), record)
+    queued = early_callbacks(record.coordinates, record)
     return AttemptsInfo(
         ids=ids,
-        log_complete=audit_log.reaches_back_to(attempts.created_at(ids) + _CLOCK_SLACK),
+        log_complete=audit_log.reaches_back_to(keys.created_at(ids) + _CLOCK_SLACK),
         callbacks={entry.facts["idempotency"]: entry.facts.get("content_sha256") for entry in queued},
     )
 
@@ -110,12 +109,7 @@ def answers(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
         ):
             found.clear()
     row = attempts.latest_row(record, current) if current else None
-    if (
-        row
-        and row.responded_by
-        and row.responded_at
-        and row.responded_at >= attempts.created_at([current[0].id])
-    ):
+    if row and row.responded_by and row.responded_at and row.responded_at >= keys.created_at([current[0].id]):
         latest = _from_row(row)
         if found and _choice(found[-1]) == _choice(latest):
             # Unlike the audit log, the row has a callback's payload.

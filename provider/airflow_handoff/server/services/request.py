@@ -5,12 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import Enum
-from typing import NamedTuple
 
 from pydantic import ValidationError
 
 from airflow_handoff._store import answers, dags, records
-from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord
+from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord, TaskKey
 from airflow_handoff.exceptions import HandoffError, UnknownStateVersion
 from airflow_handoff.hitl import approvers
 from airflow_handoff.hitl.fields import Formats
@@ -31,21 +30,6 @@ DEAD_AFTER = timedelta(seconds=30)
 _EARLY = timedelta(seconds=1)
 #: Seconds between polls of the scheduler's heartbeat.
 HEARTBEAT_POLL = 0.5
-
-
-class TaskKey(NamedTuple):
-    """Identifies a task instance. In a loop, *iteration* defaults to the latest."""
-
-    dag_id: str
-    run_id: str
-    task_id: str
-    map_index: int = -1
-    iteration: records.Iteration | None = None
-
-    def __str__(self) -> str:
-        mapped = f"/{self.map_index}" if self.map_index >= 0 else ""
-        looped = f"/iteration={self.iteration}" if isinstance(self.iteration, int) else ""
-        return f"{self.dag_id}/{self.run_id}/{self.task_id}{mapped}{looped}"
 
 
 class RequestStatus(Enum):
@@ -108,7 +92,7 @@ class OpenRequest:
     @property
     def task_key(self) -> TaskKey:
         """The task instance."""
-        return TaskKey(*self.record.coordinates)
+        return self.record.coordinates
 
     @property
     def status(self) -> RequestStatus:

@@ -26,7 +26,7 @@ class Run(NamedTuple):
     run_id: str
 
 
-class RequestRef(NamedTuple):
+class RequestPath(NamedTuple):
     """A request in a URL.
 
     :param key: The approval key, or the task ID if several tasks share the key.
@@ -69,7 +69,7 @@ def _find_run(user: Any, named: Run) -> records.RunRecord:
     return runs[0]
 
 
-def find_by_key(user: Any, ref: RequestRef) -> OpenRequest:
+def find_by_key(user: Any, ref: RequestPath) -> OpenRequest:
     """Find a request by approval key. Blocks on the database."""
     run = _find_run(user, ref.run)
     if not apiserver.may_access(user, "PUT", "HITL_DETAIL", run.dag_id):

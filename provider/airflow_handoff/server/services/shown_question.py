@@ -17,7 +17,7 @@ from datetime import datetime
 from typing import Any
 from urllib.parse import urlsplit
 
-from airflow_handoff._store.records import Coordinates
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.question import SEEN
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 
@@ -94,7 +94,7 @@ def from_a_page(headers: Mapping[str, str]) -> bool:
     return bool(address.netloc) and not any(part in address.path for part in _API)
 
 
-def add(details: Iterable[Any], requests: Mapping[Coordinates, OpenRequest]) -> None:
+def add(details: Iterable[Any], requests: Mapping[TaskKey, OpenRequest]) -> None:
     """Add the markers of *requests* to *details*, which Airflow loaded earlier."""
     for detail in details:
         if (shown := _shown(detail, requests)) is None:
@@ -106,7 +106,7 @@ def add(details: Iterable[Any], requests: Mapping[Coordinates, OpenRequest]) -> 
         task["map_index"] = f"{task['map_index']}{blanks(shown or NOTHING)}"
 
 
-def cookie(detail: Any, requests: Mapping[Coordinates, OpenRequest], path: str) -> str | None:
+def cookie(detail: Any, requests: Mapping[TaskKey, OpenRequest], path: str) -> str | None:
     """Return the marker cookie for *path*, if *detail* is a pending Handoff request."""
     shown = None if ";" in path else _shown(detail, requests)
     return (
@@ -114,16 +114,16 @@ def cookie(detail: Any, requests: Mapping[Coordinates, OpenRequest], path: str) 
     )
 
 
-def task_key_of(detail: Any) -> Coordinates | None:
+def task_key_of(detail: Any) -> TaskKey | None:
     """Return the task instance key in a HITL detail."""
     task = detail.get("task_instance") if isinstance(detail, Mapping) else None
     if not isinstance(task, Mapping):
         return None
     iteration = (task.get("loop_iteration") or {}).get("iteration")
-    return task["dag_id"], task["dag_run_id"], task["task_id"], task["map_index"], iteration
+    return TaskKey(task["dag_id"], task["dag_run_id"], task["task_id"], task["map_index"], iteration)
 
 
-def _shown(detail: Any, requests: Mapping[Coordinates, OpenRequest]) -> str | None:
+def _shown(detail: Any, requests: Mapping[TaskKey, OpenRequest]) -> str | None:
     """Return a pending request's marker, or an empty string if *detail* is already outdated."""
     task_key = task_key_of(detail)
     request = requests.get(task_key) if task_key else None
