@@ -188,7 +188,10 @@ def test_loading_the_plugin_imports_nothing_heavy():
         m for m in loaded if not m.startswith("airflow_handoff") and not m.endswith(".listeners")
     } == set()
     ours = {m.removeprefix("airflow_handoff.server") for m in loaded if m.startswith("airflow_handoff.")}
-    assert ours - {"airflow_handoff._store", "airflow_handoff._store.keys"} <= {
+    constants = {
+        f"airflow_handoff.{name}" for name in ("_store", "_store.keys", "_airflow", "_airflow.routes")
+    }
+    assert ours - constants <= {
         "",
         ".plugin",
         ".scope",
