@@ -96,7 +96,7 @@ def test_workers_do_not_load_the_queries():
         "import airflow_handoff.notifications.smtp, airflow_handoff.triggers.hitl"
     )
     store = {name.rpartition(".")[2] for name in modules if name.startswith("airflow_handoff._store.")}
-    assert store <= {"keys", "formats", "sql", "users", "variables"}
+    assert store <= {"keys", "formats", "envelopes", "sql", "users", "variables"}
 
 
 @pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="they load no Airflow: once is enough, with the newest")

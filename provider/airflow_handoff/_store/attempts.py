@@ -17,7 +17,7 @@ from airflow.models.taskinstance import TaskInstance as TI
 from airflow.utils.session import create_session
 from sqlalchemy import JSON, select, type_coerce
 
-from airflow_handoff._store import dags, keys
+from airflow_handoff._store import dags, envelopes, keys
 from airflow_handoff._store.records import RequestRecord, RequestRow, as_row, native, row_columns
 from airflow_handoff.compat.versions import HAS_REGIONS
 
@@ -40,7 +40,7 @@ class Attempt:
         kwargs = self.next_kwargs
         if not isinstance(kwargs, Mapping) or not kwargs:
             return False
-        return not {"event", "error"} & set(kwargs.get("__var", kwargs))
+        return not {"event", "error"} & set(envelopes.content(kwargs))
 
 
 @dataclass(frozen=True)

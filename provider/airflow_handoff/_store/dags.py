@@ -16,6 +16,7 @@ from airflow.models.taskinstance import TaskInstance as TI
 from airflow.utils.session import create_session
 from sqlalchemy import select
 
+from airflow_handoff._store.envelopes import tasks_of
 from airflow_handoff._store.records import (
     native,
 )
@@ -24,7 +25,7 @@ from airflow_handoff._store.sql import equals, fetch
 
 def read_dag(dag_id: str, dag_version_id: str | None = None) -> dict[str, dict[str, Any]]:
     """Return a Dag's serialized tasks by ID, without running Dag code. Defaults to the latest version."""
-    tasks = [task.get("__var", task) for task in read_serialized(dag_id, dag_version_id).get("tasks") or ()]
+    tasks = tasks_of(read_serialized(dag_id, dag_version_id))
     return {task["task_id"]: task for task in tasks if "task_id" in task}
 
 

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Literal
 
+from airflow_handoff._store.envelopes import content, tasks_of, unwrapped
 from airflow_handoff.hitl import indexes
 from airflow_handoff.hitl.indexes import Axis
-from airflow_handoff.hitl.state import unwrapped
 
 #: A ``request`` asks for input. A ``summary`` or the ``gate`` of a loop turns answers into a decision.
 Role = Literal["request", "summary", "gate"]
@@ -111,11 +111,6 @@ class Graph:
         return found
 
 
-def tasks_of(serialized: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """Return the tasks of a serialized Dag."""
-    return [task.get("__var", task) for task in serialized.get("tasks") or ()]
-
-
 def is_request(task: Mapping[str, Any]) -> bool:
     """Return whether a serialized task is a Handoff HITL task.
 
@@ -149,13 +144,13 @@ def _places(
 def _axes(value: Any) -> list[Axis]:
     """Parse the input of ``expand`` or ``expand_kwargs``."""
     is_by_name = isinstance(value, Mapping) and value.get("__type", "dict") == "dict"
-    return [_axis(one) for one in value.get("__var", value).values()] if is_by_name else [_axis(value)]
+    return [_axis(one) for one in content(value).values()] if is_by_name else [_axis(value)]
 
 
 def _axis(value: Any) -> Axis:
     kind = value.get("__type") if isinstance(value, Mapping) else "list"
     if kind == "xcomref":
-        return _reference(value["__var"])
+        return _reference(content(value))
     items = unwrapped(value)
     is_literal = kind in ("list", "tuple", "dict", None) and isinstance(items, (list, Mapping))
     return Axis(items=tuple(items)) if is_literal else Axis()

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Iterable, Mapping
-from datetime import datetime, timezone
+from datetime import datetime
 from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_serializer, model_validator
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._store import formats, keys
+from airflow_handoff._store.envelopes import content, unwrapped
 from airflow_handoff.exceptions import UnknownStateVersion
 from airflow_handoff.hitl.digest import names, of_question
 from airflow_handoff.hitl.policy import Rules
@@ -294,7 +295,7 @@ class RequestState(_Part):
         :raises ValueError: If the kwargs have an unexpected encoding.
         """
         changed = copy.deepcopy(next_kwargs)
-        known = _inside(_inside(changed).get(HANDOFF_KEY))
+        known = content(content(changed).get(HANDOFF_KEY))
         # Both of Airflow's serializers leave strings and lists unchanged.
         for name, new in fields.items():
             if new is not None:
@@ -310,7 +311,7 @@ class RequestState(_Part):
     def removed(next_kwargs: Any) -> Any:
         """Return a copy of serialized resume kwargs without the state."""
         changed = copy.deepcopy(next_kwargs)
-        del _inside(changed)[HANDOFF_KEY]
+        del content(changed)[HANDOFF_KEY]
         return changed
 
     def asking(self, question: Question, *, held: str | None = None) -> RequestState:
@@ -339,30 +340,3 @@ class RequestState(_Part):
         """Return the assignees that *user* may be. A link and a login can have different IDs."""
         assignees = self.question.assigned_users
         return set(filter(user.is_same_as, assignees)) or {one for one in assignees if user.is_one_of([one])}
-
-
-def unwrapped(value: Any) -> Any:
-    """Strip the envelopes of Airflow's two serializers. Datetimes become RFC 3339 strings."""
-    if value is None or isinstance(value, (str, int, float)):  # The check for Mapping is slow.
-        return value
-    if isinstance(value, (list, tuple)):
-        return [unwrapped(item) for item in value]
-    if not isinstance(value, Mapping):
-        return value
-    for kind, content in (("__type", "__var"), ("__classname__", "__data__")):
-        if kind in value and content in value:
-            inner = unwrapped(value[content])
-            seconds = inner.get("timestamp") if isinstance(inner, Mapping) else inner
-            if str(value[kind]).lower().endswith("datetime") and isinstance(seconds, (int, float)):
-                return datetime.fromtimestamp(seconds, timezone.utc).isoformat()
-            return inner
-    return {key: unwrapped(item) for key, item in value.items()}
-
-
-def _inside(value: Any) -> Any:
-    """Return the mapping inside a serialization envelope, without copying it."""
-    while isinstance(value, Mapping) and set(value) == {"__type", "__var"}:
-        value = value["__var"]
-    if not isinstance(value, dict):
-        raise ValueError(f"expected a mapping, got {type(value).__name__}")
-    return value

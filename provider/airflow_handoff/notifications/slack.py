@@ -147,7 +147,8 @@ class RequestSlackMessage(RequestNotifier):
         # A truncated request must be read on its page, so that nothing is approved unseen.
         is_complete = len(body) <= MAX_TEXT and (is_custom or len(subject) <= MAX_HEADER)
         if state.result is not None:  # The modal shows the form's part of it.
-            is_complete = is_complete and notification.body_text in body and not is_withheld(state)
+            shows_result = notification.body_text in body or notification.body in body
+            is_complete = is_complete and shows_result and not is_withheld(state)
         fits = slack.can_answer(state) and not slack.shows_secret(state.question, secrets.redacted)
         if self.interactive and notification.is_open and is_complete and fits:
             links["elements"][:-1] = _answer_buttons(state) if answerable else []

@@ -8,11 +8,12 @@ from typing import Any
 
 import pytest
 
+from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff.exceptions import UnknownStateVersion
 from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.policy import Level, Rules
 from airflow_handoff.hitl.question import FormField, Question, Respondent, Vote
-from airflow_handoff.hitl.state import HANDOFF_KEY, Delegation, InvalidAnswer, RequestState, unwrapped
+from airflow_handoff.hitl.state import HANDOFF_KEY, Delegation, InvalidAnswer, RequestState
 
 WHEN = datetime(2026, 3, 1, 12, tzinfo=timezone.utc)
 ADA = Respondent(id="1", name="ada")

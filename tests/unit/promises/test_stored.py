@@ -15,10 +15,11 @@ import pytest
 
 from airflow_handoff._request import recovery
 from airflow_handoff._store.audit_log import LogEntry
+from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff.hitl import delegation
 from airflow_handoff.hitl.callback import Address
 from airflow_handoff.hitl.question import Answer, Vote
-from airflow_handoff.hitl.state import InvalidAnswer, RequestState, unwrapped
+from airflow_handoff.hitl.state import InvalidAnswer, RequestState
 from airflow_handoff.hitl.token import LinkKeys
 from airflow_handoff.operators import callback, taskflow
 from airflow_handoff.operators.conversation import AskedAnswer, Conversation

@@ -15,10 +15,10 @@ from dev.harness import event, supervised
 from sqlalchemy import update
 
 from airflow_handoff._store import records
+from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.state import unwrapped
 from airflow_handoff.server.services.removal import to_standard
 
 pytestmark = pytest.mark.asyncio

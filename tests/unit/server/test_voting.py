@@ -20,10 +20,11 @@ from starlette.applications import Starlette
 from starlette.routing import Mount
 
 from airflow_handoff._store import audit_log, records
+from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Excluded, Level, Rules
 from airflow_handoff.hitl.question import Question, Respondent, Vote
-from airflow_handoff.hitl.state import LOOK_UP, RequestState, unwrapped
+from airflow_handoff.hitl.state import LOOK_UP, RequestState
 from airflow_handoff.operators.hitl import HITLOperator
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 from airflow_handoff.server.services import answer, recovery

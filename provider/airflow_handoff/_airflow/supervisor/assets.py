@@ -6,6 +6,8 @@ import contextlib
 import json
 from typing import Any
 
+from airflow_handoff._store.envelopes import content, tasks_of
+
 
 def _normalized(asset: dict[str, Any]) -> dict[str, Any]:
     from airflow.sdk import Asset
@@ -23,8 +25,8 @@ def normalize_dag_assets(dag: dict[str, Any]) -> None:
     :raises ValueError: If Airflow does not accept an asset's name or URI.
     """
     _normalize_nested(dag.get("timetable"))
-    for task in dag["tasks"]:
-        for options in (task["__var"], task["__var"].get("partial_kwargs", {})):
+    for task in tasks_of(dag):
+        for options in (task, task.get("partial_kwargs", {})):
             _normalize_nested([options.get("inlets"), options.get("outlets")])
     for dependency in dag.get("dag_dependencies") or ():
         if dependency["dependency_type"] == "asset" and dependency["dependency_id"].startswith("{"):
@@ -33,7 +35,7 @@ def normalize_dag_assets(dag: dict[str, Any]) -> None:
 
 def _normalize_nested(value: Any) -> None:
     if isinstance(value, dict) and value.get("__type") == "asset":
-        asset = value.get("__var", value)
+        asset = content(value)
         asset.update(_normalized(asset))
     elif isinstance(value, (dict, list)):
         for item in value.values() if isinstance(value, dict) else value:

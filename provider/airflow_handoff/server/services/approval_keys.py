@@ -7,8 +7,8 @@ from functools import lru_cache
 from typing import Any
 
 from airflow_handoff._store import dags, keys, records
+from airflow_handoff._store.envelopes import tasks_of, unwrapped
 from airflow_handoff.hitl import graph
-from airflow_handoff.hitl.state import unwrapped
 
 #: The template field that holds the key.
 MARK = "approval_key"
@@ -54,7 +54,7 @@ def read_graph(dag_id: str, dag_version_id: Any) -> graph.Graph | None:
 def _graph(dag_id: str, dag_version_id: str | None) -> graph.Graph | None:
     if not (serialized := dags.read_serialized(dag_id, dag_version_id)):
         raise DagVersionNotFound(f"Dag {dag_id} has no serialized version {dag_version_id}.")
-    if not any(map(graph.is_request, graph.tasks_of(serialized))):
+    if not any(map(graph.is_request, tasks_of(serialized))):
         return None
     KNOWN_DAGS.add(dag_id)
     return graph.Graph(serialized)

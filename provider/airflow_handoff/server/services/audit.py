@@ -13,12 +13,13 @@ from pydantic_core import to_jsonable_python
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store import attempts, audit_log, dags, history, keys, records, requesters
+from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff._store.inbox import Filters
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat import secrets, settings
 from airflow_handoff.hitl.approvers import MayAnswer, eligibility
 from airflow_handoff.hitl.question import COMMENT, Question
-from airflow_handoff.hitl.state import ShownResult, unwrapped
+from airflow_handoff.hitl.state import ShownResult
 from airflow_handoff.hitl.verdict import Counted, Decision
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Audit, AuditEntry

@@ -22,11 +22,12 @@ from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import answers, attempts, audit_log, dags, keys, records, variables
+from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.callback import Address, InvalidSignature, Post
 from airflow_handoff.hitl.question import FormField, Respondent, form_problems, json_problems
-from airflow_handoff.hitl.state import PAYLOAD, CallbackSettings, Event, RequestState, unwrapped
+from airflow_handoff.hitl.state import PAYLOAD, CallbackSettings, Event, RequestState
 from airflow_handoff.hitl.text import escaped
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import CallbackTaken

@@ -9,13 +9,13 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from airflow_handoff._store import records, starts
+from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff._store.keys import XCom
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl import start_check
 from airflow_handoff.hitl.graph import Graph, Node
 from airflow_handoff.hitl.routing import Routing
 from airflow_handoff.hitl.start_check import MARKED, Evidence, StartCheck
-from airflow_handoff.hitl.state import unwrapped
 from airflow_handoff.server.services import approval_keys
 
 log = logging.getLogger(__name__)

@@ -1,0 +1,42 @@
+"""Read values from the envelopes of Airflow's two serializers, without importing Airflow."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime, timezone
+from typing import Any
+
+
+def unwrapped(value: Any) -> Any:
+    """Strip the envelopes of Airflow's two serializers. Datetimes become RFC 3339 strings."""
+    if value is None or isinstance(value, (str, int, float)):  # The check for Mapping is slow.
+        return value
+    if isinstance(value, (list, tuple)):
+        return [unwrapped(item) for item in value]
+    if not isinstance(value, Mapping):
+        return value
+    for kind, content in (("__type", "__var"), ("__classname__", "__data__")):
+        if kind in value and content in value:
+            inner = unwrapped(value[content])
+            seconds = inner.get("timestamp") if isinstance(inner, Mapping) else inner
+            if str(value[kind]).lower().endswith("datetime") and isinstance(seconds, (int, float)):
+                return datetime.fromtimestamp(seconds, timezone.utc).isoformat()
+            return inner
+    return {key: unwrapped(item) for key, item in value.items()}
+
+
+def content(value: Any) -> dict[str, Any]:
+    """Return the mapping inside an envelope, if there is one, without copying it.
+
+    :raises ValueError: If it is not a mapping.
+    """
+    while isinstance(value, Mapping) and "__var" in value:
+        value = value["__var"]
+    if not isinstance(value, dict):
+        raise ValueError(f"expected a mapping, got {type(value).__name__}")
+    return value
+
+
+def tasks_of(serialized: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return the tasks of a serialized Dag."""
+    return [content(task) for task in serialized.get("tasks") or ()]
