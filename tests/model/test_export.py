@@ -163,8 +163,9 @@ def test_each_question_of_a_task_has_its_outcome(airflow):
     run = Run(airflow, APPROVAL)
     with DAG(run.dag_id) as dag:
         task.asking(task_id="ask")(two_questions)()
+    run.ok("rita", "DELETE", run.path)
     airflow.deploy(dag)
-    run.recreate()
+    run.trigger("rita")
     vote(run, "ada", "A")
     vote(run, "ada", "B")
     assert [(one["subject"], one["counted"]) for one in entries(run)] == [("First?", True), ("Second?", True)]
@@ -203,8 +204,9 @@ def test_result_beside_a_body_is_found_and_exported(airflow):
     run = Run(airflow, APPROVAL)
     with DAG(run.dag_id) as dag:
         task.approval(task_id="ask", body="Please check.")(_payee)()
+    run.ok("rita", "DELETE", run.path)
     airflow.deploy(dag)
-    run.recreate()
+    run.trigger("rita")
     vote(run, "ada")
     (row,), _ = download(run, text="Söhne GmbH")
     assert (row["Body"], row["Values"], row["Truncated"]) == (

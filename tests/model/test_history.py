@@ -107,7 +107,7 @@ def test_date_range_can_be_widened(airflow, is_deleted):
     day = datetime.now(timezone.utc).date()
     if is_deleted:
         run.ok("rita", "DELETE", run.path)
-    airflow.clock.shift(timedelta(days=92))
+    airflow.clock.shift(timedelta(days=32))
     before = day - timedelta(days=2)
     ranges = [{}, {"since": ""}, {"since": before, "until": day}, {"until": before}, {"run_id": "R"}]
     assert [len(rows(run, **one)) for one in ranges] == [0, 1, 1, 0, 1]

@@ -86,8 +86,9 @@ def test_later_stage_shows_earlier_approvals(airflow, monkeypatch):
         mail = {"notifiers": [RequestMail(addresses={"bob": "bob@example.org"})], "signed_links": True}
         manager = ApprovalOperator(task_id="manager", subject="Manager?")
         manager >> ApprovalOperator(task_id="cfo", subject="CFO?", assigned_users=["bob"], **mail)
+    run.ok("rita", "DELETE", run.path)
     airflow.deploy(dag)
-    run.recreate()
+    run.trigger("rita")
     vote(run, "ada", task_id="manager", comment="only after the credit note")
     link = run.links("bob")[-1]
     for markup in (page(run, "bob", "cfo"), airflow.call(None, "GET", link).text):

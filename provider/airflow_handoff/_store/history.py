@@ -64,8 +64,11 @@ def keys(filters: Filters, order: Order, limit: int) -> list[Key]:
     def sort_key(key: Key) -> tuple[str, datetime]:
         return {"dag": key.dag_id, "subject": key.subject}.get(order, ""), key.at
 
-    found = (_sorted(select(filters), order, limit) for select in (_select_answered, _select_logged))
-    return list(heapq.merge(*found, key=sort_key, reverse=order == "newest"))[:limit]
+    answered = _sorted(_select_answered(filters), order, limit)
+    if order == "newest" and len(answered) == limit:
+        filters = replace(filters, since=answered[-1].at)  # Older entries cannot be in the result.
+    logged = _sorted(_select_logged(filters), order, limit)
+    return list(heapq.merge(answered, logged, key=sort_key, reverse=order == "newest"))[:limit]
 
 
 def dag_ids() -> set[str]:

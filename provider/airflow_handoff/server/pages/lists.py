@@ -53,7 +53,7 @@ _ORDERS: Mapping[Order, str] = {
     "subject": "Title",
 }
 #: Searching older requests is slow on a large database, so users widen the range themselves.
-_HISTORY_DAYS = 90
+_HISTORY_DAYS = 30
 #: Deadlines within this time are highlighted.
 _URGENT = timedelta(days=1)
 
