@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import re
 import shutil
 import sys
 from pathlib import Path
@@ -43,7 +44,12 @@ STUB_DIFFERENCES = {
     "template": ("failed", "@task.runtime"),
 }
 #: Airflow 3.3 passes no arguments to a stub.
-WITHOUT_ARGUMENTS = dict.fromkeys(("template", "group_argument"), ("failed", "Python tasks only: arguments"))
+WITHOUT_ARGUMENTS = {
+    "template": ("failed", "Python tasks only: arguments"),
+    "group_argument": ("failed", "argument is missing|missing field|passes no arguments"),
+}
+#: Airflow 3.2 and 3.3 pass the result of a group with one instance as a value instead of a list.
+WITH_SINGLE_VALUE = {"group_argument": {"return_value": [5]}}
 
 
 @functools.cache
@@ -81,7 +87,8 @@ def differences(run: Any, form: str) -> dict[str, Any]:
     allowed = {} if form.startswith(("python", "runtime")) else STUB_DIFFERENCES
     if allowed and run.stack.version < "3.4":
         allowed = allowed | WITHOUT_ARGUMENTS
-    for name, expected in EXPECTED.items():
+    table = EXPECTED | (WITH_SINGLE_VALUE if run.stack.version in ("3.2", "3.3") else {})
+    for name, expected in table.items():
         task_id, index = f"{form}_{name}", 0 if name == "sibling" else -1
         known = {
             "state": states.get((task_id, index)) or states[task_id],
@@ -89,7 +96,7 @@ def differences(run: Any, form: str) -> dict[str, Any]:
         }
         if name in allowed:
             state, text = allowed[name]
-            if known["state"] != state or text not in run.task_log(task_id):
+            if known["state"] != state or not re.search(text, run.task_log(task_id)):
                 found[task_id] = f"{known['state']}; expected {state} with {text!r} in the log"
             continue
         expected = {"state": "success", **expected}

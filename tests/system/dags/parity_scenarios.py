@@ -67,7 +67,7 @@ SCENARIOS = {
     "retry": (retry, {"retries": 1, "retry_delay": timedelta(seconds=1)}),
     "callback": (lambda: [None], {"on_success_callback": record_callback}),
     "template": (lambda value: [value], {}),
-    "group_argument": (lambda value: [list(value)], {}),
+    "group_argument": (lambda value: [value if isinstance(value, int) else list(value)], {}),
     "outputs": (lambda: {"total": Decimal("19.99"), "count": 2}, {"multiple_outputs": True}),
     "check_limit": (not_deployed, {}),
     "no_program": (not_deployed, {}),
