@@ -1,9 +1,4 @@
-"""
-Pydantic models and the JSON Schema for capability manifests.
-
-:mod:`airflow_handoff.capabilities.checks.shape` validates the same structure without Pydantic and with line
-    numbers. A test checks that the two agree.
-"""
+"""Pydantic models and the JSON Schema for capability manifests."""
 
 from __future__ import annotations
 
@@ -39,7 +34,7 @@ class Entry(BaseModel):
 class Manifest(BaseModel):
     """The capabilities of a language SDK."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid", strict=True, populate_by_name=True)
+    model_config = ConfigDict(frozen=True, extra="forbid", strict=True)
 
     json_schema: str | None = Field(
         default=None, alias="$schema", description="The schema location for editors."

@@ -71,6 +71,7 @@ def test_every_rule_is_listed() -> None:
         path.read_text() for path in sources if "checks" in path.parts or path.name == "project.py"
     )
     reported = set(re.findall(r'^\s+(?:f?)"([a-z]+(?:-[a-z]+)+)",$', code, re.MULTILINE))
+    reported |= set(re.findall(r'return "([a-z]+(?:-[a-z]+)+)", ', code))
     reported |= set(re.findall(r'\(\s*"([a-z]+(?:-[a-z]+)+)", \(', code)) | {
         "unreadable-manifest",
         "unreadable-evidence",

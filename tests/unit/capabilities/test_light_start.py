@@ -28,13 +28,13 @@ except SystemExit:
         ("matrix_hook", [str(DATA / "java.yaml"), "--target", "out.md"]),
     ],
 )
-def test_hook_loads_neither_pydantic_nor_airflow(tmp_path: Path, entry: str, arguments: list[str]) -> None:
-    """Pydantic alone would double the startup time."""
+def test_hook_does_not_load_airflow(tmp_path: Path, entry: str, arguments: list[str]) -> None:
+    """A hook runs on every commit."""
     program = ENTRY.format(entry, arguments)
     done = subprocess.run(
         [sys.executable, "-c", program], cwd=tmp_path, capture_output=True, text=True, check=True
     )
     loaded = done.stdout.splitlines()[-1]
     assert "'click'" in loaded
-    for heavy in ("airflow", "pydantic", "jsonschema", "psutil", "msgpack", "httpx", "difflib"):
+    for heavy in ("airflow", "jsonschema", "psutil", "msgpack", "httpx", "difflib"):
         assert f"'{heavy}'" not in loaded

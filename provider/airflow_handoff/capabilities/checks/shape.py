@@ -1,37 +1,24 @@
-"""Rules that validate the structure of a manifest."""
+"""Rules that validate the structure of a manifest, by explaining the errors of its Pydantic model."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from airflow_handoff.capabilities.checks.finding import SECTIONS, Finding, Rule, Subject, nearest
+from pydantic import ValidationError
+
+from airflow_handoff.capabilities.checks.finding import Finding, Rule, Subject, nearest
+from airflow_handoff.capabilities.manifest import Entry, Manifest
 from airflow_handoff.capabilities.patterns import AIRFLOW_VERSION, SCHEMA_VERSION, VISIBLE_TEXT
 
+#: What each pattern matches, and an example.
 _PATTERNS = {
-    "sdk": (VISIBLE_TEXT, "a name", "rust"),
-    "min_airflow_version": (AIRFLOW_VERSION, "an Airflow version", "3.3"),
-    "supervisor_schema_version": (SCHEMA_VERSION, "a date", "2026-06-16"),
-    "oldest_schema_version": (SCHEMA_VERSION, "a date", "2026-06-16"),
-    "since": (AIRFLOW_VERSION, "an Airflow version", "3.3"),
+    VISIBLE_TEXT: ("a name", "rust"),
+    AIRFLOW_VERSION: ("an Airflow version", "3.3"),
+    SCHEMA_VERSION: ("a date", "2026-06-16"),
 }
-REQUIRED = ("sdk", "min_airflow_version", "supervisor_schema_version", *SECTIONS)
-#: Keys whose values must be version strings.
-VERSIONS = ("min_airflow_version", "supervisor_schema_version", "oldest_schema_version")
-TOP_KEYS = (*REQUIRED, "oldest_schema_version", "$schema")
-ENTRY_KEYS = ("supported", "since", "sdk_version", "note")
-
-
-def not_a_manifest(subject: Subject) -> Iterator[Finding]:
-    """Report a document that is not a mapping."""
-    if not isinstance(subject.document.data, dict):
-        yield subject.finding(
-            "not-a-manifest",
-            (),
-            f"expected a mapping, got {_kind(subject.document.data)}",
-            "Write the keys " + ", ".join(f"`{key}:`" for key in REQUIRED) + ".",
-        )
+_FIELDS = {field.alias or name: field for name, field in Manifest.model_fields.items()}
+_BOOLEAN = "Write `supported: true` or `supported: false`"
 
 
 def repeated_key(subject: Subject) -> Iterator[Finding]:
@@ -46,115 +33,54 @@ def repeated_key(subject: Subject) -> Iterator[Finding]:
         )
 
 
-def missing_key(subject: Subject) -> Iterator[Finding]:
-    """Report missing required keys."""
-    for key in REQUIRED if isinstance(subject.document.data, dict) else ():
-        if key not in subject.top:
-            example = f" '{_PATTERNS[key][2]}'" if key in _PATTERNS else ""
-            yield subject.finding("missing-key", (), f"`{key}` is missing", f"Write `{key}:{example}`.")
-    for section, name, fields in subject.entries():
-        if "supported" not in fields:
-            yield subject.finding(
-                "missing-key",
-                (section, name),
-                f"`{name}` has no `supported` key",
-                "Write `supported: true` or `supported: false` below it.",
+def invalid_structure(subject: Subject) -> Iterator[Finding]:
+    """Report missing and unknown keys, wrong types and malformed versions."""
+    try:
+        Manifest.model_validate(subject.document.data)
+    except ValidationError as invalid:
+        for error in invalid.errors():
+            keys = tuple(map(str, error["loc"]))
+            if keys[-1:] != ("[key]",):  # A name that is not a string is reported as an unknown dimension.
+                rule, message, write = _explain(subject, keys, error)
+                yield subject.finding(rule, keys[:-1] if rule == "missing-key" else keys, message, write)
+
+
+def _explain(subject: Subject, keys: tuple[str, ...], error: Mapping[str, Any]) -> tuple[str, str, str]:
+    """Return the rule, the message and the fix for a validation error."""
+    value, got = error["input"], _kind(error["input"])
+    match error["type"], keys:
+        case _, ():
+            required = ", ".join(f"`{key}:`" for key, field in _FIELDS.items() if field.is_required())
+            return "not-a-manifest", f"expected a mapping, got {got}", f"Write the keys {required}."
+        case "missing", (key,):
+            example = "".join(f" '{_PATTERNS[one.pattern][1]}'" for one in _FIELDS[key].metadata)
+            return "missing-key", f"`{key}` is missing", f"Write `{key}:{example}`."
+        case "missing", (_, name, _):
+            return "missing-key", f"`{name}` has no `supported` key", f"{_BOOLEAN} below it."
+        case "extra_forbidden" | "invalid_key", (*parents, key):
+            known = tuple(
+                Entry.model_fields if parents else sorted(_FIELDS, key=lambda key: key == "$schema")
             )
-
-
-def unknown_key(subject: Subject) -> Iterator[Finding]:
-    """Report unknown keys."""
-    locations: list[tuple[tuple[str, ...], Mapping[Any, Any], tuple[str, ...]]] = [
-        ((), subject.top, TOP_KEYS)
-    ]
-    locations += [((section, name), fields, ENTRY_KEYS) for section, name, fields in subject.entries()]
-    for keys, mapping, known in locations:
-        for key in mapping:
-            if key not in known:
-                close = nearest(str(key), known)
-                yield subject.finding(
-                    "unknown-key",
-                    (*keys, str(key)),
-                    f"unknown key `{key}`",
-                    f"Write `{close}:`." if close else f"Remove it; the valid keys are {', '.join(known)}.",
-                )
-
-
-def not_a_mapping(subject: Subject) -> Iterator[Finding]:
-    """Report sections and entries that are not mappings."""
-    for section in SECTIONS:
-        if section not in subject.top:
-            continue
-        if not isinstance(subject.top[section], dict):
-            yield subject.finding(
-                "not-a-mapping",
-                (section,),
-                f"expected a mapping of dimensions for `{section}`, got {_kind(subject.top[section])}",
-                f"Write `{section}: {{}}` if nothing is declared yet.",
-            )
-        for name, fields in subject.section(section).items():
-            if not isinstance(fields, dict):
-                yield subject.finding(
-                    "not-a-mapping",
-                    (section, str(name)),
-                    f"expected a mapping for `{name}`, got {_kind(fields)}",
-                    f"Write `{name}: {{supported: {'true' if fields is True else 'false'}}}`.",
-                )
-
-
-def not_a_boolean(subject: Subject) -> Iterator[Finding]:
-    """Report ``supported`` values that are not booleans."""
-    for section, name, fields in subject.entries():
-        if "supported" in fields and not isinstance(fields["supported"], bool):
-            yield subject.finding(
-                "not-a-boolean",
-                (section, name, "supported"),
-                f"expected true or false for `{name}`, got {_kind(fields['supported'])}",
-                "Write `supported: true` or `supported: false`, without quotes.",
-            )
-
-
-def not_a_text(subject: Subject) -> Iterator[Finding]:
-    """Report names, versions and notes that are not strings. YAML parses an unquoted 3.10 as 3.1."""
-    locations: list[tuple[tuple[str, ...], object, bool]] = [
-        ((key,), subject.top[key], key == "$schema")
-        for key in ("sdk", *VERSIONS, "$schema")
-        if key in subject.top
-    ]
-    for section, name, fields in subject.entries():
-        locations += [((section, name, key), fields[key], True) for key in ENTRY_KEYS[1:] if key in fields]
-    for keys, value, may_be_null in locations:
-        if not isinstance(value, str) and not (value is None and may_be_null):
-            written = subject.document.written.get(keys, "")
-            yield subject.finding(
-                "not-a-text",
-                keys,
-                f"expected a string for `{keys[-1]}`, got {_kind(value)}",
-                f"Write `{keys[-1]}: '{written}'`, with the quotes."
-                if written and value is not None
-                else f"Write a string after `{keys[-1]}:`.",
-            )
-
-
-def malformed_version(subject: Subject) -> Iterator[Finding]:
-    """Report malformed versions and dates."""
-    locations: list[tuple[tuple[str, ...], object]] = [
-        ((key,), subject.top.get(key)) for key in ("sdk", *VERSIONS)
-    ]
-    locations += [
-        ((section, name, "since"), fields.get("since")) for section, name, fields in subject.entries()
-    ]
-    for keys, value in locations:
-        pattern, kind, example = _PATTERNS[keys[-1]]
-        # Use fullmatch for anchored patterns, because `$` also matches before a trailing newline.
-        matches = re.fullmatch if pattern.startswith("^") else re.search
-        if isinstance(value, str) and not matches(pattern, value):
-            yield subject.finding(
-                "malformed-version",
-                keys,
-                f"expected {kind} for `{keys[-1]}`, got {value[:40]!r}",
-                f"Write `{keys[-1]}: '{example}'`, with your own value.",
-            )
+            close = nearest(key, known)
+            write = f"Write `{close}:`." if close else f"Remove it; the valid keys are {', '.join(known)}."
+            return "unknown-key", f"unknown key `{key}`", write
+        case "dict_type", (section,):
+            message = f"expected a mapping of dimensions for `{section}`, got {got}"
+            return "not-a-mapping", message, f"Write `{section}: {{}}` if nothing is declared yet."
+        case "model_type", (_, name):
+            write = f"Write `{name}: {{supported: {'true' if value is True else 'false'}}}`."
+            return "not-a-mapping", f"expected a mapping for `{name}`, got {got}", write
+        case "bool_type", (_, name, _):
+            message = f"expected true or false for `{name}`, got {got}"
+            return "not-a-boolean", message, f"{_BOOLEAN}, without quotes."
+        case "string_pattern_mismatch", (*_, key):
+            kind, example = _PATTERNS[error["ctx"]["pattern"]]
+            message = f"expected {kind} for `{key}`, got {value[:40]!r}"
+            return "malformed-version", message, f"Write `{key}: '{example}'`, with your own value."
+    key, written = keys[-1], subject.document.written.get(keys)  # YAML parses an unquoted 3.10 as 3.1.
+    quoted = written and value is not None
+    write = f"Write `{key}: '{written}'`, with the quotes." if quoted else f"Write a string after `{key}:`."
+    return "not-a-text", f"expected a string for `{key}`, got {got}", write
 
 
 def _kind(value: object) -> str:
@@ -171,13 +97,4 @@ def _kind(value: object) -> str:
     return names.get(type(value), f"a {type(value).__name__}")
 
 
-SHAPE_RULES: tuple[Rule, ...] = (
-    not_a_manifest,
-    repeated_key,
-    missing_key,
-    unknown_key,
-    not_a_mapping,
-    not_a_boolean,
-    not_a_text,
-    malformed_version,
-)
+SHAPE_RULES: tuple[Rule, ...] = (repeated_key, invalid_structure)

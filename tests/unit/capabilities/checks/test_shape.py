@@ -8,18 +8,14 @@ from hypothesis import strategies as st
 from pydantic import ValidationError
 from tests.unit.capabilities.samples import changed, found, line_of, sound, subject
 
-from airflow_handoff.capabilities.checks.shape import (
-    SHAPE_RULES,
-    malformed_version,
-    missing_key,
-    not_a_boolean,
-    not_a_manifest,
-    not_a_mapping,
-    not_a_text,
-    repeated_key,
-    unknown_key,
-)
+from airflow_handoff.capabilities.checks import Finding
+from airflow_handoff.capabilities.checks.shape import SHAPE_RULES, invalid_structure, repeated_key
 from airflow_handoff.capabilities.manifest import Manifest
+
+
+def findings(rule: str, data: object) -> list[Finding]:
+    """Return the findings of one rule."""
+    return [finding for finding in found(invalid_structure, data) if finding.rule == rule]
 
 
 def test_valid_manifest_passes() -> None:
@@ -30,7 +26,7 @@ def test_valid_manifest_passes() -> None:
 @pytest.mark.parametrize("text", ["- a\n", "just text\n", "", "42\n"])
 def test_not_a_manifest(text: str) -> None:
     """The finding lists the required keys."""
-    (finding,) = found(not_a_manifest, text)
+    (finding,) = findings("not-a-manifest", text)
     assert (finding.line, finding.rule) == (1, "not-a-manifest")
     assert "`min_airflow_version:`" in finding.write
 
@@ -47,7 +43,7 @@ def test_repeated_key() -> None:
 def test_missing_key() -> None:
     """Missing top-level keys and empty entries are reported with a fix."""
     data = changed(sdk=..., skipped={"note": "soon"})
-    top, entry = found(missing_key, data)
+    top, entry = findings("missing-key", data)
     assert (top.rule, top.write) == ("missing-key", "Write `sdk: 'rust'`.")
     assert entry.line == line_of(data, "skipped:")
     assert entry.write == "Write `supported: true` or `supported: false` below it."
@@ -56,9 +52,10 @@ def test_missing_key() -> None:
 def test_unknown_key() -> None:
     """The finding suggests a close match, or lists the valid keys."""
     data = changed(skipped={"supported": False, "sdk_versoin": "1"}, owner="me")
-    strange, misspelt = found(unknown_key, data)
+    misspelt, strange = findings("unknown-key", data)
     assert (misspelt.line, misspelt.write) == (line_of(data, "sdk_versoin"), "Write `sdk_version:`.")
     assert strange.line == line_of(data, "owner")
+    assert findings("unknown-key", changed(json_schema="x"))  # The model's name for `$schema`.
     assert strange.write.startswith("Remove it; the valid keys are sdk,")
 
 
@@ -66,7 +63,7 @@ def test_not_a_mapping() -> None:
     """A boolean and a list produce different findings."""
     data = changed(skipped=True)
     data["capabilities"] = ["task-logging"]
-    entry, section = found(not_a_mapping, data)
+    entry, section = findings("not-a-mapping", data)
     assert (entry.line, entry.write) == (line_of(data, "skipped"), "Write `skipped: {supported: true}`.")
     assert (section.line, section.message) == (
         line_of(data, "capabilities:"),
@@ -78,14 +75,14 @@ def test_not_a_mapping() -> None:
 def test_not_a_boolean(value: object) -> None:
     """``supported`` is not coerced from a string or a number."""
     data = changed(skipped={"supported": value})
-    (finding,) = found(not_a_boolean, data)
+    (finding,) = findings("not-a-boolean", data)
     assert (finding.line, finding.rule) == (line_of(data, "skipped") + 1, "not-a-boolean")
 
 
 def test_not_a_string() -> None:
     """An unquoted version keeps the digits that its author typed: 3.10 is not 3.1."""
     text = "sdk: zig\nmin_airflow_version: 3.10\nsupervisor_schema_version: 2026-06-16\n"
-    version, schema = found(not_a_text, text)
+    version, schema = findings("not-a-text", text)
     assert (version.line, version.write) == (2, "Write `min_airflow_version: '3.10'`, with the quotes.")
     assert (schema.line, schema.write) == (
         3,
@@ -96,7 +93,7 @@ def test_not_a_string() -> None:
 def test_malformed_version() -> None:
     """The finding includes a valid example."""
     data = changed(min_airflow_version="latest", failed={"supported": True, "since": "3"})
-    top, entry = found(malformed_version, data)
+    top, entry = findings("malformed-version", data)
     assert (top.line, top.message) == (
         2,
         "expected an Airflow version for `min_airflow_version`, got 'latest'",
@@ -149,8 +146,8 @@ _KEYS = (
     st.dictionaries(st.sampled_from(_KEYS), st.one_of(_values, _section), max_size=3),
     st.sampled_from([*_KEYS, None]),
 )
-def test_rules_and_the_models_agree(changes: dict[str, object], removed: str | None) -> None:
-    """The rules and the Pydantic model accept the same input."""
+def test_every_error_is_explained(changes: dict[str, object], removed: str | None) -> None:
+    """Each invalid manifest has a finding, and none makes the rule raise."""
     data = {**SMALL, **changes}
     data.pop(removed, None) if removed else None
     faults = [finding for rule in SHAPE_RULES for finding in rule(subject(data))]
