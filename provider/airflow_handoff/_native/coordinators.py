@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import json
 import os
-import subprocess
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
@@ -27,7 +26,7 @@ from airflow_handoff._airflow.supervisor.config import (
 from airflow_handoff._native.relay import Address, ParseRelay
 from airflow_handoff.bundles import NATIVE_DAG_SCHEMA
 from airflow_handoff.coordinators import base
-from airflow_handoff.coordinators.launch import Launch, Prepared
+from airflow_handoff.coordinators.launch import Launch, Prepared, read_native_dags
 from airflow_handoff.exceptions import BundleError
 from airflow_handoff.process import allowed_environment
 
@@ -112,26 +111,17 @@ class _ApprovalRunner(_DagParser):
             return None
         with dagbundles.opened(task["bundle_info"]) as dag_bundle:
             bundle = self._read_dag_file(dag_bundle.path / task["dag_rel_path"])
-            entries = self._describe(self.launch_of(bundle)) if bundle.metadata.approvals else []
-        ti = task["what"]
-        entry = next((entry for entry in entries if entry["data"]["dag"]["dag_id"] == ti.dag_id), {})
-        return entry if ti.task_id in (entry.get("approvals") or ()) else None
-
-    def _describe(self, launch: Launch) -> list[dict[str, Any]]:
-        process = subprocess.run(  # noqa: S603  # The program that defines the Dag.
-            [*launch.command, "--airflow-dags"],
-            env=self._parse_environment(launch),
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            timeout=self.settings.startup_timeout,
-            check=False,
+            if not bundle.metadata.approvals:
+                return None
+            launch = self.launch_of(bundle)
+            result = read_native_dags(
+                launch.command, self._parse_environment(launch), self.settings.startup_timeout
+            )
+        ti, entries = task["what"], result["serialized_dags"]
+        entry: dict[str, Any] = next(
+            (one for one in entries if one["data"]["dag"]["dag_id"] == ti.dag_id), {}
         )
-        try:
-            # Anything that the Dag's own code prints comes before the result.
-            return list(json.loads(process.stdout.splitlines()[-1])["serialized_dags"])
-        except (ValueError, LookupError, TypeError):
-            output = process.stderr[-2000:].decode(errors="replace")
-            raise ValueError(f"the program exited with code {process.returncode}: {output}") from None
+        return entry if ti.task_id in (entry.get("approvals") or ()) else None
 
 
 class ExecutableCoordinator(base.ExecutableCoordinator, _ApprovalRunner, executable.ExecutableCoordinator):  # type: ignore[misc]

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
+import subprocess
 import traceback
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Literal, get_args
+from typing import Any, Literal, get_args
 
 import msgspec
 
@@ -57,6 +59,30 @@ class Launch:
         """Return the schema to use for this runtime, given the ``newest`` one that Airflow supports."""
         later = self.newest_schema_version
         return later if later and later <= newest else self.schema_version
+
+
+def read_native_dags(
+    command: Sequence[str], environment: Mapping[str, str], timeout: float
+) -> dict[str, Any]:
+    """
+    Return the ``serialized_dags`` and ``import_errors`` that a program prints for ``--airflow-dags``.
+
+    :raises ValueError: If it prints something else.
+    """
+    process = subprocess.run(  # noqa: S603  # The program that defines the Dag.
+        [*command, "--airflow-dags"],
+        env=environment,
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        timeout=timeout,
+        check=False,
+    )
+    try:  # Anything that the Dag's own code prints comes before the result.
+        result = json.loads(process.stdout.splitlines()[-1])
+        return {**result, "serialized_dags": list(result["serialized_dags"])}
+    except (ValueError, LookupError, TypeError):
+        output = process.stderr[-2000:].decode(errors="replace")
+        raise ValueError(f"the program exited with code {process.returncode}: {output}") from None
 
 
 def describe_missing_task(launch: Launch | None, task_id: str) -> str:

@@ -1,9 +1,12 @@
-"""Convert native Dags to Python Dags whose tasks run the program, for in-process tests."""
+"""
+Convert native Dags to Python Dags whose tasks run the program, for in-process tests.
+
+Unlike ``_native/dags.py``, this does not need the deserializer of Airflow 3.4, so it works on every version.
+"""
 
 from __future__ import annotations
 
 import inspect
-import json
 import os
 import subprocess
 import sys
@@ -17,7 +20,7 @@ from airflow_handoff._airflow.inprocess import DagFileUnreadable
 from airflow_handoff._airflow.supervisor.native import is_native
 from airflow_handoff._native.approvals import approval_operator
 from airflow_handoff.coordinators.base import ExecutableCoordinator
-from airflow_handoff.coordinators.launch import Launch
+from airflow_handoff.coordinators.launch import Launch, read_native_dags
 from airflow_handoff.operators.runtime import RuntimeFunctionOperator, function_decorator
 from airflow_handoff.sdk_path import python_sdk_path
 from airflow_handoff.wire.limits import SCHEMA_VERSION
@@ -60,16 +63,7 @@ def native_dags(path: Path) -> dict[str, DAG]:
     """
     program = _Program(path)
     try:
-        process = subprocess.run(  # noqa: S603 - the user asked to run this program
-            [*program.argv, "--airflow-dags"],
-            env={**os.environ, **program.env},
-            capture_output=True,
-            text=True,
-            timeout=60,
-            check=False,
-        )
-        # Anything that the Dag's own code prints comes before the result.
-        result = json.loads(process.stdout.rstrip("\n").rpartition("\n")[2])
+        result = read_native_dags(program.argv, {**os.environ, **program.env}, timeout=60)
     except (OSError, ValueError, subprocess.TimeoutExpired) as error:
         raise DagFileUnreadable(f"Cannot read Dags from the program {path}: {error}") from error
     if result.get("import_errors"):
