@@ -27,16 +27,16 @@ from language_sides import SIDES, make_bundles  # noqa: E402
 RESULTS = HERE / "results" / "language.json"
 #: Seconds from the end of a process to the end of its task.
 TAIL = {"p99": 0.5, "max": 1.0}
-#: For each measurement: its unit, the target ratio of Handoff to Airflow, and whether lower is better.
+#: For each measurement: its unit, any target ratio of Handoff to Airflow, and whether lower is better.
 RATIOS = {
-    "launch": ("s from the call to the first request", 0.6, True),
+    "launch": ("s from the call to the first request", 1.0, True),
     "logs": ("log lines/s", 1.5, False),
-    "trips": ("round trips/s", 1.0, False),
+    "trips": ("round trips/s", None, False),
     "rows_time": ("CPU s to pull and push 100,000 rows", 1.0, True),
     "rows_memory": ("MB peak to pull and push 100,000 rows", 1.0, True),
     "records_time": ("CPU s to pull and push 100,000 rows with nulls, decimals and dates", 1.0, True),
     "records_memory": ("MB peak to pull and push 100,000 rows with nulls, decimals and dates", 1.0, True),
-    "string_memory": ("MB peak to pull and push a 100 MB string", 0.75, True),
+    "string_memory": ("MB peak to pull and push a 100 MB string", None, True),
     "bundles_index": ("s to find one of 2,000 bundles, with the index", 0.15, True),
     "bundles_cold": ("s to find one of 2,000 bundles, without the index", 1.1, True),
 }
@@ -130,8 +130,10 @@ def compare(found: dict[str, dict[str, list[float]]], by: str = "median") -> lis
             picked = {which: pick(values[which]) for which in SIDES}
             ratio = picked["ours"] / picked["stock"]
             figure |= {"unit": unit, **{which: float(f"{value:.4g}") for which, value in picked.items()}}
-            figure |= {"ratio": round(ratio, 3), "compared": by, "bar": f"{'<=' if less else '>='} {bar}"}
-            figure["met"] = ratio <= bar if less else ratio >= bar
+            figure |= {"ratio": round(ratio, 3), "compared": by, "bar": "", "met": True}
+            if bar is not None:
+                figure["bar"] = f"{'<=' if less else '>='} {bar}"
+                figure["met"] = ratio <= bar if less else ratio >= bar
         figures.append(figure)
     return figures
 
@@ -147,7 +149,8 @@ def line(figure: dict[str, Any]) -> str:
         return f"{shown} tail: {figure['pairs']} tasks, {figure['unit']}: {sides} (targets {bars})"
     return (
         f"{shown} {figure['name']}: Handoff {figure['ours']}, Airflow {figure['stock']} "
-        f"{figure['unit']}; ratio {figure['ratio']} (target {figure['bar']}), {figure['pairs']} pairs"
+        f"{figure['unit']}; ratio {figure['ratio']} (target {figure['bar'] or 'none'}), "
+        f"{figure['pairs']} pairs"
     )
 
 

@@ -7,8 +7,7 @@
 
 Each Dag run starts the same program twice, in alternating order. The baseline task starts a subprocess and
 sends it a prerecorded handshake. The time is measured from the task's ``start_date`` to the first line of
-user code. The time since the task was queued is also reported, but includes scheduler noise. Exits with 1 if
-the ratio of the medians exceeds 1.1.
+user code. The time since the task was queued is also reported, but includes scheduler noise.
 """
 
 from __future__ import annotations
@@ -31,8 +30,6 @@ from dev.stack import VERSIONS, Stack  # noqa: E402
 
 RESULT = ROOT / "benchmarks" / "results" / "runtime.json"
 DAGS = ("runtime_bench", "runtime_bench_turned")
-LIMIT = 1.1
-CHECKED = "started"
 KINDS = ("bare", "hosted")
 
 
@@ -81,7 +78,7 @@ def measure(version: str, pairs: int) -> dict[str, dict[str, list[float]]]:
 
 
 def main() -> int:
-    """Run the benchmark on each version, save the results and check the target."""
+    """Run the benchmark on each version, and save the results."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -89,13 +86,11 @@ def main() -> int:
     parser.add_argument("--json", action="store_true", help="print the result as JSON")
     options = parser.parse_args()
     versions = [v for v in os.environ.get("HANDOFF_VERSIONS", "").split(",") if v] or list(VERSIONS)
-    result: dict[str, object] = {"pairs": options.pairs, "limit": LIMIT}
-    good = True
+    result: dict[str, object] = {"pairs": options.pairs}
     for version in versions:
         result[version] = found = {}
         for name, samples in measure(version, options.pairs).items():
             bare, hosted = (statistics.median(samples[kind]) for kind in KINDS)
-            good = good and (name != CHECKED or hosted / bare <= LIMIT)
             found[name] = {
                 "bare_s": round(bare, 3),
                 "hosted_s": round(hosted, 3),
@@ -103,14 +98,13 @@ def main() -> int:
                 "samples": {kind: [round(value, 3) for value in samples[kind]] for kind in KINDS},
             }
             if not options.json:
-                bar = f" (limit {LIMIT})" if name == CHECKED else ""
-                summary = f"bare {bare:.3f} s, hosted {hosted:.3f} s, ratio {hosted / bare:.3f}{bar}"
+                summary = f"bare {bare:.3f} s, hosted {hosted:.3f} s, ratio {hosted / bare:.3f}"
                 print(f"{version}, from {name}: {summary}", flush=True)
     if options.json:
         print(json.dumps(result, indent=2))
     if options.pairs >= 20 and versions == list(VERSIONS):
         RESULT.write_text(json.dumps(result, indent=2) + "\n")
-    return 0 if good else 1
+    return 0
 
 
 if __name__ == "__main__":

@@ -157,7 +157,7 @@ def runtime(results: Any) -> Iterator[str]:
     """Yield the row for ``ExternalRuntimeOperator``."""
     airflow, result = latest(results)
     seconds, peer = result["started"]["hosted_s"], ("subprocess", result["started"]["bare_s"])
-    yield row("`@task.runtime` startup", airflow, "s", seconds, peer, f"<= {results['limit']}")
+    yield row("`@task.runtime` startup", airflow, "s", seconds, peer)
 
 
 def taskflow(results: Any) -> Iterator[str]:

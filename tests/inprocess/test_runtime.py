@@ -13,7 +13,6 @@ from airflow.sdk import dag, task
 from airflow_handoff._airflow.supervisor.config import newest_schema_version
 from airflow_handoff.coordinators.arguments import SCHEMA_WITH_ARGUMENTS
 from airflow_handoff.operators.runtime import ExternalRuntimeOperator
-from airflow_handoff.process import boot as ahead
 from airflow_handoff.testing.human import Human
 
 pytestmark = pytest.mark.slow
@@ -137,22 +136,3 @@ def test_stub_tasks_run_locally(human: Human, tmp_path: Path, monkeypatch: pytes
     assert run.xcom("price") == [1, 2]
     assert [run.xcom("double", map_index=index) for index in range(3)] == [6, 2, 4]
     assert "did you mean 'prices'?" in str(run.errors["other"])
-
-
-def test_watchdog_starts_before_execution(
-    human: Human, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Each attempt uses the watchdog started during rendering, and none is leaked."""
-    taken: list[Any] = []
-    real = ahead.take_waiting
-
-    def take(ti: Any) -> Any:
-        taken.append(real(ti))
-        return taken[-1]
-
-    monkeypatch.setattr(ahead, "take_waiting", take)
-    human.will("price", "fine", by="ada")
-    human.run(flow(tmp_path))
-    assert len(taken) == 2  # Before and after the answer.
-    assert all(boot is not None and boot.process.returncode is not None for boot in taken)
-    assert ahead._ready is None

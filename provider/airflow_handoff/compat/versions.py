@@ -73,6 +73,8 @@ HAS_ASYNC_AUDIT = _VERSION >= (3, 4)
 HAS_COORDINATORS = _VERSION >= (3, 3)
 #: A provider can add commands to the ``airflow`` command line (3.2 and later).
 HAS_PROVIDER_CLI = _VERSION >= (3, 2)
+#: A resumed task gets its ``next_kwargs`` as the worker sent them (3.2 and later).
+HAS_RAW_NEXT_KWARGS = _VERSION >= (3, 2)
 #: The XCom serializer is part of the Task SDK (3.2 and later).
 HAS_SDK_SERDE = _VERSION >= (3, 2)
 #: Each try's answer can be read back over the REST API (3.2 and later).

@@ -65,5 +65,3 @@ Optionally, if the environment variable `CONFORMANCE_DAG` is set, the program de
 approval task `approve` has the options `Approve` and `Reject`. It is followed by `route`, which branches to `b` out of
 the empty tasks `a`, `b` and `c`.
 """
-#: Every program also writes the record `loading` at info to the logger `conformance.load` before it connects.
-LOADING = "loading"

@@ -10,18 +10,18 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from airflow_handoff._airflow.supervisor.limits import MAPPED_ARGUMENTS, TEMPLATES, ask_limit
 from airflow_handoff._airflow.supervisor.native import is_native
 from airflow_handoff._airflow.supervisor.task import BadRequest, TaskSupervisor
 from airflow_handoff.coordinators.launch import Prepared, RunSettings, prepare_safely
 from airflow_handoff.coordinators.run import Run
+from airflow_handoff.coordinators.supervisor import AirflowSupervisor
 from airflow_handoff.coordinators.telemetry import ProgramRun
 from airflow_handoff.exceptions import HandoffError, LaunchError
-
-if TYPE_CHECKING:
-    from airflow_handoff.wire.requests import Terminal
+from airflow_handoff.wire.ending import normalize_terminal
+from airflow_handoff.wire.requests import RetryTask, Terminal
 
 #: Seconds that a program may keep running after it suspends its task, which could resume at any time.
 SUSPENDED_OVERTIME = 2.0
@@ -86,9 +86,6 @@ def _serve(
     task: Mapping[str, Any],
     settings: RunSettings,
 ) -> tuple[int, str | None]:
-    from airflow_handoff.coordinators.supervisor import AirflowSupervisor
-    from airflow_handoff.wire.requests import RetryTask
-
     def beat() -> None:
         supervisor.heartbeat()
         run.at(time.monotonic() + max(supervisor.seconds_to_heartbeat, 0.1), beat)
@@ -287,8 +284,6 @@ def run_method(work: Callable[[RunningTask], Terminal], task: Mapping[str, Any])
     :param work: Returns a terminal message. An exception fails the task, or retries it if retries remain.
     :param task: The keyword arguments that Airflow passed to ``execute_task``.
     """
-    from airflow_handoff.wire.ending import normalize_terminal
-
     supervisor = TaskSupervisor(task, pid=os.getpid())
     running = RunningTask(supervisor, supervisor.begin())
     failure = None

@@ -9,20 +9,18 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Literal, Protocol
+from typing import Any, Literal, Protocol
 
 import msgspec
 
 from airflow_handoff.coordinators.launch import Prepared, RunSettings, describe_missing_task
 from airflow_handoff.process import Host, Phase
-
-if TYPE_CHECKING:  # The protocol modules are imported while the program is starting.
-    from airflow_handoff.process.boot import WatchdogBoot
-    from airflow_handoff.wire.logs import LogRecord
-    from airflow_handoff.wire.requests import Terminal
-    from airflow_handoff.wire.session import RequestReceived, RequestRefused, SupervisorSession
-    from airflow_handoff.wire.states import Violation
-    from airflow_handoff.wire.values import Request
+from airflow_handoff.wire.ending import describe_exit
+from airflow_handoff.wire.logs import LogRecord
+from airflow_handoff.wire.requests import Terminal
+from airflow_handoff.wire.session import RequestReceived, RequestRefused, SupervisorSession
+from airflow_handoff.wire.states import Violation
+from airflow_handoff.wire.values import Request
 
 Stream = Literal["logs", "stdout", "stderr"]
 Channel = Literal["comm"] | Stream
@@ -97,13 +95,12 @@ class Run:
     ``started`` is the monotonic time at which both channels connected, and ``reported`` is the body of the
     terminal message.
 
-    :param boot: A watchdog that is already starting.
     :param final: Whether a terminal message takes effect as soon as it is acknowledged, as in Airflow's API.
         In a Python task, it takes effect only if the program exits without a protocol violation.
     :raises LaunchError: If the watchdog cannot start for lack of processes or file descriptors.
     """
 
-    def __init__(self, boot: WatchdogBoot | None = None, *, final: bool = True) -> None:
+    def __init__(self, *, final: bool = True) -> None:
         self._settings = RunSettings()
         self._final = final
         self._max_grace = float("inf") if final else PYTHON_TASK_GRACE
@@ -116,7 +113,7 @@ class Run:
         self._stopping = self._timed_out = False
         self._killed: str | None = None
         self._prepared = Prepared()
-        self.host = Host(self, boot)
+        self.host = Host(self)
 
     def __enter__(self) -> Run:
         return self
@@ -166,9 +163,6 @@ class Run:
         :param overtime: Seconds that the program may keep running after it reports its outcome.
         :param suspended_overtime: The equivalent limit if the task is suspended or rescheduled.
         """
-        global RequestReceived  # Importing this in comm() would slow down every request.
-        from airflow_handoff.wire.session import RequestReceived, SupervisorSession
-
         self._supervisor = supervisor
         self._overtime, self._suspended_overtime = overtime, suspended_overtime
         terminal: Literal["final", "provisional"] = "final" if self._final else "provisional"
@@ -210,8 +204,6 @@ class Run:
             return Ended(None, None, self._failure or started or outcome.failure)
         late = self._failure  # A failure after the report does not change the outcome.
         if code and not self._stopping:
-            from airflow_handoff.wire.ending import describe_exit
-
             how = describe_exit(code)
             late = f"The program ended with {how} after it had reported {outcome.report.state}."
         if late:

@@ -39,7 +39,6 @@ from airflow_handoff.coordinators.arguments import (  # noqa: E402
 )
 from airflow_handoff.coordinators.launch import CoordinatorMisconfigured, prepare_safely  # noqa: E402
 from airflow_handoff.exceptions import LaunchError  # noqa: E402
-from airflow_handoff.process import boot  # noqa: E402
 from airflow_handoff.suggestions import did_you_mean  # noqa: E402
 
 if TYPE_CHECKING:
@@ -103,11 +102,6 @@ class ExternalRuntimeOperator(BaseOperator):
             check_names(list(arguments))
             self._check_accepts_arguments(arguments)
 
-    def render_template_fields(self, context: Context, jinja_env: Any = None) -> None:
-        """Render the templates, and start the watchdog so that it boots while Airflow stores them."""
-        boot.boot_ahead(context.get("ti"))
-        super().render_template_fields(context, jinja_env)
-
     def execute(self, context: Context) -> Any:
         """Run the program."""
         return self._run(context, None)
@@ -153,10 +147,9 @@ class ExternalRuntimeOperator(BaseOperator):
         from airflow_handoff._airflow.supervisor.bridge import TaskBridge
         from airflow_handoff.coordinators.run import Run
 
-        ti: Any = context["ti"]
         airflow = _ResultCapture(TaskBridge(), context)
         try:
-            with Run(boot.take_waiting(ti), final=False) as run:
+            with Run(final=False) as run:
                 self.__dict__["_running"] = run
                 ended = self._serve(run, airflow, context, resumed)
         except LaunchError as error:
@@ -174,6 +167,8 @@ class ExternalRuntimeOperator(BaseOperator):
         context: Context,
         resumed: tuple[str, Mapping[str, Any]] | None,
     ) -> Ended:
+        from airflow_handoff._airflow.supervisor.bridge import startup_details
+        from airflow_handoff.coordinators.supervisor import AirflowSupervisor
         from airflow_handoff.coordinators.telemetry import ProgramRun
 
         ti: Any = context["ti"]
@@ -188,9 +183,6 @@ class ExternalRuntimeOperator(BaseOperator):
                 lambda: runtime.prepare(ti, bundle_info=bundle, arguments=tuple(arguments))
             )
             run.launch(runtime.settings, prepared, telemetry.launching)
-            from airflow_handoff._airflow.supervisor.bridge import startup_details  # while the program boots
-            from airflow_handoff.coordinators.supervisor import AirflowSupervisor
-
             ended = run.serve(
                 AirflowSupervisor(airflow, telemetry),
                 lambda: startup_details(ti, resumed=resumed, bindings=bindings),

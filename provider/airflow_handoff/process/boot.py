@@ -1,43 +1,19 @@
-"""Start the watchdog process early, in parallel with preparing the task."""
+"""Start the watchdog process."""
 
 from __future__ import annotations
 
 import contextlib
-import functools
-import marshal
 import os
 import socket
 import subprocess
 import sys
-from pathlib import Path
-from typing import Any
 
 from airflow_handoff.exceptions import LaunchError
-from airflow_handoff.process import watchdog
 
 #: Environment variables that the watchdog's own interpreter may need to start.
 _WATCHDOG_ENV = ("LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "PATH", "SYSTEMROOT")
-
-
-#: Reads the watchdog's compiled code from its standard input and runs it.
-_BOOT = """# the watchdog of a language runtime, see airflow_handoff/process/watchdog.py
-import marshal, os
-size, data = int.from_bytes(os.read(0, 4), "big"), b""
-while len(data) < size:
-    data += os.read(0, size - len(data))
-exec(marshal.loads(data), {"__name__": "__main__"})
-"""
-
-
-@functools.cache
-def watchdog_code() -> bytes:
-    """Return the watchdog's length-prefixed bytecode, from the bytecode cache if possible."""
-    loader: Any = getattr(watchdog.__spec__, "loader", None)
-    code = loader.get_code(watchdog.__name__) if hasattr(loader, "get_code") else None
-    if code is None:
-        code = compile(Path(watchdog.__file__).read_bytes(), watchdog.__file__, "exec")
-    data = marshal.dumps(code)
-    return len(data).to_bytes(4, "big") + data
+#: Imports the watchdog without its package. Running it as a script would compile it every time.
+_BOOT = "import sys; sys.path.append(sys.argv[1]); import watchdog; watchdog.main()"
 
 
 class WatchdogBoot:
@@ -72,7 +48,7 @@ class WatchdogBoot:
                 pipes.append((read, write))
             (self.stdout, out_write), (self.stderr, err_write) = pipes
             self.process = subprocess.Popen(  # noqa: S603  -- our own script
-                [sys.executable, "-I", "-S", "-c", _BOOT],
+                [sys.executable, "-I", "-S", "-c", _BOOT, os.path.dirname(__file__)],
                 stdin=control.fileno(),
                 stdout=out_write,
                 stderr=err_write,
@@ -80,7 +56,6 @@ class WatchdogBoot:
                 start_new_session=True,
             )
         opened.callback(self._end)
-        self.control.sendall(watchdog_code())
 
     def _end(self) -> None:
         """Kill and reap a watchdog that has not launched anything."""
@@ -94,40 +69,3 @@ class WatchdogBoot:
     def discard(self) -> None:
         """Terminate the unused watchdog."""
         self._opened.close()
-
-
-# -- starting a watchdog for the next task
-
-#: The waiting watchdog, with the PID of its parent and the ID of its task instance.
-_ready: tuple[int, str, WatchdogBoot] | None = None
-
-
-def boot_ahead(ti: Any) -> None:
-    """
-    Start a watchdog for the task that is about to run.
-
-    If the task does not run, the watchdog exits with this process or when the next one starts.
-    """
-    global _ready
-    discard_waiting()
-    if getattr(ti, "id", None) is None:  # This is not a running task instance.
-        return
-    with contextlib.suppress(LaunchError):  # The run retries and reports the error.
-        _ready = (os.getpid(), str(ti.id), WatchdogBoot())
-
-
-def take_waiting(ti: Any) -> WatchdogBoot | None:
-    """Take ownership of the watchdog that was started for a task, if any."""
-    global _ready
-    if _ready is None or _ready[:2] != (os.getpid(), str(ti.id)):
-        return None
-    boot, _ready = _ready[2], None
-    return boot
-
-
-def discard_waiting() -> None:
-    """Terminate the watchdog of a task that did not run."""
-    global _ready
-    if _ready is not None and _ready[0] == os.getpid():
-        _ready[2].discard()
-    _ready = None

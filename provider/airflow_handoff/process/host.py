@@ -20,6 +20,7 @@ from airflow_handoff.exceptions import LaunchError
 from airflow_handoff.process import leftovers, watchdog
 from airflow_handoff.process.boot import WatchdogBoot
 from airflow_handoff.process.listeners import Listeners
+from airflow_handoff.process.peers import Address, Connection, unread
 
 #: The maximum number of bytes per read.
 CHUNK = 1 << 16
@@ -73,11 +74,10 @@ class Host:
     ``ENDED``. Always call :meth:`close`.
 
     :param receiver: Receives the runtime's output.
-    :param boot: A watchdog that is already starting. The host takes ownership, even if this raises.
     :raises LaunchError: If the system is out of processes or file descriptors.
     """
 
-    def __init__(self, receiver: Receiver, boot: WatchdogBoot | None = None) -> None:
+    def __init__(self, receiver: Receiver) -> None:
         self.phase = Phase.PREPARED
         self.exit_code: int | None = None
         self.failure: LaunchError | None = None
@@ -100,8 +100,7 @@ class Host:
         self._tree_gone_at: float | None = None
         with contextlib.ExitStack() as opened:
             opened.callback(self._selector.close)
-            if boot is None:
-                boot = WatchdogBoot()
+            boot = WatchdogBoot()
             opened.callback(boot.discard)
             try:
                 self._make_ready(opened)
@@ -218,8 +217,6 @@ class Host:
         """Return the number of bytes that the runtime has not read yet, or None if unknown."""
         if self._comm is None or self._outbox:
             return None if self._comm is None else sum(map(len, self._outbox))
-        from airflow_handoff.process.inodes import Address, Connection, unread
-
         try:
             remote, local = self._comm.getpeername(), self._comm.getsockname()
         except OSError:

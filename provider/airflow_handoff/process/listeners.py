@@ -7,12 +7,10 @@ import errno
 import selectors
 import socket
 import time
-from typing import TYPE_CHECKING
 
 import msgspec
 
-if TYPE_CHECKING:
-    from airflow_handoff.process.inodes import Connection
+from airflow_handoff.process.peers import Connection, address, owned_by_process, owned_by_tree
 
 NAMES = ("comm", "logs")
 #: Seconds between ownership checks of pending connections.
@@ -70,8 +68,6 @@ class Listeners:
         :param root: The PID of the root of the tree.
         :param runtime: The PID of the process that is most likely to connect.
         """
-        import airflow_handoff.process.peers  # noqa: F401 -- is needed as soon as the runtime has booted
-
         self._root, self._runtime = root, runtime
 
     @property
@@ -86,9 +82,6 @@ class Listeners:
         return f": --{missing[0]} is missing" if len(missing) == 1 else ""
 
     def _accept(self, name: str, listener: socket.socket) -> None:
-        from airflow_handoff.process.inodes import Connection
-        from airflow_handoff.process.peers import address
-
         for _ in range(MAX_PENDING):
             try:
                 conn, peer = listener.accept()
@@ -98,7 +91,9 @@ class Listeners:
                 return
             seen_as = Connection(address(peer) or address(("", 0)), address(conn.getsockname()))  # type: ignore[arg-type]
             self._waiting.append(Unverified(name, conn, seen_as, time.monotonic()))
-            self._next_poll = 0.0
+            # A check takes about 10 ms, so give the other channel a moment to connect first.
+            complete = {*self._accepted, *(one.listener for one in self._waiting)} == set(NAMES)
+            self._next_poll = 0.0 if complete else time.monotonic() + POLL_INTERVAL
             if len(self._waiting) > MAX_PENDING:
                 self._drop(self._waiting[0])
 
@@ -121,8 +116,6 @@ class Listeners:
         return accepted
 
     def _verify_pending(self, root: int) -> None:
-        from airflow_handoff.process.peers import owned_by_process, owned_by_tree
-
         wanted = {candidate.seen_as for candidate in self._waiting}
         owned = owned_by_process(self._runtime, wanted) if self._runtime else set()
         if not owned:

@@ -1,15 +1,28 @@
-"""Check whether the peer of a loopback connection belongs to a process tree."""
+"""Inspect the other end of a loopback connection: who owns it, and what it has not read yet."""
 
 from __future__ import annotations
 
 import ipaddress
-import os
-from collections.abc import Iterable, Iterator, Mapping, Set
-from typing import Any
+import socket
+import struct
+from collections.abc import Set
+from typing import Any, NamedTuple
 
 import psutil
 
-from airflow_handoff.process.inodes import Address, Connection, links
+
+class Address(NamedTuple):
+    """A host and port. IPv4-mapped addresses are stored in plain IPv4 form."""
+
+    host: str
+    port: int
+
+
+class Connection(NamedTuple):
+    """A TCP connection as its client sees it."""
+
+    local: Address
+    remote: Address
 
 
 def address(value: Any) -> Address | None:
@@ -38,62 +51,64 @@ def address(value: Any) -> Address | None:
 
 def owned_by_process(pid: int, wanted: Set[Connection]) -> set[Connection]:
     """Return the given connections that a process owns, or an empty set if it has exited."""
-    inodes = links(wanted)
-    return _owned_by_psutil(pid, wanted) if inodes is None else _owned(pid, inodes)
+    try:
+        owned = psutil.Process(pid).net_connections(kind="tcp")
+    except (psutil.Error, OSError):
+        return set()
+    ends = {(address(entry.laddr), address(entry.raddr)) for entry in owned}
+    return {connection for connection in wanted if connection in ends}
 
 
-def owned_by_tree(root: int, wanted: Iterable[Connection]) -> set[Connection]:
+def owned_by_tree(root: int, wanted: Set[Connection]) -> set[Connection]:
     """
     Return the given connections that descendants of ``root`` own.
 
     :param root: The PID of a subreaper, so that orphaned processes remain its descendants.
     """
-    missing = set(wanted)
-    found: set[Connection] = set()
-    inodes = links(missing)
-    for pid in _below(root):
-        if not missing:
-            break
-        owned = _owned_by_psutil(pid, missing) if inodes is None else _owned(pid, inodes)
-        found |= owned
-        missing -= owned
-    return found
-
-
-def _below(root: int) -> Iterator[int]:
     try:
-        yield from (process.pid for process in psutil.Process(root).children(recursive=True))
-    except (psutil.Error, OSError):
-        return
-
-
-def _owned(pid: int, inodes: Mapping[str, Connection]) -> set[Connection]:
-    found: set[Connection] = set()
-    try:
-        descriptors = os.listdir(f"/proc/{pid}/fd")
-    except OSError:
-        return found
-    for descriptor in descriptors:
-        try:
-            link = os.readlink(f"/proc/{pid}/fd/{descriptor}")
-        except OSError:
-            continue
-        if link in inodes:
-            found.add(inodes[link])
-    return found
-
-
-# -- systems without /proc
-
-
-def _owned_by_psutil(pid: int, wanted: Set[Connection]) -> set[Connection]:
-    try:
-        owned = psutil.Process(pid).net_connections(kind="tcp")
+        descendants = psutil.Process(root).children(recursive=True)
     except (psutil.Error, OSError):
         return set()
-    found = set()
-    for entry in owned:
-        local, remote = address(entry.laddr), address(entry.raddr)
-        if local and remote and Connection(local, remote) in wanted:
-            found.add(Connection(local, remote))
+    found: set[Connection] = set()
+    for process in descendants:
+        if found == wanted:
+            break
+        found |= owned_by_process(process.pid, wanted)
     return found
+
+
+# -- sock_diag(7), because psutil does not report queue lengths
+
+_SOCK_DIAG, _BY_FAMILY, _REQUEST = 4, 20, 1
+#: nlmsghdr: length, type, flags, sequence, port.
+_HEADER = struct.Struct("=IHHII")
+#: inet_diag_req_v2: family, protocol, extensions, padding, states; then inet_diag_sockid with no cookie.
+_DIAG_REQUEST = struct.Struct("=BBBBI 4s16s16sIII")
+#: The ports and the receive queue length in inet_diag_msg.
+_DIAG_REPLY = struct.Struct("=4x4s48xI")
+_ANY = 0xFFFFFFFF
+
+
+def unread(connection: Connection) -> int | None:
+    """
+    Return the number of unread bytes in a connection's receive queue.
+
+    :returns: None if sock_diag is unavailable or the connection does not exist.
+    """
+    ports = struct.pack("!HH", connection.local.port, connection.remote.port)
+    try:
+        hosts = (socket.inet_aton(end.host) for end in connection)
+        body = _DIAG_REQUEST.pack(
+            socket.AF_INET, socket.IPPROTO_TCP, 0, 0, _ANY, ports, *hosts, 0, _ANY, _ANY
+        )
+        with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as kernel:
+            kernel.settimeout(1)  # The kernel normally replies before send() returns.
+            kernel.send(_HEADER.pack(_HEADER.size + len(body), _BY_FAMILY, _REQUEST, 1, 0) + body)
+            reply = kernel.recv(8192)
+    except (OSError, AttributeError):
+        return None
+    if _HEADER.unpack_from(reply)[1] != _BY_FAMILY:  # An error, such as an unknown connection.
+        return None
+    seen, length = _DIAG_REPLY.unpack_from(reply, _HEADER.size)
+    # If the connection has closed, the kernel may return a socket that listens on its port instead.
+    return int(length) if seen == ports else None

@@ -1,5 +1,5 @@
 """
-The watchdog, a standalone script that runs between the host and a runtime.
+The watchdog, a standalone program that runs between the host and a runtime.
 
 It starts the runtime in a new session and adopts any orphaned descendants. It terminates the process tree on
 request, or when its standard input closes because the host died, for example from SIGKILL. Tasks wait for it
@@ -323,7 +323,3 @@ def main() -> None:
     finally:
         clear(ORPHAN_GRACE, lambda: None)
         os._exit(0)  # Skip interpreter cleanup, because the host may be waiting.
-
-
-if __name__ == "__main__":
-    main()

@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 
-from airflow_handoff._airflow.supervisor.config import newest_schema_version
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.exceptions import EnvironmentUnfit
 
@@ -125,21 +124,6 @@ def test_closing_the_channel_is_not_a_result(stage: Any, monkeypatch: pytest.Mon
     assert result.state == "failed"
     assert "after it had closed its channel" in result.text
     assert "had reported" not in result.text
-
-
-@pytest.mark.skipif(newest_schema_version() < "2026-10-30", reason="that Airflow knows one schema")
-def test_only_changed_messages_are_translated() -> None:
-    """Most messages are the same in both schemas."""
-    from airflow.sdk.execution_time import comms
-
-    from airflow_handoff._airflow.supervisor.task import _differs
-
-    differs = {
-        name
-        for name in ("StartupDetails", "GetXCom", "XComResult", "SetXCom", "VariableResult", "SucceedTask")
-        if _differs(getattr(comms, name), "2026-06-16")
-    }
-    assert differs == {"StartupDetails", "GetXCom", "SucceedTask"}
 
 
 @needs_33

@@ -1,4 +1,4 @@
-"""A watchdog that boots ahead of its run: used once, and gone where no run comes."""
+"""The watchdog process leaves nothing behind."""
 
 from __future__ import annotations
 
@@ -7,15 +7,13 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import psutil
-import pytest
 
 from airflow_handoff.process import Host, Phase
-from airflow_handoff.process import boot as ahead
 from airflow_handoff.process.boot import WatchdogBoot
 
 
@@ -24,19 +22,6 @@ class Deaf:
 
     def __getattr__(self, name: str) -> Callable[..., None]:
         return lambda *arguments: None
-
-
-class Instance:
-    """A minimal task instance."""
-
-    def __init__(self, name: str | None) -> None:
-        self.id = name
-
-
-@pytest.fixture(autouse=True)
-def _tidy() -> Iterator[None]:
-    yield
-    ahead.discard_waiting()
 
 
 def until(condition: Callable[[], Any]) -> None:
@@ -62,44 +47,21 @@ def test_discarded_watchdog_leaks_nothing() -> None:
     assert descriptors() == before
 
 
-def test_a_host_takes_up_a_guard_that_boots() -> None:
-    """The watchdog it was given launches the program, and both end with it."""
+def test_closed_host_leaks_nothing() -> None:
+    """The watchdog launches the program, and ends with it."""
     before = descriptors()
-    boot = WatchdogBoot()
-    host = Host(Deaf(), boot=boot)  # type: ignore[arg-type]
-    assert host.pid == boot.process.pid
+    host = Host(Deaf())  # type: ignore[arg-type]
     host.launch(["sh", "-c", "exit 3"], {"PATH": os.environ["PATH"]})
     while host.phase is not Phase.ENDED:
         host.step(1)
     host.close()
     assert host.exit_code == 3
-    assert boot.process.returncode is not None
+    assert not psutil.pid_exists(host.pid)
     assert descriptors() == before
 
 
-def test_a_guard_goes_to_its_task_only_and_once() -> None:
-    """A task that did not come to run does not hand its watchdog on; the next one ends it."""
-    ahead.boot_ahead(Instance("a"))
-    assert ahead.take_waiting(Instance("b")) is None
-    ahead.boot_ahead(Instance("c"))
-    boot = ahead.take_waiting(Instance("c"))
-    assert boot is not None
-    assert ahead.take_waiting(Instance("c")) is None
-    boot.discard()
-
-
-def test_the_next_task_ends_the_guard_of_one_that_never_ran() -> None:
-    """At most one watchdog waits."""
-    ahead.boot_ahead(Instance("a"))
-    assert ahead._ready is not None
-    first = ahead._ready[2]
-    ahead.boot_ahead(Instance(None))
-    assert first.process.returncode is not None
-    assert ahead._ready is None
-
-
 def test_watchdog_exits_when_task_is_killed(tmp_path: Path) -> None:
-    """SIGKILL between rendering and execution leaves no process."""
+    """SIGKILL before the launch leaves no process."""
     said = tmp_path / "pid"
     script = (
         "import pathlib, sys, time\n"
@@ -117,18 +79,3 @@ def test_watchdog_exits_when_task_is_killed(tmp_path: Path) -> None:
     task.wait()
     # Its new parent may not reap it.
     until(lambda: not watchdog.is_running() or watchdog.status() == psutil.STATUS_ZOMBIE)
-
-
-@pytest.mark.parametrize("name", ["PythonCoordinator", "NodeCoordinator", "ExecutableCoordinator"])
-def test_bundle_and_protocol_imports_are_lazy(name: str) -> None:
-    """A task waits for every import before its program starts."""
-    script = (
-        "import sys\n"
-        "from airflow_handoff.operators.runtime import resolve_runtime\n"
-        f"resolve_runtime('airflow_handoff.coordinators.{name}', {{}})\n"
-        "import airflow_handoff.coordinators.run, airflow_handoff.coordinators.telemetry\n"
-        "late = ('bundles.index', 'bundles.readers', 'bundles.metadata', 'wire.messages', 'wire.session')\n"
-        "print([one for one in late if 'airflow_handoff.' + one in sys.modules])\n"
-    )
-    done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
-    assert done.stdout.strip().splitlines()[-1] == "[]"

@@ -22,7 +22,6 @@ import pytest
 
 from airflow_handoff.exceptions import LaunchError
 from airflow_handoff.process import Host, Phase
-from airflow_handoff.process import boot as boot_module
 from airflow_handoff.process import host as host_module
 from airflow_handoff.process import listeners as listeners_module
 
@@ -290,12 +289,12 @@ def test_watchdog_is_reaped_after_failed_setup(monkeypatch: pytest.MonkeyPatch) 
         guards.append(real(*arguments, **more))
         return guards[-1]
 
-    def broken() -> bytes:
-        raise OSError(errno.EPIPE, "Broken pipe")
+    def broken(*arguments: Any) -> None:
+        raise OSError(errno.EMFILE, "Too many open files")
 
     monkeypatch.setattr(subprocess, "Popen", remember)
-    monkeypatch.setattr(boot_module, "watchdog_code", broken)
-    with pytest.raises(LaunchError, match="watchdog"):
+    monkeypatch.setattr("airflow_handoff.process.host.Listeners", broken)
+    with pytest.raises(LaunchError, match="Too many open files"):
         Stage()
     (watchdog,) = guards
     assert watchdog.returncode is not None
@@ -481,4 +480,4 @@ def test_nothing_is_left_open() -> None:
         stage.to_the_end()
         stage.host.close()
     assert me.num_fds() == before
-    assert [child for child in me.children() if "watchdog.py" in " ".join(child.cmdline())] == []
+    assert [child for child in me.children() if "watchdog.main()" in " ".join(child.cmdline())] == []

@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import psutil
 import pytest
 
-from airflow_handoff.process import Host, Phase, allowed_environment, boot, inodes, watchdog
+from airflow_handoff.process import Host, Phase, allowed_environment, boot, watchdog
 
 HIDE_LINUX = """
 import builtins, os, sys
@@ -35,7 +35,6 @@ sys.exit(3)
 def test_program_runs_without_linux_features(monkeypatch: pytest.MonkeyPatch) -> None:
     """The exit code arrives, the orphaned child is terminated, and ``ps`` is not seen as a survivor."""
     monkeypatch.setattr(boot, "_BOOT", HIDE_LINUX + boot._BOOT)
-    monkeypatch.setattr(inodes, "_in_table", lambda wanted: None)
     monkeypatch.delattr(socket, "AF_NETLINK", raising=False)
     monkeypatch.delattr(os, "pidfd_open", raising=False)
     output, messages = bytearray(), []

@@ -15,6 +15,7 @@ from airflow_handoff.compat.versions import HAS_COORDINATORS
 CORRECTED: dict[str, str] = {
     "sdks/rust/src: pub const SCHEMA_VERSION": "it names the schema of the types, which is a later one now",
     "airflow_handoff.server.plugin: HandoffPlugin.listeners": "any listener makes Airflow reject other Dags",
+    "airflow_handoff.operators.runtime: ExternalRuntimeOperator.render_template_fields": "it is inherited",
     "airflow_handoff.server.plugin: QueueListener": "any listener makes Airflow reject other Dags",
 }
 #: How a line begins that says how something in Python is called.

@@ -32,12 +32,10 @@ from airflow_handoff._airflow.supervisor.replies import (
     mask_secrets,
     refusal,
 )
-from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_PROVIDER_CLI
+from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_RAW_NEXT_KWARGS
 
 __all__ = ["TaskBridge", "ending", "revived", "startup_details"]
 
-#: Airflow 3.2 and later store next_kwargs as the worker sent them.
-_RAW_KWARGS = HAS_PROVIDER_CLI
 _NOT_OFFERED = frozenset({"ResendLoggingFD"})
 _LEVELS = {10: "debug", 20: "info", 30: "warning", 40: "error", 50: "critical"}
 
@@ -186,7 +184,7 @@ def startup_details(
     context.pop("upstream_map_indexes", None)
     context["next_method"], context["next_kwargs"] = None, None
     if resumed is not None:
-        raw = getattr(served, "next_kwargs", None) if _RAW_KWARGS else None
+        raw = getattr(served, "next_kwargs", None) if HAS_RAW_NEXT_KWARGS else None
         context["next_method"] = resumed[0]
         context["next_kwargs"] = raw if isinstance(raw, dict) and raw else encoded(dict(resumed[1]))
     if bindings:

@@ -7,7 +7,6 @@ incompatible Airflow version causes a clear error instead of a traceback in a ru
 
 from __future__ import annotations
 
-import functools
 import time
 from collections.abc import Callable, Mapping
 from datetime import datetime, timezone
@@ -41,8 +40,7 @@ else:
 import structlog
 from airflow.sdk.api.client import ServerResponseError
 from airflow.sdk.execution_time import supervisor as _supervisor
-from airflow.sdk.execution_time.comms import ErrorResponse, GetXCom, RetryTask, XComResult
-from airflow.sdk.execution_time.schema import get_schema_version_migrator, resolve_body_class
+from airflow.sdk.execution_time.comms import ErrorResponse, RetryTask
 from airflow.sdk.execution_time.supervisor import ActivitySubprocess
 from airflow.sdk.log import mask_secret, redact  # type: ignore[attr-defined]  # it is imported there
 from opentelemetry import context as _trace_context
@@ -60,25 +58,6 @@ _XCOM_ADVICE = (
     "A stub task uses the metadata database directly, so it can read a reference instead of a value. "
     "Use `@task.runtime` to read values through the backend."
 )
-
-
-@functools.cache
-def _differs(message: type[BaseModel], version: str) -> bool:
-    """
-    Return whether a message has a different form in an older schema.
-
-    Most do not, and skipping Airflow's translation halves the time needed to handle them.
-    """
-    migrator = get_schema_version_migrator()
-    if any(
-        message in one
-        for release in migrator._bundle.versions
-        for change in release.changes
-        for one in (change.alter_request_by_schema_instructions, change.alter_response_by_schema_instructions)
-    ):
-        return True
-    older = migrator._versioned_class(version, message)
-    return older.model_json_schema() != message.model_json_schema()
 
 
 class _Process:
@@ -226,15 +205,6 @@ class TaskSupervisor(ActivitySubprocess):
             return failure(f"Airflow did not reply to {type(model).__name__}", 501)
         return self._replies.pop()
 
-    def _handle_request(self, msg: Any, log: Any, req_id: int) -> None:
-        version = self._subprocess_schema_version
-        if type(msg) is not GetXCom or (version is not None and _differs(XComResult, version)):
-            super()._handle_request(msg, log, req_id)
-            return
-        # Airflow's handler makes the same call, but then copies the value three times between models.
-        xcom = self.client.xcoms.get(**msg.model_dump(exclude={"type"}, exclude_unset=True))
-        self._replies.append(Reply({"type": "XComResult", "key": xcom.key, "value": xcom.value}))
-
     def send_msg(
         self, msg: BaseModel | None, request_id: int, error: ErrorResponse | None = None, **dump_opts: Any
     ) -> None:
@@ -244,19 +214,6 @@ class TaskSupervisor(ActivitySubprocess):
             self._replies.append(Reply(body=self._serialize_response(msg, **dump_opts)))
         else:
             self._replies.append(Reply(error=self._serialize_response(error) if error is not None else None))
-
-    def _deserialize_request(self, body: dict[str, Any] | None) -> dict[str, Any] | None:
-        version = self._subprocess_schema_version
-        if version is None:
-            return body
-        message = resolve_body_class(body)
-        return super()._deserialize_request(body) if message is None or _differs(message, version) else body
-
-    def _serialize_response(self, msg: BaseModel, **dump_opts: Any) -> dict[str, Any]:
-        version = self._subprocess_schema_version
-        if version is not None and _differs(type(msg), version):
-            return super()._serialize_response(msg, **dump_opts)
-        return msg.model_dump(**dump_opts)
 
     def _send_new_log_fd(self, req_id: int) -> None:
         self._replies.append(failure("file descriptors cannot be sent over TCP", 400))
