@@ -135,6 +135,7 @@ def test_every_page_is_fit_to_be_seen(gallery: dict[str, Any], browser: Browser,
     look("batch", shown="answered with Approve.")
     look("answered", f"{answer}vault", "Approved by")
     look("history", f"{url}/handoff/history", "Open the vault?")
+    look("out-of-office", f"{url}/handoff/out-of-office", "Delegate your requests")
     assert not found, json.dumps(found, indent=1)
 
 
