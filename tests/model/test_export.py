@@ -5,11 +5,13 @@ from __future__ import annotations
 import io
 import json
 from datetime import datetime, timedelta, timezone
+from decimal import Decimal
 
 import pytest
 from airflow.models import Log
 from airflow.sdk import DAG, Param, task
 from airflow.utils.session import create_session
+from pydantic import BaseModel, computed_field
 from sqlalchemy import delete, select
 from tests.model.run import Forms, Run
 from tests.model.scenarios import APPROVAL, CALLBACK, QUORUM, RESULT_QUORUM, TIMEOUT, Scenario
@@ -66,6 +68,34 @@ def test_correction_cancels_earlier_votes(airflow):
         (3, 1),
         (2, 1),
         (2, 1),
+    ]
+
+
+class Order(BaseModel):
+    """A result with a calculated value."""
+
+    price: Decimal
+
+    @computed_field
+    def total(self) -> Decimal:
+        """Twice the price."""
+        return 2 * self.price
+
+
+def _order() -> Order:
+    return Order(price=Decimal("10.00"))
+
+
+def test_row_of_a_correction_has_the_released_values(airflow):
+    run = Run(airflow, APPROVAL)
+    with DAG(run.dag_id) as dag:
+        task.approval(task_id="ask", edit=True)(_order)()
+    run.ok("rita", "DELETE", run.path)
+    airflow.deploy(dag)
+    run.trigger("rita")
+    vote(run, "ada", data={"price": "9.90"})
+    assert [(one["requester"], one["values"]) for one in entries(run)] == [
+        ("rita", {"price": "9.90", "total": "19.80"})
     ]
 
 

@@ -6,17 +6,17 @@ import re
 from datetime import timedelta
 
 import pytest
-from airflow.sdk import DAG
+from airflow.sdk import DAG, task
 from tests.model.run import Run
-from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM
+from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM, TIMEOUT
 from tests.model.test_history import rows, text
 
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Group
 
 
-def page(run, user="rita", task_id="ask", zone="UTC"):
-    path = f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id={task_id}"
+def page(run, user="rita", task_id="ask", zone="UTC", index=-1):
+    path = f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id={task_id}&map_index={index}"
     return run.airflow.call(user, "GET", path, headers={"cookie": f"handoff-zone={zone}"}).text
 
 
@@ -132,3 +132,42 @@ def test_vote_that_cannot_be_saved_keeps_its_input(airflow, monkeypatch):
     )
     in_slack = run.answer("bob", quantity=77, channel="slack").text
     assert ("was not saved" in in_slack, "Quantity: 77" in in_slack) == (True, True), in_slack
+
+
+def _same(item):
+    return item
+
+
+def test_mapped_stage_shows_its_own_item_after_a_rejection(airflow):
+    run = Run(airflow, APPROVAL)
+    with DAG(run.dag_id) as dag:
+        approved = task.approval(task_id="manager")(_same).expand(item=["A", "B"])
+        task.approval(task_id="cfo")(_same).expand(item=task(task_id="convert")(_same).expand(item=approved))
+    run.ok("rita", "DELETE", run.path)
+    airflow.deploy(dag)
+    run.trigger("rita")
+    run.advance()
+    for index, comment in enumerate(["about A", "about B"]):
+        run.ok(
+            "ada",
+            "POST",
+            f"{run.handoff_path}/approve/manager?map_index={index}",
+            approved=bool(index),
+            comment=comment,
+        )
+    run.advance()
+    assert re.findall("about [AB]", page(run, "bob", "cfo", index=0)) == ["about B"]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "status"),
+    [({"approve_if": True}, "Approved by rule"), ({"retries": 0}, "timed out without enough votes")],
+)
+def test_status_agrees_with_the_outcome(airflow, arguments, status):
+    run = Run(airflow, QUORUM, **arguments)
+    run.advance()
+    run.answer("ada")
+    run.advance()
+    airflow.clock.shift(2 * TIMEOUT)
+    run.advance()
+    assert status in re.search(r'class="status \w+">([^<]*)', page(run))[1]

@@ -56,6 +56,14 @@ def read_xcoms_of(records: Collection[RequestRecord], key: str) -> dict[TaskKey,
     return {task_keys[ti_id]: _decoded(value) for ti_id, value in fetch(query.where(stored.key == key))}
 
 
+def read_indexes(dag_id: str, run_id: str, task_id: str, key: str) -> list[int]:
+    """Return the map indexes of a task that have an XCom, in the order in which Airflow expands over them."""
+    query = _xcoms(key).where(
+        XComModel.dag_id == dag_id, XComModel.run_id == run_id, XComModel.task_id == task_id
+    )
+    return sorted(index for (index,) in fetch(query.with_only_columns(_xcom_index())))
+
+
 def _by_task_instance(xcoms: Any, read: Callable[[Any], Any]) -> dict[TaskKey, Any]:
     with create_session(scoped=False) as session:
         return {

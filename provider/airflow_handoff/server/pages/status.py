@@ -45,6 +45,12 @@ def verb(options: Sequence[str]) -> str:
 def status_of(request: OpenRequest, names: Names | None = None) -> Status:
     """Summarize who the request is waiting for, who answered it, or why it is closed."""
     row, status = request.record.row, request.status
+    if row is None and status is RequestStatus.OVER:
+        outcome = outcomes_of([request]).get(request.record.ti_id, {}).get("outcome", "")
+        if outcome.endswith("_by_rule"):
+            kind = outcome.removesuffix("_by_rule")
+            return Status(kind, f"{kind.capitalize()} by rule, without asking")
+        return Status("closed", why_closed(request) if outcome else "This task finished without asking.")
     if row is None:
         return Status("closed", f"Task {request.record.task_id} has not created a request yet.")
     if status is RequestStatus.NOT_ASKED:
@@ -118,7 +124,7 @@ def why_closed(request: OpenRequest) -> str:
     if outcome["outcome"] == "superseded":
         return _SUPERSEDED
     if outcome["outcome"] == "timed_out":
-        return "This request timed out without an answer."
+        return f"This request timed out without {'enough votes' if outcome.get('voters') else 'an answer'}."
     reason = "timed out" if outcome.get("timedout") else "is no longer open"
     return f"This request {reason}. Outcome: {task_result(request, outcome)}."
 
@@ -135,6 +141,8 @@ def task_result(request: OpenRequest, outcome: Outcome | None) -> str:
         result = str(outcome["outcome"]).replace("_", " ")
         result += f" in {attempt}" if record.try_number > 1 else ""
         return f"{result}, then the task failed" if failed and not outcome.get("code") else result
+    if failed and not (record.row and record.row.responded_at):
+        return f"{attempt} failed"
     if failed and record.task_id in approval_keys.of_dag(record.dag_id, record.dag_version_id):
         return f"{attempt} failed before processing the answer"
     return ""

@@ -57,11 +57,12 @@ def timeline(request: OpenRequest, formats: Formats, user: Any = None) -> tuple[
     :param user: A logged-in user, who may be permitted to see more of the audit log.
     :returns: The events, and a message if some are hidden from the user.
     """
-    started = request.record.started_at
-    entries, withheld = answers(request, formats, user)
-    return _sorted(
-        [Entry(started, requester(request), "started the run"), *entries]
-    ) if started else entries, withheld
+    record, (entries, withheld) = request.record, answers(request, formats, user)
+    if (started := record.started_at) is None:
+        return entries, withheld
+    if entries and entries[0].at and entries[0].at < started:  # Clearing a finished run resets its start.
+        started = attempts.run_created_at(record.dag_id, record.run_id)
+    return [Entry(started, requester(request), "started the run"), *entries], withheld
 
 
 def answers(request: OpenRequest, formats: Formats, user: Any = None) -> tuple[list[Entry], str | None]:

@@ -284,6 +284,7 @@ def _context(
         "requester": {
             "id": account and account["id"],
             "name": record.started_by,
+            "username": account and account["username"],
             "run_type": record.run_type,
         },
         "iteration": record.iteration,

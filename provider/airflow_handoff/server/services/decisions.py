@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import functools
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
@@ -15,6 +15,7 @@ from airflow_handoff._store import attempts, audit_log, inbox, records
 from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff._store.keys import Event
 from airflow_handoff.hitl.markdown import as_text
+from airflow_handoff.hitl.question import APPROVE
 from airflow_handoff.server.models import Audit, AuditDecision
 from airflow_handoff.server.services import audit, snapshots
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
@@ -28,10 +29,14 @@ _ROUNDING = timedelta(milliseconds=1)
 
 
 class Effect(NamedTuple):
-    """Whether an answer was part of the decision, and its request's outcome. ``None`` means unknown."""
+    """Whether an answer was part of the decision, and its request's outcome. ``None`` means unknown.
+
+    :param released: For a counted approval, the values with the task's recalculations and exact digits.
+    """
 
     counted: bool | None = None
     outcome: str | None = None
+    released: Any = None
 
 
 def read(user: Any, query: audit.AuditQuery) -> Audit:
@@ -43,15 +48,18 @@ def read(user: Any, query: audit.AuditQuery) -> Audit:
             fields, question = audit.fields_of(line), line.facts.get("question") or {}
             effect = effects[line.id] if line.event == Event.ANSWER else Effect(True, _outcome(line))
             fields["who"] = None if line.event == Event.OUTCOME else line.who
+            # Airflow may record a display name, which could not be compared with the approver's username.
+            fields["requester"] = (line.facts.get("requester") or {}).get("username") or fields["requester"]
             fields["comment"] = fields["comment"] or line.facts.get("note") or None
             page.entries.append(
                 AuditDecision(
                     **fields,
-                    **effect._asdict(),
+                    counted=effect.counted,
+                    outcome=effect.outcome,
                     decision=decision,
                     subject=question.get("subject"),
                     body=plain(snapshots.description(question)) or None,
-                    values=question.get("values") or audit.masked(fields["params_input"]),
+                    values=effect.released or question.get("values") or audit.masked(fields["params_input"]),
                     truncated=bool(question.get("truncated") or line.facts.get("omitted")),
                     dag_version=line.facts.get("dag_version"),
                     bundle_version=line.facts.get("bundle_version"),
@@ -71,7 +79,7 @@ def effects_within(lines: Sequence[LogEntry]) -> dict[int, Effect]:
         elif line.event in _CLOSING and facts.get("ti_id"):
             ids = facts.get("attempts") or [facts["ti_id"]]
             answers = [answer for ti_id in ids for answer in undecided.pop(ti_id, ())]
-            found |= _judged(answers, facts.get("voters"), _outcome(line))
+            found.update(_judged(answers, line))
     return found
 
 
@@ -123,13 +131,17 @@ def _is_among(line: LogEntry, request: OpenRequest) -> bool | None:
     return any(vote.responded_at and abs(vote.responded_at - at) < _ROUNDING for vote in state.votes)
 
 
-def _judged(
-    answers: Sequence[LogEntry], voters: Iterable[Mapping[str, Any]] | None, outcome: str | None
-) -> dict[int, Effect]:
-    if voters is None:
-        return {answer.id: Effect(None, outcome) for answer in answers}
-    counted = {_answer_of(voter, answers) for voter in voters}
-    return {answer.id: Effect(answer.id in counted, outcome) for answer in answers}
+def _judged(answers: Sequence[LogEntry], closing: LogEntry) -> Iterator[tuple[int, Effect]]:
+    voters, outcome = closing.facts.get("voters"), _outcome(closing)
+    counted = {_answer_of(voter, answers) for voter in voters or ()}
+    # All approvals that count are for the same values.
+    values = (closing.facts.get("question") or {}).get("values") if outcome == "approved" else None
+    for line in answers:
+        agrees = line.id in counted and line.facts.get("chosen_options") == [APPROVE]
+        yield (
+            line.id,
+            Effect(None if voters is None else line.id in counted, outcome, values if agrees else None),
+        )
 
 
 def _answer_of(voter: Mapping[str, Any], answers: Sequence[LogEntry]) -> int | None:
