@@ -141,7 +141,8 @@ def test_one_item_of_a_mapped_group_can_be_cleared(airflow):
         each.expand(item=invoices())
 
     run = Payments(airflow, build)
-    assert run.clear(["load", 1], ["review", 0]).status_code == 409
+    refused = run.clear(["load", 1], ["review", 0])
+    assert (refused.status_code, "Also clear more instances of review " in refused.text) == (409, True)
     assert run.clear(["load", 1], ["review", 1]).status_code == 200
 
 

@@ -12,6 +12,7 @@ from airflow_handoff import textfile
 from airflow_handoff.bundles.metadata import InvalidBundle, parse_manifest
 from airflow_handoff.capabilities.document import read_document
 from airflow_handoff.exceptions import CapabilitiesError
+from airflow_handoff.testing.answers import AnswersUnreadable, read_answers
 
 ALIASES = "a0: &a0 [x]\n" + "".join(f"a{n}: &a{n} [{f'*a{n - 1},' * 9}]\n" for n in range(1, 12))
 CHAIN = "a0: &a0 [x]\n" + "".join(f"a{n}: &a{n} [*a{n - 1}]\n" for n in range(1, 200))
@@ -62,6 +63,21 @@ def test_any_text_gives_a_value_or_a_one_line_error(tmp_path_factory, reader, pi
     except error as refused:
         message = str(refused)
     assert "\n" not in message
+
+
+@pytest.mark.parametrize(
+    ("text", "hint"),
+    [
+        ("- 3", "expected a mapping"),
+        ("- {task: a, choose: yes}", "Quote"),
+        ("- {task: a, choose: [1]}", "Quote"),
+    ],
+)
+def test_mistake_in_an_answer_file_names_the_fix(tmp_path, text, hint):
+    """Pydantic's own message would name a private class, or each member of a union."""
+    (tmp_path / "answers.yaml").write_text(text)
+    with pytest.raises(AnswersUnreadable, match=hint):
+        read_answers(tmp_path / "answers.yaml")
 
 
 @settings(max_examples=100, derandomize=True, deadline=None, database=None)

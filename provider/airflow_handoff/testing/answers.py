@@ -84,6 +84,16 @@ def read_answers(path: Path) -> list[ScriptedAnswer]:
 
 
 def _read(path: Path, number: int, item: Any) -> ScriptedAnswer:
+    if not isinstance(item, dict):
+        raise AnswersUnreadable(f"{path}: answer {number}: expected a mapping with `task` and `choose`.")
+    chosen = item.get("choose")
+    if chosen is not None and not all(
+        isinstance(one, str) for one in (chosen if isinstance(chosen, list) else [chosen])
+    ):
+        raise AnswersUnreadable(
+            f"{path}: answer {number}: choose: expected an option or a list of options. "
+            'Quote options such as "Yes" or "1", which YAML would read as a boolean or a number.'
+        )
     try:
         return _Item.model_validate(item).scripted()
     except ValidationError as error:

@@ -172,8 +172,10 @@ def _check_clears(guard: _Guard, runs: Sequence[clears.ChangedRun]) -> None:
                 "downstream tasks run without their answers. Clear them or mark them as failed instead.",
             )
         if names := sorted(clearing.also_needed(graph, cleared, kept)):
+            partly = {one.task_id for one in cleared}
+            listed = ", ".join(f"more instances of {name}" if name in partly else name for name in names)
             raise HTTPException(
                 409,
-                f"Also clear {', '.join(names)} in run {run.run_id}, for example by selecting Downstream. "
+                f"Also clear {listed} in run {run.run_id}, for example by selecting Downstream. "
                 "Otherwise an approval would apply to a result that its approvers have not seen.",
             )
