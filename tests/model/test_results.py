@@ -12,6 +12,7 @@ from airflow.sdk import Param, task
 from hypothesis import HealthCheck, Phase, example, given, settings
 from hypothesis import strategies as st
 from pydantic import BaseModel, Field, model_validator
+from pydantic.alias_generators import to_camel
 from tests import results
 from tests.model.payments import Payments, pay
 from tests.model.run import Forms
@@ -169,6 +170,22 @@ def test_case_body_hides_result(airflow, teams, capsys, edit):
     assert run.snapshots()[0]["values"] == {**PAYMENT, "amount": "1250.50", **correction}
     sent = [part.get_content() for email in airflow.emails for part in email.iter_parts()]
     assert not re.search(r"DE02|Holm|1,?250\.5|1,?199\.9", str([sent, airflow.slack.messages, teams]))
+
+
+class Order(BaseModel, alias_generator=to_camel):
+    """A model whose keys are in camel case."""
+
+    payee_name: str
+    unit_price: Decimal
+
+
+def test_a_field_has_one_label_and_is_shown_once(airflow):
+    """The audit log has the correction with the digits that are released."""
+    run = Approval(airflow, Order(payeeName="Holm", unitPrice="42.10"), edit=["unitPrice"])
+    for text in (run.page(), *run.email()):
+        assert ("Payee name" in text, "Unit price" in text, text.count("42.10")) == (True, True, 1)
+    run.answer("ask", "Approve", unitPrice="99.9")
+    assert run.snapshots()[0]["values"] == {"payeeName": "Holm", "unitPrice": "99.90"}
 
 
 def test_a_huge_result_needs_a_body(airflow):

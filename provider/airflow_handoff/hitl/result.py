@@ -63,8 +63,13 @@ def in_messages(state: RequestState) -> str:
     result = state.result
     if result is None or is_withheld(state):
         return description(state)
-    omit = result.in_form if result.in_form == result.edited and state.question.body is None else ()
-    return "\n\n".join(filter(None, (result.notice, rendered(result, ENGLISH, omit))))
+    return "\n\n".join(filter(None, (result.notice, rendered(result, ENGLISH, only_in_form(state)))))
+
+
+def only_in_form(state: RequestState) -> tuple[str, ...]:
+    """Return the keys of the result that messages show as form values, and not in the body."""
+    result = state.result
+    return result.edited if result and result.in_form == result.edited and state.question.body is None else ()
 
 
 def is_withheld(state: RequestState) -> bool:

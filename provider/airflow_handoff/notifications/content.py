@@ -11,9 +11,10 @@ from pydantic_core import to_jsonable_python
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import result
 from airflow_handoff.hitl.approvers import at_level, listed
-from airflow_handoff.hitl.fields import display
+from airflow_handoff.hitl.fields import display, field_type
 from airflow_handoff.hitl.question import APPROVED, Respondent
 from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.text import escaped
 from airflow_handoff.hitl.votes import corrections, current_votes, progress
 
 if TYPE_CHECKING:
@@ -54,8 +55,7 @@ def omission(state: RequestState, *, shows_form: bool) -> str:
     """Return a sentence if a message does not show everything that an approval releases."""
     if result.is_withheld(state):
         return "This message does not show the result. Open the request to review it."
-    is_in_form = state.result is not None and state.question.body is None and state.result.in_form
-    return INCOMPLETE if is_in_form and not shows_form else ""
+    return INCOMPLETE if result.only_in_form(state) and not shows_form else ""
 
 
 def form_values(state: RequestState, event: Mapping[str, Any]) -> str:
@@ -64,19 +64,20 @@ def form_values(state: RequestState, event: Mapping[str, Any]) -> str:
     values = event.get("values") or display.defaults(form)
     is_open = "outcome" not in event and event["event"] != "cancelled"
     repeats_result = shown is not None and bool(shown.edited) and not result.is_withheld(state)
-    omitted = () if is_open and repeats_result else result.editing_fields(state)
+    omitted = (
+        () if is_open and repeats_result and result.only_in_form(state) else result.editing_fields(state)
+    )
     values = {name: value for name, value in values.items() if name not in omitted}
     if state.callback is not None:
         return ""
     parts = [display.as_markdown(form, secrets.redacted(values), _FORMATS)]
     if shown and repeats_result and not is_open:
         parts.insert(0, result.rendered(shown, _FORMATS))
-    if not any(parts):
-        return ""
-    if event.get("outcome") in APPROVED:
+    elif repeats_result and omitted:
+        labels = [escaped(field_type(field).label(name)) for name, field in form.items() if name in omitted]
+        parts.append(f"You can correct: {', '.join(labels)}.")
+    if any(parts) and event.get("outcome") in APPROVED:
         parts.insert(0, "### Approved values")
-    elif is_open and repeats_result and result.in_messages(state):
-        parts.insert(0, "### You can correct")
     return "\n\n".join(filter(None, parts))
 
 
@@ -144,7 +145,7 @@ def _closing(state: RequestState, event: Mapping[str, Any]) -> Description | Non
             return "Timed out", (f"This request timed out{f': {summary}' if event.get('chosen') else ''}.",)
         case "cancelled":
             text = "This request is obsolete because its task was cleared or failed."
-            return "Withdrawn", (f"{text} Any new request is sent separately.",)
+            return "Cancelled", (f"{text} Any new request is sent separately.",)
     return None
 
 

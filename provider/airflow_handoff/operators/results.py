@@ -111,8 +111,9 @@ def _fields(record: Any) -> Iterator[tuple[str, dict[str, Any], Any]]:
         model = type(record)
         declared: dict[str, Any] = {**model.model_fields, **model.model_computed_fields}
         for name, field in declared.items():
-            about = {"title": field.title, "readOnly": name in model.model_computed_fields}
             key = getattr(field, "serialization_alias", None) or field.alias or name
-            yield key, {word: value for word, value in about.items() if value}, getattr(record, name)
+            title = {"title": field.title or key.title().replace("_", " ")}  # As in the form's schema.
+            about = {**title, "readOnly": True} if name in model.model_computed_fields else title
+            yield key, about, getattr(record, name)
     else:
         yield from ((field.name, {}, getattr(record, field.name)) for field in dataclasses.fields(record))

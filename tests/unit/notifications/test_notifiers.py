@@ -510,9 +510,9 @@ def test_emails_describe_each_event(monkeypatch: pytest.MonkeyPatch) -> None:
     }
     ended = ["[Withdrawn by zoe (EU)]", "[Approved by mira]"]
     assert marks == {
-        "ada": ["[Withdrawn]", "", "[Reminder]", *ended],
+        "ada": ["[Cancelled]", "", "[Reminder]", *ended],
         "mira": ["[Your turn]", *ended],
-        "zoe": ["[Withdrawn]", *ended],
+        "zoe": ["[Cancelled]", *ended],
     }
     assert len({compared(one["Subject"]) for one in sent}) == 1
     posted = [json.loads(chat["body"]) for chat in chats]
@@ -531,7 +531,7 @@ def test_emails_describe_each_event(monkeypatch: pytest.MonkeyPatch) -> None:
     assert asked["Auto-Submitted"] == "auto-generated"
     for one in sent:
         text, html = (one.get_body((kind,)).get_content() for kind in ("plain", "html"))
-        is_open = not re.search("Withdrawn|Approved", one["Subject"])
+        is_open = not re.search("Cancelled|Withdrawn|Approved", one["Subject"])
         assert ("token=" in text, "token=" in html) == (is_open, is_open)
         assert "Requested by zoe" in text
         assert "Chairs  420" in text

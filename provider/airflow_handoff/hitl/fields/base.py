@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import timezone, tzinfo
@@ -66,7 +67,9 @@ class FieldType:
     def label(self, name: str) -> str:
         """Return the field's label. Pydantic's automatic "Cost Center" becomes "Cost center"."""
         title = self.schema.get("title")
-        return str(title) if title and title != name.title().replace("_", " ") else titled(name)
+        if title == name.title().replace("_", " "):  # A model's alias may be in camel case.
+            return titled(re.sub(r"(?<=[a-z0-9])[A-Z](?=[a-z])", lambda first: f" {first[0].lower()}", name))
+        return str(title or titled(name))
 
     def example(self, formats: Formats) -> str:
         """Return an example of valid input."""

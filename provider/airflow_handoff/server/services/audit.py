@@ -20,7 +20,7 @@ from airflow_handoff.compat import secrets, settings
 from airflow_handoff.hitl.approvers import MayAnswer, eligibility
 from airflow_handoff.hitl.question import COMMENT, Question
 from airflow_handoff.hitl.state import ShownResult
-from airflow_handoff.hitl.verdict import Counted, Decision
+from airflow_handoff.hitl.verdict import Accepted, Counted, Decision
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Audit, AuditEntry
 from airflow_handoff.server.services import snapshots
@@ -176,6 +176,8 @@ def answer_facts(request: OpenRequest, given: Submission, decided: Decision | No
     """Build the details of an answer's entry, which must be enough to recover the vote after a retry."""
     state, user = request.state, given.respondent_of(request)
     values = {} if given.facts else given.params_input
+    # Validation normalizes the values, for example to the decimal places of the current one.
+    final = decided.answer.params_input if values and isinstance(decided, Accepted | Counted) else values
     facts = {
         "channel": given.channel,
         "digest": request.digest,
@@ -198,7 +200,7 @@ def answer_facts(request: OpenRequest, given: Submission, decided: Decision | No
     return {
         **facts,
         **given.facts,
-        **_context(request.record, request.question, values, state.result if state else None),
+        **_context(request.record, request.question, final, state.result if state else None),
     }
 
 
