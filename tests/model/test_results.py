@@ -172,7 +172,7 @@ def test_case_body_hides_result(airflow, teams, capsys, edit):
     assert not re.search(r"DE02|Holm|1,?250\.5|1,?199\.9", str([sent, airflow.slack.messages, teams]))
 
 
-class Order(BaseModel, alias_generator=to_camel):
+class Order(BaseModel, alias_generator=to_camel, populate_by_name=True):
     """A model whose keys are in camel case."""
 
     payee_name: str
@@ -222,6 +222,17 @@ def test_secrets_and_snapshots(airflow, teams, capsys, monkeypatch):
     assert (run.paid, "db1" in run.page()) == ([value], True)
 
 
+def test_a_corrected_secret_is_masked(airflow, teams):
+    """Messages and the timeline say that it changed, and only its input shows it."""
+    run = Approval(airflow, {"user": "svc", "password": "hunter2"}, edit=True, required_approvals=2)
+    for user in ("bob", "ada"):
+        run.answer("ask", "Approve", user=user, password="tr0ub4dor")
+    sent = [part.get_content() for email in airflow.emails for part in email.iter_parts()]
+    assert "Password: *** → ***" in run.page()
+    assert not re.search("hunter2|tr0ub4dor", str([sent, airflow.slack.messages, teams, run.page()]))
+    assert run.paid == [{"user": "svc", "password": "tr0ub4dor"}]
+
+
 def test_a_result_in_a_question_is_shown(airflow):
     """So is the result of a revision."""
     revise = {"revise": lambda context, comment: Question(result={"amount": 99})}
@@ -245,6 +256,7 @@ def test_case_no_total(airflow):
     assert "Total\t 2.501,00" in run.page(**{"accept-language": "de"})
     old_link = run.link("bob")
     run.submit(run.url, "ada", field_2_0_1="3")
+    assert ("checking" in run.page(), "You approved" in run.page()) == (True, False)
     assert "2,501.00" not in run.page("bob")
     airflow.advance(run.dag_id)
     for text in (run.page("bob"), *run.email("bob"), run.row()["body"]):

@@ -72,14 +72,14 @@ def metadata(wheel: zipfile.ZipFile, name: str) -> str:
 
 
 def test_the_base_needs_no_airflow(wheel):
-    """An SDK author installs a light package; Airflow comes with an extra and has no upper cap."""
+    """An SDK author installs a light package; Airflow comes with an extra."""
     required = Parser().parsestr(metadata(wheel, "METADATA")).get_all("Requires-Dist")
     base = {re.split(r"[^\w.-]", r)[0].lower() for r in required if "extra ==" not in r}
     assert {"click", "jsonschema", "msgpack", "psutil", "pydantic", "pyyaml"} <= base
     assert not base & {"apache-airflow", "fastapi", "httpx", "jinja2", "itsdangerous", "rich", "sqlalchemy"}
     airflow = [r for r in required if r.startswith("apache-airflow") and "extra == 'airflow'" in r]
     assert len(airflow) == 2
-    assert not [r for r in airflow if "<" in r]
+    assert sorted(re.search(r"<([\d.]+)", r)[1] for r in airflow) == ["2", "4"], "only the next major version"
 
 
 def test_the_entry_points_are_the_fixed_names(wheel):

@@ -11,7 +11,7 @@ from typing import Any
 from pydantic import BaseModel, ConfigDict, Field
 
 from airflow_handoff.hitl.approvers import at_level, level_at, listed
-from airflow_handoff.hitl.fields import CANONICAL, Formats, display
+from airflow_handoff.hitl.fields import CANONICAL, Formats, display, field_type
 from airflow_handoff.hitl.policy import Rules, needed_approvals, unfilled
 from airflow_handoff.hitl.question import APPROVE, Respondent, Vote
 from airflow_handoff.hitl.result import editing_fields, is_withheld
@@ -19,6 +19,7 @@ from airflow_handoff.hitl.state import RequestState
 
 #: The maximum number of corrected fields listed individually.
 _MAX_CHANGES = 5
+_PLAIN_CONTROLS = ("number", "date", "time", "boolean", "choice")
 _NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine")
 
 
@@ -138,7 +139,10 @@ def current_votes(state: RequestState) -> tuple[Vote, ...]:
 
 
 def corrections(
-    state: RequestState, formats: Formats = CANONICAL, hidden: Collection[str] = ()
+    state: RequestState,
+    formats: Formats = CANONICAL,
+    redact: display.Redact = dict,
+    hidden: Collection[str] = (),
 ) -> tuple[str, ...]:
     """Describe this round's corrections, with the last user who changed each field.
 
@@ -151,7 +155,9 @@ def corrections(
         f"{_by(vote)} changed {change}"
         for name, (vote, new) in latest.items()
         for change in (
-            ["the result."] if name in hidden else display.changes(form, original, {name: new}, formats)
+            ["the result."]
+            if name in hidden
+            else display.changes(form, original, {name: new}, formats, redact)
         )
     ]
     return tuple(dict.fromkeys(lines))
@@ -164,10 +170,14 @@ def _by(vote: Vote) -> str:
 
 def _changes(state: RequestState, vote: Vote) -> str:
     """Describe a vote's corrections: `` with amount 300 instead of 500``."""
-    # The sentence is also sent in messages.
+    # The sentence is also sent in messages, and text could be a secret.
     hidden = editing_fields(state) if is_withheld(state) else ()
+    form = state.question.form
+    shown = {
+        name for name in form if name not in hidden and field_type(form[name]).control in _PLAIN_CONTROLS
+    }
     changes = [
-        f"{name} corrected" if name in hidden else f"{name} {_instead(now, was)}"
+        f"{name} {_instead(now, was) if name in shown else 'corrected'}"
         for name, (was, now) in vote.changed.items()
     ]
     return f" with {listed(_first(changes, '{} more fields'))}" if changes else ""
@@ -180,8 +190,6 @@ def _first(changes: Sequence[str], more: str) -> tuple[str, ...]:
 
 def _instead(now: Any, was: Any) -> str:
     new, old = (json.dumps(value, ensure_ascii=False) for value in (now, was))
-    if any(isinstance(value, dict | list) for value in (now, was)) or max(len(new), len(old)) > 80:
-        return "corrected"
     return new if was is None else f"{new} instead of {old}"
 
 

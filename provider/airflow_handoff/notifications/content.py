@@ -6,8 +6,6 @@ from collections.abc import Mapping
 from datetime import datetime, time
 from typing import TYPE_CHECKING, Any
 
-from pydantic_core import to_jsonable_python
-
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import result
 from airflow_handoff.hitl.approvers import at_level, listed
@@ -81,22 +79,13 @@ def form_values(state: RequestState, event: Mapping[str, Any]) -> str:
     return "\n\n".join(filter(None, parts))
 
 
-def _hidden_fields(state: RequestState) -> set[str]:
-    """Return the fields whose values are private or secret."""
-    values = display.defaults(state.question.form)
-    masked = secrets.redacted(values)
-    secret = {name for name in values if to_jsonable_python(masked[name]) != to_jsonable_python(values[name])}
-    return secret | (result.editing_fields(state) if result.is_withheld(state) else set())
-
-
 def final_changes(state: RequestState, event: Mapping[str, Any]) -> list[str]:
     """List how the approved values differ from the requested ones."""
     if event.get("outcome") not in APPROVED:
         return []
     form = state.question.form
-    before = secrets.redacted(display.original_values(form, current_votes(state)))
-    after = secrets.redacted(dict(event.get("values") or {}))
-    changes = display.changes(form, before, after, _FORMATS)
+    before, after = display.original_values(form, current_votes(state)), event.get("values") or {}
+    changes = display.changes(form, before, after, _FORMATS, secrets.redacted)
     if changes and result.is_withheld(state):
         return ["The values were corrected."]
     return [f"Changed {change}" for change in changes]
@@ -125,7 +114,8 @@ def describe(
         # A validator's message may quote the result.
         why = "open the request to see why." if result.is_withheld(state) else " ".join(invalid.reasons)
         return "Still open", (f"Your answer was not accepted: {why}",)
-    if (changed := corrections(state, _FORMATS, _hidden_fields(state))) or state.round > 1:
+    hidden = result.editing_fields(state) if result.is_withheld(state) else ()
+    if (changed := corrections(state, _FORMATS, secrets.redacted, hidden)) or state.round > 1:
         return "Changed", (*changed, *_change_request(state), *so_far)
     return "", so_far
 

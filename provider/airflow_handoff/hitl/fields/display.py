@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from difflib import SequenceMatcher
 from itertools import zip_longest
 from typing import Any, NamedTuple
@@ -15,6 +15,8 @@ from airflow_handoff.hitl.question import FormField, Vote
 from airflow_handoff.hitl.text import visible
 
 Form = Mapping[str, FormField]
+#: Masks the secrets in some form values.
+Redact = Callable[[Mapping[str, Any]], Mapping[str, Any]]
 
 
 class Change(NamedTuple):
@@ -43,11 +45,17 @@ def original_values(form: Form, votes: Sequence[Vote]) -> dict[str, Any]:
 
 
 def changes(
-    form: Form, before: Mapping[str, Any], after: Mapping[str, Any], formats: Formats
+    form: Form, before: Mapping[str, Any], after: Mapping[str, Any], formats: Formats, redact: Redact = dict
 ) -> list[Change]:
     """List the differences in the fields that both sets of values have, down to single table cells."""
-    old, new = ({name: side[name] for name in before if name in after} for side in (before, after))
-    return list(_changes(_record(form), old, new, (), formats))
+    record, found = _record(form), []
+    for name in record.names({name: None for name in before if name in after}):
+        kind = record.member(name)
+        if not kind.same(before[name], after[name]):
+            old, new = (redact({name: side[name]})[name] for side in (before, after))
+            shown = _changes(kind, old, new, (kind.label(name),), formats)
+            found += list(shown) or [Change(kind.label(name), "***", "***")]
+    return found
 
 
 def _changes(

@@ -157,7 +157,9 @@ def _visible_answers(request: OpenRequest, formats: Formats) -> list[Entry]:
         form, comment = request.question.form, row.params_input.get(COMMENT)
         before = {name: value for name, value in display.defaults(form).items() if name != COMMENT}
         changes = (
-            [] if REJECT in row.chosen_options else display.changes(form, before, row.params_input, formats)
+            []
+            if REJECT in row.chosen_options
+            else display.changes(form, before, row.params_input, formats, audit.masked)
         )
         name = (row.responded_by or {}).get("name") or "The timeout default"
         entries.append(Entry(row.responded_at, name, verb(row.chosen_options), comment, changes))
@@ -180,4 +182,6 @@ def _stored_votes(request: OpenRequest, stored: Outcome, formats: Formats) -> It
 
 def _changes(request: OpenRequest, changed: Mapping[str, Any], formats: Formats) -> Sequence[display.Change]:
     before, after = ({name: pair[side] for name, pair in changed.items()} for side in (0, 1))
-    return display.changes(request.question.form if request.record.row else {}, before, after, formats)
+    return display.changes(
+        request.question.form if request.record.row else {}, before, after, formats, audit.masked
+    )

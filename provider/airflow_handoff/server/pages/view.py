@@ -18,6 +18,7 @@ from airflow_handoff.hitl.approvers import listed, open_to
 from airflow_handoff.hitl.fields import CANONICAL, Formats, tables
 from airflow_handoff.hitl.question import REJECT, Respondent
 from airflow_handoff.hitl.values import shortened
+from airflow_handoff.hitl.verdict import Counted
 from airflow_handoff.hitl.votes import corrections, progress
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import content, forms, stages, timeline, users
@@ -54,7 +55,11 @@ def build(
     :param error: Why the input was not accepted.
     :param page: The form's ``action`` and CSRF ``mark``, a link's ``token``, and a ``notice``.
     """
-    page["counting"], request = request.vote_being_counted is not None, request.once_counted()
+    vote = counted.vote if isinstance(counted := request.vote_being_counted, Counted) else None
+    page["counting"], me = counted is not None, respondent(user)
+    # A voter must not be told that their correction counts before the task has checked it.
+    if not (vote and vote.changed and vote.respondent and vote.respondent.is_same_as(me)):
+        request = request.once_counted()
     names = page["names"] = users.Names()
     row, status = request.record.row, status_of(request, names)
     page |= {"request": request, "requester": names.with_username(requester(request)), "status": status}
@@ -122,7 +127,7 @@ def _pending(request: OpenRequest, user: Any, formats: Formats, only: str | None
     return {
         "newer": newer,
         "newer_query": newer and links.request_query(*newer.record.coordinates[:4], newer.record.iteration),
-        "corrections": corrections(request.state, formats) if request.state else (),
+        "corrections": corrections(request.state, formats, audit.masked) if request.state else (),
         "abandoned": row is not None and have_left([row.assignees])[0],
         "disabled": disabled,
         "read_only": set(offered) <= set(disabled.options),

@@ -191,7 +191,11 @@ def answer_facts(request: OpenRequest, given: Submission, decided: Decision | No
     delegator = None
     if isinstance(decided, Counted):
         delegator = decided.vote.on_behalf_of
-        facts = {"changed": to_jsonable_python(decided.vote.changed), **facts, "level": decided.vote.level}
+        facts = {
+            "changed": masked(to_jsonable_python(decided.vote.changed)),
+            **facts,
+            "level": decided.vote.level,
+        }
     elif state is not None:
         found = eligibility(state, user, datetime.now(timezone.utc), admitted=True)
         delegator = found.on_behalf_of if isinstance(found, MayAnswer) else None
