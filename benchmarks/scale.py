@@ -8,18 +8,21 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import functools
 import json
 import os
 import re
 import statistics
 import subprocess
 import sys
+import tempfile
 import time
+import zipfile
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
 
 import httpx
 import psutil
@@ -28,16 +31,15 @@ ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
 from benchmarks.aged_database import count_answers, multiply  # noqa: E402
-from dev.cluster import Cluster  # noqa: E402
 from dev.services import Postgres  # noqa: E402
 from dev.stack import Stack  # noqa: E402
 
 RESULT = ROOT / "benchmarks" / "results" / "scale.json"
-ANSWERED, PENDING = 50_000, (5_000, 50_000)
+ANSWERED, DAYS, PENDING = 50_000, 730, (5_000, 50_000)
 #: Each round lasts at least this long, because the kernel reports CPU time in steps of 10 ms and a single
 #: full garbage collection costs more than a page.
-MIN_SECONDS = 4
-ROUNDS = 5
+MIN_SECONDS = 3
+ROUNDS = 3
 #: The assignees and the voters of each original run.
 RUNS = {
     "answered": (["alice", "bob"], ["alice", "bob"]),
@@ -45,14 +47,16 @@ RUNS = {
     "pending_voted": (["alice", "bob"], ["bob"]),
     "pending_other": (["bob", "carol"], []),
 }
-#: Exporting a quarter of the audit log shows whether the cost is linear.
-RECENT = f"{datetime.now(timezone.utc) - timedelta(days=182):%Y-%m-%d}T00:00:00Z"
-COMMANDS = {"pending": ["pending"], "audit": ["audit"], "audit_recent": ["audit", "--since", RECENT]}
+_AIRFLOW = "/api/v2/dags/~/dagRuns/~/hitlDetails?limit=25&response_received="
 PAGES = {
     "inbox": "/handoff/inbox",
+    "first_page": "/handoff/v1/inbox?limit=200",
     "history": "/handoff/history",
-    "search": "/handoff/history?text=4711",
-    "airflow": "/api/v2/dags/~/dagRuns/~/hitlDetails?response_received=false&limit=25&order_by=created_at",
+    "search": "/handoff/history?text=supplier",
+    "search_all": "/handoff/history?text=supplier&since=",
+    "airflow": f"{_AIRFLOW}false&order_by=created_at",
+    "airflow_history": f"{_AIRFLOW}true&order_by=-responded_at",
+    "airflow_search": f"{_AIRFLOW}true&order_by=-responded_at&body_search=supplier",
 }
 
 
@@ -90,112 +94,134 @@ def cpu_seconds(pids: list[int], action: Callable[[], object], seconds: float = 
 
 @dataclass(frozen=True)
 class Server:
-    """An API server that runs the code of one checkout."""
+    """The API server and its database."""
 
     stack: Stack
-    component: str
-    url: str
-    venv: Path
     database_pid: int
+
+    @property
+    def pids(self) -> list[int]:
+        """The processes whose CPU time is measured."""
+        return [self.stack.pids["api-server"], self.database_pid]
 
     def restart(self) -> None:
         """Start a new process, and warm up the imports and caches of its pages."""
-        self.stack.stop(self.component)
-        self.stack.venv = self.venv
-        self.stack.start(self.component)
-        self.stack.until(self.component, self._is_ready)
+        self.stack.stop("api-server")
+        self.stack.start("api-server")
+        self.stack.until("api-server", self._is_ready)
         for name in PAGES:
             self._load(name)
 
-    def measure(self, name: str, rows: dict[str, int]) -> float:
-        """Return the CPU seconds for a page, a command or a delegation.
+    def measure_lists(self, rows: dict[str, int]) -> dict[str, float]:
+        """Return the CPU seconds of each page, command and a delegation, and the peak memory.
 
         :param rows: The number of rows that each command must return.
         """
-        pids = [self.stack.pids[self.component], self.database_pid]
-        if name in PAGES:
-            return cpu_seconds(pids, lambda: self._load(name))
-        if name in COMMANDS:
-            return cpu_seconds(pids, lambda: self._run(name, rows[name]))
-        client, url = self.stack.client("operator"), f"{self.url}/handoff/v1/delegations"
-        delegation = {"to": "admin", "until": "2099-01-01T00:00:00Z"}
-        used = cpu_seconds(pids, lambda: client.post(url, json=delegation).raise_for_status(), seconds=0)
+        self.restart()
+        samples: dict[str, list[float]] = {name: [] for name in PAGES}
+        for _ in range(ROUNDS):  # Alternate, so that changes in the machine's speed affect all pages.
+            for name, values in samples.items():
+                values.append(cpu_seconds(self.pids, functools.partial(self._load, name)))
+        results = {name: round(statistics.mean(values), 3) for name, values in samples.items()}
+        for name, count in rows.items():
+            with tempfile.TemporaryFile() as file:
+                results[name] = cpu_seconds(
+                    self.pids, functools.partial(self._run, [name, "--json"], file), 0
+                )
+                file.seek(0)
+                assert len(json.load(file)) == count, name
+        client, delegation = self.stack.client("operator"), {"to": "admin", "until": "2099-01-01T00:00:00Z"}
+        results["delegation"] = cpu_seconds(
+            self.pids, lambda: client.post("/handoff/v1/delegations", json=delegation).raise_for_status(), 0
+        )
         client.delete("/api/v2/variables/handoff_delegations").raise_for_status()
-        return used
+        return {**results, "memory": self.peak_memory()}
+
+    def measure_export(self, since: str, rows: int) -> dict[str, float]:
+        """Export from the History page and from the CLI. Return seconds, and peak memory in MB."""
+        self.restart()
+        results: dict[str, float] = {"rows": rows, "idle_memory": self.peak_memory()}
+
+        def download(file: IO[bytes]) -> None:
+            with self.stack.client().stream(
+                "GET", f"/handoff/history/export?since={since}", timeout=None
+            ) as reply:
+                file.writelines(reply.raise_for_status().iter_bytes())
+            results["page_memory"] = self.peak_memory()
+
+        def command(file: IO[bytes]) -> None:
+            results["cli_memory"] = self._run(["audit", "--format=xlsx", f"--since={since}T00:00Z"], file)
+
+        for name, export in (("page", download), ("cli", command)):
+            with tempfile.TemporaryFile() as file:
+                began = time.monotonic()
+                results[f"{name}_cpu"] = cpu_seconds(self.pids, functools.partial(export, file), 0)
+                results[f"{name}_seconds"] = round(time.monotonic() - began, 1)
+                with zipfile.ZipFile(file) as book:
+                    assert book.read("xl/worksheets/sheet1.xml").count(b"<row ") == rows + 1, name
+        return results
 
     def peak_memory(self) -> int:
-        """Return the peak resident memory in MB."""
-        status = Path(f"/proc/{self.stack.pids[self.component]}/status").read_text()
-        return int(re.findall(r"VmHWM:\s+(\d+)", status)[0]) // 1024
+        """Return the API server's peak resident memory in MB."""
+        return peak_memory(self.stack.pids["api-server"])
 
     def _is_ready(self) -> bool:
         with contextlib.suppress(httpx.TransportError):
-            return httpx.get(f"{self.url}/api/v2/version", trust_env=False).is_success
+            return httpx.get(f"{self.stack.url}/api/v2/version", trust_env=False).is_success
         return False
 
     def _load(self, page: str) -> None:
-        self.stack.client("alice").get(self.url + PAGES[page]).raise_for_status()
+        self.stack.client("alice").get(PAGES[page]).raise_for_status()
 
-    def _run(self, command: str, rows: int) -> None:
+    def _run(self, arguments: list[str], output: IO[bytes]) -> int:
+        """Run a command, and return its peak memory in MB."""
         token = self.stack.client().headers["Authorization"].split()[1]
-        env = {**self.stack.env, "HANDOFF_URL": self.url, "HANDOFF_TOKEN": token}
-        output = subprocess.check_output(
-            [self.venv / "bin" / "handoff", *COMMANDS[command], "--json"], env=env
-        )
-        assert len(json.loads(output)) == rows, command
+        env = {**self.stack.env, "HANDOFF_URL": self.stack.url, "HANDOFF_TOKEN": token}
+        command, peak = [self.stack.venv / "bin" / "handoff", *arguments], 0
+        with subprocess.Popen(command, env=env, stdout=output) as process:
+            while process.poll() is None:
+                peak = peak_memory(process.pid) or peak
+                time.sleep(0.05)
+        assert process.returncode == 0, arguments
+        return peak
 
 
-def compare(servers: dict[str, Server], rows: dict[str, int], skipped: set[str]) -> dict[str, Any]:
-    """Measure the servers alternately, so that changes in the machine's speed affect all of them.
-
-    :param skipped: The measurements to omit for the baseline.
-    """
-    results: dict[str, Any] = {side: {} for side in servers}
-    for server in servers.values():
-        server.restart()
-    for name in (*PAGES, *COMMANDS, "delegation"):
-        samples: dict[str, list[float]] = {side: [] for side in (["current"] if name in skipped else servers)}
-        for _ in range(1 if name in skipped else ROUNDS):
-            for side, values in samples.items():
-                values.append(servers[side].measure(name, rows))
-        print(name, samples, flush=True)
-        for side, values in samples.items():
-            results[side][name] = round(statistics.mean(values), 3)
-    return {side: {**results[side], "memory": server.peak_memory()} for side, server in servers.items()}
-
-
-def launch(url: str) -> Cluster:
-    """Return an Airflow for the benchmark's Dag. Its second API server is for the baseline."""
-    return Cluster("3.4", ROOT / "benchmarks" / "dags", database=url, dag_files=["scale.py"], verbose=print)
+def peak_memory(pid: int) -> int:
+    """Return the peak resident memory of a process in MB, or 0 if it has exited."""
+    return sum(map(int, re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{pid}/status").read_text()))) // 1024
 
 
 def main() -> None:
     """Run the benchmark and save the results."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--baseline", type=Path, help="another checkout, with .venv-3.4, to compare with")
-    baseline = parser.parse_args().baseline
+    argparse.ArgumentParser(description=__doc__).parse_args()
     model = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())[:1]
-    results: dict[str, Any] = {"machine": ", ".join([*model, f"{os.cpu_count()} cores"]), "sizes": {}}
-    if baseline:
-        commit = subprocess.check_output(["git", "rev-parse", "--short", "HEAD"], cwd=baseline, text=True)
-        results["baseline"] = commit.strip()
-    with Postgres() as server, launch(url := server.create("airflow")) as stack:
+    results: dict[str, Any] = {
+        "machine": ", ".join([*model, f"{os.cpu_count()} cores"]),
+        "exports": [],
+        "sizes": {},
+    }
+    dags = ROOT / "benchmarks" / "dags"
+    with (
+        Postgres() as database,
+        Stack(
+            "3.4", dags, database=(url := database.create("airflow")), dag_files=["scale.py"], verbose=print
+        ) as stack,
+    ):
         seed(stack)
-        pid = int((server.home / "data" / "postmaster.pid").read_text().split()[0])
-        servers = {"current": Server(stack, "api-server", stack.url, stack.venv, pid)}
-        if baseline:
-            venv = baseline.resolve() / ".venv-3.4"
-            servers["baseline"] = Server(stack, "second-api-server", stack.second_url, venv, pid)
+        server = Server(stack, int((database.home / "data" / "postmaster.pid").read_text().split()[0]))
         print(f"adding {ANSWERED:,} answered requests", flush=True)
-        multiply(url, "answered", range(ANSWERED), days=730)
+        multiply(url, "answered", range(ANSWERED), days=DAYS)
+        for days in (DAYS // 10, DAYS + 1):
+            since = f"{datetime.now(timezone.utc) - timedelta(days=days):%Y-%m-%d}"
+            results["exports"].append(server.measure_export(since, count_answers(url, f"{since}T00:00Z")))
+            print(results["exports"][-1], flush=True)
         for start, size in zip((0, *PENDING), PENDING, strict=False):
             print(f"growing to {size:,} pending requests", flush=True)
             multiply(url, "pending", range(start, size), days=14)
-            audits = {"audit": count_answers(url), "audit_recent": count_answers(url, RECENT)}
-            # The baseline's commands can be quadratic, so only its smallest listing is run.
-            found = compare(servers, {"pending": size + 3, **audits}, set(COMMANDS if start else audits))
-            results["sizes"][size] = {**found, "answers": audits}
-            RESULT.write_text(json.dumps(results, indent=2) + "\n")
+            rows = {"pending": size + 3, "audit": count_answers(url)}
+            results["sizes"][size] = {**server.measure_lists(rows), "answers": rows["audit"]}
+            print(results["sizes"][size], flush=True)
+    RESULT.write_text(json.dumps(results, indent=2) + "\n")
 
 
 if __name__ == "__main__":

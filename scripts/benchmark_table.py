@@ -77,26 +77,28 @@ def inbox(results: Any) -> Iterator[str]:
 
 def scale(results: Any) -> Iterator[str]:
     """Yield the rows for a large database."""
-    labels = {
-        "inbox": ("Inbox CPU time", "s", "<= 0.2"),
-        "history": ("History CPU time", "s", "<= 0.1"),
-        "search": ("History search CPU time", "s", ""),
-        "pending": ("`handoff pending` CPU time", "s", "<= 0.1"),
-        "audit": ("`handoff audit` CPU time for {audit:,} answers", "s", ""),
-        "audit_recent": ("`handoff audit` CPU time for {audit_recent:,} answers", "s", ""),
-        "delegation": ("Delegation CPU time", "s", "<= 0.05"),
-        "memory": ("API server peak memory", "MB", ""),
+    lists = {
+        "inbox": ("Inbox", "airflow", "Airflow's list"),
+        "first_page": ("First page of `handoff pending`", "inbox", "inbox"),
+        "history": ("History", "airflow_history", "Airflow's list"),
+        "search": ("History search, 30 days", "airflow_search", "Airflow's search"),
+        "search_all": ("History search, all dates", "airflow_search", "Airflow's search"),
     }
     for size, result in results["sizes"].items():
-        current, baseline, suffix = result["current"], result.get("baseline", {}), f", {int(size):,} pending"
-        yield row(
-            f"Inbox CPU time{suffix}", "3.4", "s", current["inbox"], ("Airflow's list", current["airflow"])
-        )
-        for key in filter(current.__contains__, labels):
-            name, unit, target = labels[key]
-            name = name.format(**result["answers"])
-            peer = (results["baseline"], baseline[key]) if key in baseline else None
-            yield row(name + suffix, "3.4", unit, current[key], peer, target if peer else "")
+        suffix = f", {int(size):,} pending"
+        for key, (name, peer, peer_name) in lists.items():
+            yield row(f"{name}: CPU time{suffix}", "3.4", "s", result[key], (peer_name, result[peer]))
+        yield row(f"All of `handoff pending`: CPU time{suffix}", "3.4", "s", result["pending"])
+        yield row(f"`handoff audit`, {result['answers']:,} answers: CPU time", "3.4", "s", result["audit"])
+        yield row(f"Delegation: CPU time{suffix}", "3.4", "s", result["delegation"])
+        yield row(f"API server peak memory{suffix}", "3.4", "MB", result["memory"])
+    for result in results["exports"]:
+        name, idle = f"XLSX export of {result['rows']:,} rows", ("before", result["idle_memory"])
+        yield row(f"{name}, History page: elapsed time", "3.4", "s", result["page_seconds"])
+        yield row(f"{name}, History page: CPU time", "3.4", "s", result["page_cpu"])
+        yield row(f"{name}, History page: API server peak memory", "3.4", "MB", result["page_memory"], idle)
+        yield row(f"{name}, CLI: elapsed time", "3.4", "s", result["cli_seconds"])
+        yield row(f"{name}, CLI: peak memory", "3.4", "MB", result["cli_memory"])
 
 
 def language(results: Any) -> Iterator[str]:
