@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+import subprocess
 import sys
 from pathlib import Path
 
@@ -76,3 +78,19 @@ def test_init_points_to_an_existing_guide(tmp_path: Path, language: str) -> None
     with pytest.raises(ConformanceError) as raised:
         write_starter(language, tmp_path / "numbers")
     assert (Path(__file__).parents[3] / str(raised.value).split()[-1].rstrip(".")).is_file()
+
+
+@pytest.mark.parametrize("file", ["numbers.py", "numbers"])
+def test_program_does_not_hide_the_standard_library(tmp_path: Path, file: str) -> None:
+    """``fractions`` needs the module ``numbers``, which is also the name of the starter project."""
+    source = tmp_path / ("main.py" if file == "numbers" else file)
+    source.write_text(
+        STUB.replace('ctx.xcom.pull("books.total")', 'str(__import__("fractions").Fraction(2, 4))')
+    )
+    if file == "numbers":
+        pack = [sys.executable, "-m", "airflow_handoff_sdk.pack", source, "-o", tmp_path / file]
+        subprocess.run(pack, env={**os.environ, "PYTHONPATH": str(python_sdk_path())}, check=True)
+    options = ["--json", "--task", "finance.daily.books.pay", f"--env=PYTHONPATH={python_sdk_path()}"]
+    command = [sys.executable, "-m", "airflow_handoff_sdk.run", str(tmp_path / file)]
+    result = CliRunner().invoke(run_cli.run, [*options, "--", *command])
+    assert json.loads(result.output)["holdings"]["xcoms"] == {"return_value": "1/2"}

@@ -23,7 +23,11 @@ def load(target: str) -> Any:
         return importlib.import_module(target)
     path = os.path.abspath(target)
     name = os.path.splitext(os.path.basename(path))[0].replace("-", "_").replace(".", "_")
-    sys.path.insert(0, os.path.dirname(path))
+    if in_standard_library(name):  # A program such as numbers.py must not hide that module.
+        name += "_tasks"
+        sys.path.append(os.path.dirname(path))
+    else:
+        sys.path.insert(0, os.path.dirname(path))
     if not path.endswith(".py"):
         return load_bundle(path, name)
     from importlib.util import module_from_spec, spec_from_file_location
@@ -35,6 +39,13 @@ def load(target: str) -> Any:
     sys.modules[name] = module
     spec.loader.exec_module(module)
     return module
+
+
+def in_standard_library(name: str) -> bool:
+    """Return whether the standard library has a module of this name."""
+    path = os.path.join(os.path.dirname(os.__file__), name)
+    known = getattr(sys, "stdlib_module_names", sys.builtin_module_names)  # Python 3.10 and later
+    return name in known or os.path.isfile(f"{path}.py") or os.path.isfile(os.path.join(path, "__init__.py"))
 
 
 def source_of(data: bytes) -> bytes:
