@@ -188,6 +188,20 @@ def test_a_field_has_one_label_and_is_shown_once(airflow):
     assert run.snapshots()[0]["values"] == {"payeeName": "Holm", "unitPrice": "99.90"}
 
 
+class Payee(BaseModel):
+    """Airflow stores a model by field name, and reads it by alias."""
+
+    name: str = Field(alias="Empfänger")
+
+
+def test_a_model_that_airflow_cannot_read_back(airflow):
+    """The error names the remedy."""
+    errors = []
+    record = {"on_failure_callback": lambda context: errors.append(str(context["exception"]))}
+    assert Approval(airflow, Payee(Empfänger="Öz"), **record).state("ask") == "failed"
+    assert "populate_by_name" in errors[0]
+
+
 def test_a_huge_result_needs_a_body(airflow):
     """The page says that it is not shown, and the inbox does not offer it."""
     huge = [f"row {number:>50}" for number in range(MAX_CHARS // 50)]

@@ -12,7 +12,7 @@ from dataclasses import dataclass, fields, replace
 from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, get_type_hints
 
 from airflow.sdk import Param
-from pydantic import BaseModel
+from pydantic import BaseModel, ValidationError
 
 from airflow_handoff._request import arguments, dagchecks, skipping
 from airflow_handoff.compat import comms, decimals
@@ -318,7 +318,13 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
     def _with_result(
         self, run: RequestRunner, state: RequestState, result: Any, shown: ShownResult | None
     ) -> RequestState:
-        pulled = comms.as_pulled(decimals.preserved(result))
+        try:
+            pulled = comms.as_pulled(decimals.preserved(result))
+        except ValidationError as error:
+            raise InvalidQuestion(
+                f"Airflow cannot read a {error.title} back from an XCom. A model with aliases needs "
+                'populate_by_name=True, and one with computed fields cannot have extra="forbid".'
+            ) from error
         held = digest.of_stored(pulled, lambda: self._stored_result(run.context), comms.encoded)
         return state.asking(state.question, held=held).model_copy(update={"result": shown})
 

@@ -145,6 +145,8 @@ def accepted(field: FormField, option: str = "Approve", **values: Any) -> Any:
         (DECIMAL, "42.00", "about forty", INVALID),
         (DECIMAL, "42.00", 42, "42.00"),
         (DECIMAL, "42.00", 0.1, "0.10"),
+        (DECIMAL, "42.00", 99999999999999999.99, INVALID),
+        ({"type": "array", "items": DECIMAL}, ["1"], [1234567890123.4567], INVALID),
         ({**DECIMAL, "maximum": 100}, "1", "100.01", INVALID),
         (INSTANT, "2026-07-02T10:00:00Z", "2026-07-02T06:00:00-04:00", "2026-07-02T10:00:00Z"),
         (INSTANT, "2026-07-02T10:00:00Z", "soon", INVALID),

@@ -6,10 +6,11 @@ import functools
 import math
 import re
 import unicodedata
+from collections.abc import Iterator
 from decimal import Decimal
 from typing import Any, ClassVar, NamedTuple
 
-from airflow_handoff.hitl.fields.base import FieldType, Formats, InvalidInput
+from airflow_handoff.hitl.fields.base import FieldType, Formats, InvalidInput, Path
 
 # Lengths are limited, because exact arithmetic on 1e999999999 would not finish.
 _CANONICAL = re.compile(r"[-+]?([0-9]{1,400}(\.[0-9]{0,400})?|\.[0-9]{1,400})([eE][-+]?[0-9]{1,3})?")
@@ -185,6 +186,13 @@ class Integer(Number):
 
 class DecimalNumber(Number):
     """An exact decimal, such as an amount of money. It is stored as a string and never rounded."""
+
+    def errors(self, value: Any) -> Iterator[tuple[Path, str]]:
+        """Also refuse a JSON number that is too long for a float, because parsing may have rounded it."""
+        yield from super().errors(value)
+        is_sent = isinstance(value, float) and math.isfinite(value) and value != self.sample
+        if is_sent and (abs(value) >= 1e15 or float(f"{value:.15g}") != value):
+            yield (), "a number with more than 15 digits must be sent as a string, so that it is not rounded"
 
     def normalize(self, value: Any) -> Any:
         """Return a string with at least as many decimal places as the current value."""
