@@ -158,6 +158,17 @@ def test_mark_success(airflow, target):
     assert "Marked as successful by olaf" in history
 
 
+def test_mark_success_after_a_rejection(airflow):
+    run = Run(airflow, Scenario("task.approval", "Approve"), fail_on_reject=True)
+    vote(run, "ada", "Reject")
+    run.ok("olaf", "PATCH", f"{run.path}/taskInstances/ask", new_state="success")
+    assert [one[3] for one in effects(run)] == ["rejected", "marked_success"]
+    rejection, mark = entries(run)
+    assert (mark["values"], mark["body"]) == (rejection["values"], None)
+    page = airflow.call("ada", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask").text
+    assert "Marked as successful by olaf" in page
+
+
 def test_clear_cancels_votes(airflow):
     run = Run(airflow, QUORUM)
     vote(run, "ada")
@@ -237,6 +248,8 @@ def test_result_beside_a_body_is_found_and_exported(airflow):
     run.ok("rita", "DELETE", run.path)
     airflow.deploy(dag)
     run.trigger("rita")
+    run.advance()
+    assert len(history_rows(run, "inbox", "ada", text="söhne")) == 1
     vote(run, "ada")
     (row,), _ = download(run, text="Söhne GmbH")
     assert (row["Body"], row["Values"], row["Truncated"]) == (

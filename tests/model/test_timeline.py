@@ -53,6 +53,16 @@ def test_closed_request_keeps_its_votes(airflow, suffix):
     assert "not counted" in events(page(run))[0]
 
 
+def test_vote_that_the_task_refuses_is_marked_at_once(airflow, monkeypatch):
+    run = Run(airflow, QUORUM)
+    monkeypatch.setattr("airflow_handoff._request.runner.RequestRunner._answer_errors", lambda *_: ["No."])
+    vote(run, "ada")
+    assert [("not counted" in one, "invalid" in one) for one in events(page(run))] == [
+        (True, False),
+        (False, True),
+    ]
+
+
 def test_rejection_does_not_mention_the_approve_endpoint(airflow):
     run = Run(airflow, APPROVAL)
     vote(run, "ada", approved=False)

@@ -99,7 +99,7 @@ def row_has_word(word: str) -> Any:
     from airflow.models.hitl import HITLDetail
 
     texts = (HITLDetail.subject, HITLDetail.body, TI.dag_id, TI.run_id)
-    forms = (HITLDetail.params, HITLDetail.params_input)
+    forms = (HITLDetail.params, HITLDetail.params_input, _state_field("result", "value"))
     return or_(
         *(contains(one, word) for one in texts), *(contains_json(ascii_json(one), word) for one in forms)
     )

@@ -36,7 +36,7 @@ def tokens(sso):
 @pytest.mark.parametrize(("retried", "code"), [(EMPTY, 0), (EXPIRED, 3)])
 def test_expired_token_is_refreshed_once(sso, retried, code):
     """The new token is saved, and a second denial suggests logging in."""
-    sso.script("GET", PENDING, EXPIRED, retried)
+    sso.script("GET", "/handoff/v1/inbox", EXPIRED, retried)
     result = run("pending")
     assert (result.exit_code, tokens(sso), resolve().token) == (code, ["first", "second"], "second")
     assert ("handoff login" in result.stderr) == bool(code)
@@ -44,7 +44,7 @@ def test_expired_token_is_refreshed_once(sso, retried, code):
 
 def test_explicit_token_is_not_replaced(sso):
     """The command must not switch to the profile's user."""
-    sso.script("GET", PENDING, EXPIRED, EMPTY)
+    sso.script("GET", "/handoff/v1/inbox", EXPIRED, EMPTY)
     assert (run("pending", "--token", "other").exit_code, tokens(sso)) == (3, ["other"])
 
 

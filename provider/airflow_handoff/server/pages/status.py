@@ -6,13 +6,14 @@ from collections.abc import Sequence
 from datetime import datetime, timezone
 from typing import NamedTuple
 
+from airflow_handoff._store.keys import Event
 from airflow_handoff.hitl.approvers import listed, turns
 from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.question import APPROVE, REJECT, Vote
 from airflow_handoff.hitl.text import starter
 from airflow_handoff.hitl.votes import can_fill, filled
 from airflow_handoff.server.pages.users import Names
-from airflow_handoff.server.services import approval_keys, withdrawal
+from airflow_handoff.server.services import approval_keys, audit, withdrawal
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.runs import Outcome, outcomes_of
 from airflow_handoff.server.services.validation import over
@@ -74,7 +75,13 @@ def answer_status(options: Sequence[str], user: str | None) -> Status:
 
 
 def final_status(request: OpenRequest, last_answer: Status) -> Status:
-    """Replace the status of a quorum's last approval with that of the whole vote, once it is recorded."""
+    """Replace the status of a quorum's last approval with that of the whole vote, once it is recorded.
+
+    Mark Success overrides any answer.
+    """
+    for line in audit.read_entries(request.task_key, Event.MARKED, limit=100):
+        if line.facts.get("ti_id") == request.record.ti_id:
+            return Status("closed", f"Marked as successful by {line.who}")
     outcome = outcomes_of([request]).get(request.record.ti_id) if last_answer.kind == "approved" else None
     if outcome is None:
         return last_answer

@@ -88,7 +88,10 @@ def answers(request: OpenRequest, formats: Formats, user: Any = None) -> tuple[l
         if not (match or is_vote or is_auditor or (user is not None and line.who == user.get_name())):
             withheld = _WITHHELD
             continue
-        is_void = line.id in effects and effects[line.id].counted is False
+        if line.id in effects:
+            is_void = effects[line.id].counted is False
+        else:  # A pending request has dropped a vote that was replaced or invalid.
+            is_void = request.status is RequestStatus.OPEN and is_vote and not match
         notes = list(match.notes if match and match.notes else ["not counted"] if is_void else ())
         if line.try_number and line.try_number < record.try_number:
             counted = match or (line.id in effects and line.facts.get("ti_id") in current)
@@ -121,9 +124,8 @@ def logged(line: LogEntry) -> Entry:
     facts = line.facts
     channel = facts.get("channel", facts.get("door")) if line.event == Event.ANSWER else None
     notes = [f"via {channels.label(channel)}"] if channel else []
-    return Entry(
-        line.when, line.who or "", action(line), facts.get("comment") or facts.get("note"), (), notes
-    )
+    comment = facts.get("comment") or facts.get("note")
+    return Entry(decisions.answered_at(line), line.who or "", action(line), comment, (), notes)
 
 
 def _other_events(lines: Sequence[LogEntry], user: Any) -> Iterator[Entry]:

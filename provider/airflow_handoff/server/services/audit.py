@@ -259,7 +259,11 @@ def mark_entry(ti_id: str, user: Any) -> Any:
     """Build the entry for Mark Success, from the task instance as it is before the transaction."""
     if (record := records.read_attempt(ti_id)) is None or record.state == "success":
         return None
-    facts = {"channel": "airflow", **closing_facts(OpenRequest.leniently(record))}
+    facts = {"channel": "airflow", **closing_facts(request := OpenRequest.leniently(record))}
+    if request.state is None and "question" in facts:  # Once the task has ended, only the log has its result.
+        for line in read_entries(request.task_key, keys.Event.REQUESTED, _OUTCOME, limit=5_000):
+            if line.facts.get("ti_id") == ti_id:
+                facts["question"] = line.facts.get("question") or facts["question"]
     return audit_log.entry(keys.Event.MARKED, record, str(user.get_name()) if user else "", facts)
 
 
