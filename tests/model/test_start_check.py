@@ -87,6 +87,40 @@ def test_closing_the_request_does_not_start_the_payment(airflow, change, state):
     assert (run.paid, run.state("pay"), "Handoff did not start" in run.note("pay")) == ([], state, True)
 
 
+def retrying(value=None):
+    """Add a task that waits for its retry, for the item B or if it has no item."""
+
+    @task(retries=1, retry_delay=timedelta(hours=1))
+    def fee(item, ti=None):
+        if item in (None, "B") and ti.try_number == 1:
+            raise ConnectionError
+
+    return fee(value)
+
+
+def test_request_does_not_open_before_an_upstream_task_has_finished(airflow):
+    run = Payments(airflow, lambda: retrying() >> step("check") >> ask() >> pay("A"))
+    run.mark("check")
+    assert (run.state("ask"), "fee has not finished" in run.note("ask")) == ("failed", True)
+    airflow.clock.shift(timedelta(hours=2))
+    airflow.advance(run.dag_id)
+    run.clear("ask", include_downstream=True)
+    assert run.state("ask") == "pending"
+
+
+def test_request_opens_if_it_does_not_need_the_unfinished_task(airflow):
+    def build():
+        @task_group(prefix_group_id=False)
+        def each(item):
+            retrying(item) >> step("check") >> review(item)
+
+        found = invoices()
+        [each.expand(item=found), found] >> step("either", trigger_rule="one_success") >> ask()
+
+    run = Payments(airflow, build)
+    assert [run.state("review", 0), run.state("review", 1), run.state("ask")] == ["pending", None, "pending"]
+
+
 def test_denied_task_runs_after_the_approval_and_a_clear(airflow):
     run = Payments(airflow, chain)
     run.mark("prepare")

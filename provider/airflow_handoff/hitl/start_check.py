@@ -2,17 +2,19 @@
 
 A task is denied if a decision excludes it, or if its trigger rule needs an upstream task that is denied or is
 an approval that has not succeeded. The states of other tasks are ignored, because users can set them.
+
+A request is also denied while one of its inputs is unfinished, because it would show an outdated value.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 from typing import Literal, NamedTuple
 
-from airflow_handoff.hitl import indexes
+from airflow_handoff.hitl import clearing, indexes
 from airflow_handoff.hitl.graph import Graph, Node
 from airflow_handoff.hitl.indexes import Relation
 from airflow_handoff.hitl.policy import BRANCH
@@ -66,6 +68,8 @@ class StartCheck:
         self._scopes: dict[str, set[Scope]] = {task_id: {self._start[1]}}
         #: The upstream deciding tasks, each with whether only the same map index is relevant.
         self.needs = dict.fromkeys(graph.deciders_of[task_id], True)
+        #: The same for the upstream tasks that must have finished.
+        self.inputs = _inputs(graph, self.task)
         for node in reversed(graph.nodes.values()):
             for scope in self._scopes.get(node.task_id, ()):
                 # A rejection at any index can move the items of a zip.
@@ -75,6 +79,11 @@ class StartCheck:
                         self.needs[decider.task_id] = False
                 for parent in self._needed_parents(node):
                     self._scopes.setdefault(parent.task_id, set()).add(_scope_of(parent, node, scope))
+
+    def unfinished_input(self, states: Iterable[tuple[str, str | None]]) -> Denial | None:
+        """Return a denial if an instance of :attr:`inputs`, given as task ID and state, may still run."""
+        name = min((name for name, state in states if state not in (*_FINISHED, "removed")), default=None)
+        return None if name is None else Denial("failed", name, f"its upstream task {name} has not finished")
 
     def evaluate(self, evidence: Mapping[str, Evidence], map_index: int) -> Denial | None:
         """Return why the task must not start, given the evidence for each of :attr:`needs`."""
@@ -190,6 +199,26 @@ class _Excluded:
             name in self.graph.left_to_summaries and name not in self.decider.children
         )
         return not is_exempt and self.routing.excludes(name, self.decider.children)
+
+
+def _inputs(graph: Graph, request: Node) -> dict[str, bool]:
+    """Return the indirect upstream tasks of an approval that have finished unless a later task was marked."""
+    if request.role != "request" or not clearing.approves_something(request, ()):
+        return {}
+    needed, found, own = {request.task_id}, {}, request.mapping
+    for node in reversed(graph.nodes.values()):
+        if node.task_id not in needed or node.trigger_rule != "all_success":
+            continue
+        for parent in (graph.nodes[name] for name in node.parents):
+            is_shared = own.shares_group_with(parent.mapping)
+            # Airflow adds setup and teardown tasks to unrelated clears. Nested groups have other indexes.
+            is_exempt = parent.arguments.get("is_setup") or parent.arguments.get("is_teardown")
+            if is_exempt or (is_shared and own.groups != parent.mapping.groups):
+                continue
+            needed.add(parent.task_id)
+            if node is not request:
+                found[parent.task_id] = is_shared
+    return found
 
 
 def assumed_rejection(graph: Graph, approval: Node) -> Routing:

@@ -25,7 +25,7 @@ UNCHECKED: Counter[str] = Counter()
 
 
 def check_for(ti_id: str, dag_id: str | None) -> StartCheck | None:
-    """Return the check for a task instance, or ``None`` if it has no upstream approval.
+    """Return the check for a task instance, or ``None`` if there is nothing to check.
 
     An error must not stop Dags that do not use Handoff, so it is raised only for those known to use it.
     """
@@ -46,7 +46,12 @@ def _check_for(ti_id: str) -> StartCheck | None:
         raise LookupError(f"Task instance {ti_id} no longer exists.")
     dag_id, task_id, version = found
     graph = approval_keys.read_graph(dag_id, version)
-    return _compiled(graph, task_id) if graph and graph.deciders_of.get(task_id) else None
+    if graph is None or task_id not in graph.nodes:
+        return None
+    if not graph.deciders_of[task_id] and graph.nodes[task_id].role is None:
+        return None
+    check = _compiled(graph, task_id)
+    return check if check.needs or check.inputs else None
 
 
 _compiled = functools.lru_cache(maxsize=4096)(StartCheck)
@@ -56,7 +61,11 @@ def enforce(check: StartCheck, ti_id: str) -> tuple[str, str] | None:
     """Stop the task instance if it must not start, and return its new state with the reason."""
     if (record := records.read_attempt(ti_id)) is None:
         raise LookupError(f"Task instance {ti_id} no longer exists.")
-    if (denial := check.evaluate(_evidence(check, record), record.map_index)) is None:
+    denial = check.evaluate(_evidence(check, record), record.map_index) if check.needs else None
+    if denial is None and check.inputs:
+        rows = _instances(check, record, check.inputs).states(record.map_index)
+        denial = check.unfinished_input(row[:2] for row in rows)
+    if denial is None:
         return None
     reason = f"Handoff did not start this task, because {denial.reason}."
     if denial.state == "failed":
@@ -66,17 +75,23 @@ def enforce(check: StartCheck, ti_id: str) -> tuple[str, str] | None:
     return denial.state, reason
 
 
-def _evidence(check: StartCheck, record: RequestRecord) -> dict[str, Evidence]:
+def _instances(check: StartCheck, record: RequestRecord, tasks: Mapping[str, bool]) -> starts.Instances:
+    """Select the relevant iteration of each task, and only the starting task's map index if it says so."""
     graph = check.graph
     iterations = {None: None, check.task.loop: record.iteration}
-    for loop in {graph.nodes[name].loop for name in check.needs} - iterations.keys():
+    for loop in {graph.nodes[name].loop for name in tasks} - iterations.keys():
         members = [name for name, node in graph.nodes.items() if node.loop == loop]
         iterations[loop] = starts.latest_iteration(record.dag_id, record.run_id, members)
     selected = {
         name: starts.Selection(record.map_index if same_index else None, iterations[graph.nodes[name].loop])
-        for name, same_index in check.needs.items()
+        for name, same_index in tasks.items()
     }
-    instances = starts.Instances(record.dag_id, record.run_id, selected)
+    return starts.Instances(record.dag_id, record.run_id, selected)
+
+
+def _evidence(check: StartCheck, record: RequestRecord) -> dict[str, Evidence]:
+    graph, selected = check.graph, check.needs
+    instances = _instances(check, record, selected)
     states, own_states = ({name: Counter[str | None]() for name in selected} for _ in range(2))
     for name, state, *counts in instances.states(record.map_index):
         states[name] += _counted(graph.nodes[name], state, *counts[:2])
