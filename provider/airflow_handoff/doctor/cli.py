@@ -30,8 +30,10 @@ def doctor(as_json: bool, no_probe: bool, everything: bool) -> None:
     from airflow_handoff.compat.versions import require_airflow
 
     require_airflow("handoff doctor")
-    with own_output(), catch_warnings():
-        simplefilter("ignore")  # The checks import Airflow's API server, whose dependencies warn.
+    with catch_warnings(), own_output(quiet=True):
+        import airflow  # noqa: F401 - it enables deprecation warnings, which its own API server then causes
+
+        simplefilter("ignore")
         from airflow_handoff.doctor.examination import examine
 
         findings = examine(probing=not no_probe, progress=lambda line: click.echo(f"... {line}", err=True))
