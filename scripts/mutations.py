@@ -59,6 +59,14 @@ MUTATIONS = {
 
 #: Patterns for the plans in which a mutation can have an effect. Without an entry, that is most of them.
 RELEVANT = {
+    "correction-keeps-votes": ("'required_approvals': (2|'all')", r"actions .*\banswer .*\banswer\b"),
+    "exclusions-ignored": ("allow_self_approval|distinct_from", r"\banswer\b"),
+    "escalation-starts-at-once": ("'escalation'",),
+    "one-round-too-many": ("max_rounds",),
+    "start-needs-every-parent": ("Shape (joins|bypass|branch|reject_branch),",),
+    "retry-taken-for-clear": ("crash",),
+    "answer-refused-while-counting": ("answer_while_counting", "required_approvals"),
+    "chosen-branch-skipped": ("Shape branch",),
     "groups-ignored": ("'groups'",),
     "exclusive-step-keeps-assignees": ("'exclusive'",),
     "comment-not-required": ("'comment': 'required'",),
