@@ -73,6 +73,12 @@ class Run:
         """Deploy a version of the Dag."""
         self.airflow.deploy(self.scenario.dag(self.dag_id, **arguments))
 
+    def replace_dag(self, dag):
+        """Start over with another Dag. While the run exists, Airflow stores it as a new version."""
+        self.airflow.deploy(dag)
+        self.ok("rita", "DELETE", self.path)
+        self.trigger("rita")
+
     def trigger(self, user):
         """Create the run."""
         self.ok(user, "POST", self.path.removesuffix("/R"), dag_run_id="R", logical_date=None)

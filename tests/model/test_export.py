@@ -90,9 +90,7 @@ def test_row_of_a_correction_has_the_released_values(airflow):
     run = Run(airflow, APPROVAL)
     with DAG(run.dag_id) as dag:
         task.approval(task_id="ask", edit=True)(_order)()
-    run.ok("rita", "DELETE", run.path)
-    airflow.deploy(dag)
-    run.trigger("rita")
+    run.replace_dag(dag)
     vote(run, "ada", data={"price": "9.90"})
     assert [(one["requester"], one["values"]) for one in entries(run)] == [
         ("rita", {"price": "9.90", "total": "19.80"})
@@ -204,9 +202,7 @@ def test_each_question_of_a_task_has_its_outcome(airflow):
     run = Run(airflow, APPROVAL)
     with DAG(run.dag_id) as dag:
         task.asking(task_id="ask")(two_questions)()
-    run.ok("rita", "DELETE", run.path)
-    airflow.deploy(dag)
-    run.trigger("rita")
+    run.replace_dag(dag)
     vote(run, "ada", "A")
     vote(run, "ada", "B")
     assert [(one["subject"], one["counted"]) for one in entries(run)] == [("First?", True), ("Second?", True)]
@@ -245,9 +241,7 @@ def test_result_beside_a_body_is_found_and_exported(airflow):
     run = Run(airflow, APPROVAL)
     with DAG(run.dag_id) as dag:
         task.approval(task_id="ask", body="Please check.")(_payee)()
-    run.ok("rita", "DELETE", run.path)
-    airflow.deploy(dag)
-    run.trigger("rita")
+    run.replace_dag(dag)
     run.advance()
     assert len(history_rows(run, "inbox", "ada", text="söhne")) == 1
     vote(run, "ada")

@@ -96,9 +96,7 @@ def test_later_stage_shows_earlier_approvals(airflow, monkeypatch):
         mail = {"notifiers": [RequestMail(addresses={"bob": "bob@example.org"})], "signed_links": True}
         manager = ApprovalOperator(task_id="manager", subject="Manager?")
         manager >> ApprovalOperator(task_id="cfo", subject="CFO?", assigned_users=["bob"], **mail)
-    run.ok("rita", "DELETE", run.path)
-    airflow.deploy(dag)
-    run.trigger("rita")
+    run.replace_dag(dag)
     vote(run, "ada", task_id="manager", comment="only after the credit note")
     link = run.links("bob")[-1]
     for markup in (page(run, "bob", "cfo"), airflow.call(None, "GET", link).text):
@@ -153,9 +151,7 @@ def test_mapped_stage_shows_its_own_item_after_a_rejection(airflow):
     with DAG(run.dag_id) as dag:
         approved = task.approval(task_id="manager")(_same).expand(item=["A", "B"])
         task.approval(task_id="cfo")(_same).expand(item=task(task_id="convert")(_same).expand(item=approved))
-    run.ok("rita", "DELETE", run.path)
-    airflow.deploy(dag)
-    run.trigger("rita")
+    run.replace_dag(dag)
     run.advance()
     for index, comment in enumerate(["about A", "about B"]):
         run.ok(
