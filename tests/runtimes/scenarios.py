@@ -39,9 +39,9 @@ def retry():
 
 
 def reschedule():
-    """Reschedule once."""
+    """Reschedule once, late enough for the scheduler to have seen this process exit."""
     if context["task_reschedule_count"] == 0:
-        ask("RescheduleTask", reschedule_date=at(2), end_date=at(0), state="up_for_reschedule")
+        ask("RescheduleTask", reschedule_date=at(15), end_date=at(0), state="up_for_reschedule")
     else:
         set_xcom(context["task_reschedule_count"])
         succeed()
