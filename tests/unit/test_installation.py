@@ -54,9 +54,9 @@ def test_without_git_it_is_older_than_every_commit(clone, tmp_path):
 def test_case_names_that_nobody_owns():
     """No command, message or generated file takes one of our packages from an index."""
     names = "|".join(map(re.escape, UNPUBLISHED))
-    # What follows on a package's name there: `@ git+https://...` is an address, `= { path = ...}` a folder.
+    # `@ git+URL` or `--git URL` after a name is an address, and `= { path = ...}` is a folder.
     taken = re.compile(
-        rf"(?:pip3? install|uv add|cargo (?:add|install)|npm install)[^`\n]*[ '\"](?:{names})(?!.* @ git)"
+        rf"(?:pip3? install|uv add|cargo (?:add|install)|npm install)[^`\n]*[ '\"](?:{names})(?!.* @ git| --git )"
         rf"|^(?:{names}) = \"|(?:install|upgrade) (?:{names})",
         re.MULTILINE,
     )
