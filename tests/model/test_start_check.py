@@ -11,7 +11,7 @@ from airflow.models import Log
 from airflow.models.db_callback_request import DbCallbackRequest
 from airflow.models.hitl import HITLDetail
 from airflow.models.xcom import XComModel
-from airflow.sdk import BaseOperator, task, task_group
+from airflow.sdk import DAG, BaseOperator, task, task_group
 from airflow.utils.session import create_session
 from sqlalchemy import delete, func, select, table
 from tests.model.payments import Payments, invoices, pay, review, step
@@ -384,3 +384,15 @@ def test_exactly_the_rejected_item_is_skipped(airflow, skips, shape):
         expected = "AC"
     assert sorted(run.paid) == [*expected]
     assert ("cannot be matched" in (run.run_note() or "")) == (skips and not expected)
+
+
+def test_a_version_that_airflow_updates_in_place_is_read_again(airflow):
+    """Airflow does that if the version has no runs, for example after the author has deleted a trial run."""
+    run = Payments(airflow, lambda: step("prepare") >> pay("A"))
+    assert run.call("admin", "DELETE", run.path).is_success
+    with DAG(run.dag_id) as dag:
+        chain()
+    airflow.deploy(dag)
+    run.call("rita", "POST", run.path.removesuffix("/R"), dag_run_id="R", logical_date=None)
+    run.mark("prepare")
+    assert (run.paid, run.state("ask"), run.state("pay")) == (["A"], "pending", "failed")

@@ -41,6 +41,13 @@ def read_serialized(dag_id: str, dag_version_id: str | None) -> dict[str, Any]:
     return (data or {}).get("dag") or {}
 
 
+def read_hash(dag_version_id: str) -> str | None:
+    """Return the hash of a Dag version. Airflow updates a version in place if it has no task instances."""
+    column = SerializedDagModel.dag_version_id
+    query = select(SerializedDagModel.dag_hash).where(column == native(column, dag_version_id))
+    return next((found for (found,) in fetch(query)), None)
+
+
 def read_retries(dag_id: str, dag_version_id: str, task_id: str) -> int:
     """Return a task's ``retries`` in one Dag version."""
     task = read_dag(dag_id, dag_version_id).get(task_id, {})
@@ -48,7 +55,7 @@ def read_retries(dag_id: str, dag_version_id: str, task_id: str) -> int:
     return retries if isinstance(retries, int) else int(conf.getint("core", "default_task_retries"))
 
 
-# A version does not change once it has a task instance.
+# A version changes only if all of its runs were deleted, and this value is only displayed.
 @functools.lru_cache(maxsize=512)
 def read_run_timeout(dag_id: str, dag_version_id: str) -> timedelta | None:
     """Return ``dagrun_timeout`` in one Dag version."""

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from airflow.models.log import Log
+from airflow.models.serialized_dag import SerializedDagModel
 from airflow.models.taskinstance import TaskInstance as TI
 from airflow.models.xcom import XComModel
 from airflow.utils.session import create_session
@@ -94,11 +95,11 @@ def _parsed(text: str) -> Any:
     return parse_json(value) if isinstance(value, str) and value.startswith("{") else value
 
 
-def dag_version_of(ti_id: str) -> tuple[str, str, str | None] | None:
-    """Return the Dag ID, task ID and Dag version of a task instance."""
-    query = select(TI.dag_id, TI.task_id, TI.dag_version_id).where(TI.id == native(TI.id, ti_id))
-    rows = fetch(query)
-    return next(((dag_id, task_id, version and str(version)) for dag_id, task_id, version in rows), None)
+def dag_version_of(ti_id: str) -> tuple[str, str, Any, str | None] | None:
+    """Return the Dag ID, the task ID, and the ID and hash of the Dag version of a task instance."""
+    query = select(TI.dag_id, TI.task_id, TI.dag_version_id, SerializedDagModel.dag_hash)
+    query = query.outerjoin(SerializedDagModel, SerializedDagModel.dag_version_id == TI.dag_version_id)
+    return next(map(tuple, fetch(query.where(TI.id == native(TI.id, ti_id)))), None)
 
 
 def latest_iteration(dag_id: str, run_id: str, task_ids: list[str]) -> int | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any
@@ -12,6 +13,8 @@ from airflow_handoff.hitl import graph
 
 #: The template field that holds the key.
 MARK = "approval_key"
+#: A version changes if all of its runs are deleted. Lists need the keys too often to check its hash.
+_CACHE_SECONDS = 30
 #: The Dags in which this process has seen a Handoff HITL task.
 KNOWN_DAGS: set[str] = set()
 
@@ -24,12 +27,11 @@ def of_dag(dag_id: str, dag_version_id: str | None) -> Mapping[str, str]:
     """Map Handoff task IDs to their unrendered approval keys. Defaults to the latest Dag version."""
     if dag_version_id is None:
         return _read(dags.read_dag(dag_id))
-    return _of_version(dag_id, dag_version_id)
+    return _of_version(dag_id, dag_version_id, time.monotonic() // _CACHE_SECONDS)
 
 
-# A version does not change once it has a task instance.
 @lru_cache(maxsize=512)
-def _of_version(dag_id: str, dag_version_id: str) -> Mapping[str, str]:
+def _of_version(dag_id: str, dag_version_id: str, _period: float) -> Mapping[str, str]:
     return _read(dags.read_dag(dag_id, dag_version_id))
 
 
@@ -43,15 +45,18 @@ def _read(tasks: Mapping[str, dict[str, Any]]) -> Mapping[str, str]:
     return found
 
 
-def read_graph(dag_id: str, dag_version_id: Any) -> graph.Graph | None:
+def read_graph(dag_id: str, dag_version_id: Any, dag_hash: str | None = None) -> graph.Graph | None:
     """Return the structure of a Dag version, or ``None`` if it has no Handoff HITL task.
 
+    :param dag_hash: The version's current hash, which saves a query.
     :raises DagVersionNotFound: If the version is not stored. This result is not cached.
     """
-    return _graph_of_version(dag_id, str(dag_version_id)) if dag_version_id else _graph(dag_id, None)
+    if not dag_version_id:
+        return _graph(dag_id, None)
+    return _graph_of_version(dag_id, str(dag_version_id), dag_hash or dags.read_hash(str(dag_version_id)))
 
 
-def _graph(dag_id: str, dag_version_id: str | None) -> graph.Graph | None:
+def _graph(dag_id: str, dag_version_id: str | None, _dag_hash: str | None = None) -> graph.Graph | None:
     if not (serialized := dags.read_serialized(dag_id, dag_version_id)):
         raise DagVersionNotFound(f"Dag {dag_id} has no serialized version {dag_version_id}.")
     if not any(map(graph.is_request, tasks_of(serialized))):

@@ -44,8 +44,8 @@ def check_for(ti_id: str, dag_id: str | None) -> StartCheck | None:
 def _check_for(ti_id: str) -> StartCheck | None:
     if (found := starts.dag_version_of(ti_id)) is None:
         raise LookupError(f"Task instance {ti_id} no longer exists.")
-    dag_id, task_id, version = found
-    graph = approval_keys.read_graph(dag_id, version)
+    dag_id, task_id, version, dag_hash = found
+    graph = approval_keys.read_graph(dag_id, version, dag_hash)
     if graph is None or task_id not in graph.nodes:
         return None
     if not graph.deciders_of[task_id] and graph.nodes[task_id].role is None:
