@@ -56,7 +56,8 @@ def test_case_names_that_nobody_owns():
     names = "|".join(map(re.escape, UNPUBLISHED))
     # `@ git+URL` or `--git URL` after a name is an address, and `= { path = ...}` is a folder.
     taken = re.compile(
-        rf"(?:pip3? install|uv add|cargo (?:add|install)|npm install)[^`\n]*[ '\"](?:{names})(?!.* @ git| --git )"
+        rf"(?:pip3? install|uv add|cargo (?:add|install)|npm install)[^`\n]*[ '\"](?:{names})"
+        r"(?!.* @ git| --git )"
         rf"|^(?:{names}) = \"|(?:install|upgrade) (?:{names})",
         re.MULTILINE,
     )
