@@ -44,7 +44,7 @@ a { color: #3c5c89; }
 .body th, .body td { border-bottom: 1px solid #dde1e7; padding: 6px 10px 6px 0; text-align: start; }
 .body [align=right] { text-align: right; } .body [nowrap] { white-space: nowrap; }
 .column { display: none; } .body { overflow-x: auto; }
-.body thead, .body thead + tbody { overflow-wrap: normal; }
+.body thead, .body thead + tbody, .body td strong { overflow-wrap: normal; }
 .body tr:last-child td { border-bottom: 0; }
 .body pre { background: #f5f6f8; border-radius: 8px; padding: 12px 16px; white-space: pre-wrap;
   overflow-wrap: anywhere; }
