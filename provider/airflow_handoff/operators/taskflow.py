@@ -322,7 +322,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             pulled = comms.as_pulled(decimals.preserved(result))
         except ValidationError as error:
             raise InvalidQuestion(
-                f"Airflow cannot read a {error.title} back from an XCom. A model with aliases needs "
+                f"Airflow cannot read the model {error.title} back from an XCom. A model with aliases needs "
                 'populate_by_name=True, and one with computed fields cannot have extra="forbid".'
             ) from error
         held = digest.of_stored(pulled, lambda: self._stored_result(run.context), comms.encoded)

@@ -51,7 +51,8 @@ def status_of(request: OpenRequest, names: Names | None = None) -> Status:
         if outcome.endswith("_by_rule"):
             kind = outcome.removesuffix("_by_rule")
             return Status(kind, f"{kind.capitalize()} by rule, without asking")
-        return Status("closed", why_closed(request) if outcome else "This task finished without asking.")
+        ended = "failed before" if request.record.state == "failed" else "finished without"
+        return Status("closed", why_closed(request) if outcome else f"This task {ended} asking.")
     if row is None:
         return Status("closed", f"Task {request.record.task_id} has not created a request yet.")
     if status is RequestStatus.NOT_ASKED:
