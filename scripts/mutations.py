@@ -59,7 +59,7 @@ MUTATIONS = {
 
 #: Patterns for the plans in which a mutation can have an effect. Without an entry, that is most of them.
 RELEVANT = {
-    "correction-keeps-votes": ("'required_approvals': (2|'all')", r"actions .*\banswer .*\banswer\b"),
+    "correction-keeps-votes": ("'required_approvals': (2|'all')",),
     "exclusions-ignored": ("allow_self_approval|distinct_from", r"\banswer\b"),
     "escalation-starts-at-once": ("'escalation'",),
     "one-round-too-many": ("max_rounds",),

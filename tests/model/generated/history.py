@@ -366,6 +366,8 @@ class History:
             users = [user for user in users if request.stays_pending(user, context)] or users
         user = self.random.choice(users or rules.USERS[:7])
         answer = Answer(user, yes, channel=self.random.choice(channels.CHANNELS))
+        if yes and voted and not self.plan.short and self.random.random() < 0.3:
+            answer = answer._replace(quantity=4)  # A correction cancels the earlier votes.
         if request.lacks_comment(yes, False) and not voted:
             self.answer(ti, answer._replace(comment=False))
         self.answer(ti, answer)
