@@ -167,7 +167,11 @@ def test_mapped_stage_shows_its_own_item_after_a_rejection(airflow):
 
 @pytest.mark.parametrize(
     ("arguments", "status"),
-    [({"approve_if": True}, "Approved by rule"), ({"retries": 0}, "timed out without enough votes")],
+    [
+        ({"approve_if": True}, "Approved by rule"),
+        ({"subject": "{{ 1 / 0 }}", "retries": 0}, "failed before asking"),
+        ({"retries": 0}, "timed out without enough votes"),
+    ],
 )
 def test_status_agrees_with_the_outcome(airflow, arguments, status):
     run = Run(airflow, QUORUM, **arguments)
