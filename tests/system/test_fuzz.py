@@ -132,7 +132,7 @@ class Babbler:
     inputs: Inputs
     said = answered = broken = 0
 
-    def __init__(self, run: Any, boot: Any) -> None:
+    def __init__(self, run: Any) -> None:
         self.run = run
         self.phase = Phase.PREPARED
         self.waiting = self.stops = 0
