@@ -34,13 +34,12 @@ def run_agent(prompt: str | None, history: list[Any], approvals: dict[str, Any])
         message_history=ModelMessagesTypeAdapter.validate_python(history),
         deferred_tool_results=DeferredToolResults(approvals=approvals) if approvals else None,
     )
-    waiting = isinstance(result.output, DeferredToolRequests)
+    output = result.output
+    waiting = output.approvals if isinstance(output, DeferredToolRequests) else []
     return {
         "history": ModelMessagesTypeAdapter.dump_python(result.all_messages(), mode="json"),
-        "calls": [[call.tool_call_id, call.args_as_dict()] for call in result.output.approvals]
-        if waiting
-        else [],
-        "output": None if waiting else result.output,
+        "calls": [[call.tool_call_id, call.args_as_dict()] for call in waiting],
+        "output": None if waiting else output,
     }
 
 
@@ -56,7 +55,7 @@ def review(name: str, refund: Refund) -> Refund | None:
             options=["Approve", "Reject"],
             form=refund,
         )
-        if answer.choice == "Reject":
+        if answer.choice == "Reject" or answer.respondent is None:
             return None
         if answer.form != refund:  # A correction discards the earlier approval.
             refund, approvers = answer.form, set()
