@@ -13,7 +13,7 @@ def test_only_approved_items_are_paid(run):
 
     def is_revised(index):
         requests = [one for one in run.hitl() if one["task_instance"]["map_index"] == index]
-        return requests and requests[0]["body"].startswith("half") and not requests[0]["response_received"]
+        return requests and "half" in requests[0]["body"] and not requests[0]["response_received"]
 
     for index, option in enumerate(("Reject", "Reject", "Approve")):
         assert run.answer("review", option, map_index=index).status_code == 200

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from airflow.models import Log
 from airflow.models.asset import AssetModel
+from airflow.models.dagbag import DagPriorityParsingRequest
 from airflow.utils.session import create_session
 from sqlalchemy import delete, select
 from tests.model.generated import channels, endpoints, rules
@@ -327,6 +328,8 @@ def change_unrelated_state(history):
     history.api(user, "create_asset_event", {"asset_id": _asset_id(history)})
     signer = URLSafeSerializer(history.airflow.client.app.state.secret_key)
     token = signer.dumps({"bundle_name": "dags-folder", "relative_fileloc": "dags.py"})
+    with create_session() as session:  # No Dag processor takes earlier requests, and a duplicate gets 409.
+        session.execute(delete(DagPriorityParsingRequest))
     history.api(user, "reparse_dag_file", file_token=token)
     history.api(user, "patch_task_instance", {"note": "Seen."}, query=channels.region(ti), **_address(ti))
 
