@@ -236,6 +236,15 @@ def test_secrets_and_snapshots(airflow, teams, capsys, monkeypatch):
     assert (run.paid, "db1" in run.page()) == ([value], True)
 
 
+def test_without_snapshots_a_correction_records_only_the_submitted_value(airflow, monkeypatch):
+    """The earlier value is part of the result."""
+    monkeypatch.setenv("AIRFLOW__HANDOFF__AUDIT_SNAPSHOTS", "false")
+    run = Approval(airflow, {"host": "old-host"}, edit=True)
+    run.answer("ask", "Approve", host="new-host")
+    logged = run.get(f"/api/v2/eventLogs?dag_id={run.dag_id}", "admin").text
+    assert ("old-host" in logged, "new-host" in logged) == (False, True)
+
+
 def test_a_corrected_secret_is_masked(airflow, teams):
     """Messages and the timeline say that it changed, and only its input shows it."""
     run = Approval(airflow, {"user": "svc", "password": "hunter2"}, edit=True, required_approvals=2)

@@ -191,8 +191,10 @@ def answer_facts(request: OpenRequest, given: Submission, decided: Decision | No
     delegator = None
     if isinstance(decided, Counted):
         delegator = decided.vote.on_behalf_of
+        # The values before a correction are part of the question, so they count as a snapshot.
+        changed = decided.vote.changed if settings.switch("audit_snapshots") else {}
         facts = {
-            "changed": masked(to_jsonable_python(decided.vote.changed)),
+            "changed": masked(to_jsonable_python(changed)),
             **facts,
             "level": decided.vote.level,
         }
