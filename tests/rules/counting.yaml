@@ -76,7 +76,7 @@
 - why: Approvals with different values do not add up; the second becomes a correction.
   ask: {assigned_users: [ada, grace], required_approvals: 2, params: {hotel: {type: string}}}
   then:
-  - {ada: Approve, form: {hotel: Astra}, is: corrected, progress: "1 of 2: ada approved with hotel \"Astra\". Needs one more."}
+  - {ada: Approve, form: {hotel: Astra}, is: corrected, progress: "1 of 2: ada approved with hotel corrected. Needs one more."}
   - {grace: Approve, form: {hotel: Berg}, is: corrected, waits_for: [ada]}
   - {ada: Approve, is: approved, result: {params_input: {hotel: Berg}}}
 
