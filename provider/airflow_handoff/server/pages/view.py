@@ -68,8 +68,9 @@ def build(
     page["stages"] = stages.earlier(request, user, formats)
     if error is not None:
         # The message has the answer's time in UTC, which the timeline shows in the user's time zone.
-        answered = error.code == "answered" and f"{error.detail.rpartition(' at ')[0]}."
-        page["notice"] = {"kind": "bad", "title": answered or error.detail}
+        by = error.facts.get("answered_by")
+        title = f"This request has already been answered by {by}." if by else error.detail
+        page["notice"] = {"kind": "bad", "title": title}
     if row is None:
         return page
     page |= content.of(request, status, formats)
