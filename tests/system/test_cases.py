@@ -95,7 +95,7 @@ def distinct_from(run):
 
 
 def backfill(run):
-    """Whoever supplies a run's configuration cannot approve it."""
+    """The user who supplies a run's configuration cannot approve it."""
     assert run.approve("bob") == 200
     assert run.wait_run(timeout=600) == "success"
     dates = {"from_date": DAY, "to_date": DAY, "reprocess_behavior": "completed"}

@@ -97,7 +97,7 @@ def _is_checked(request: OpenRequest, options: Sequence[str]) -> bool:
 
 
 def _after_refusal(request: OpenRequest, user: Any, form: Form) -> dict[str, Any]:
-    """Tell a user why the task refused their last answer, and restore their input from the audit log."""
+    """Show why the task refused the user's last answer, and restore the input from the audit log."""
     state, me = request.state, respondent(user, request.question.assigned_users)
     own = [
         one for one in (state.refused if state else ()) if one.respondent and one.respondent.is_same_as(me)
