@@ -1,0 +1,30 @@
+"""Decimals keep their digits in XComs, on every Airflow version."""
+
+from __future__ import annotations
+
+import pickle
+from dataclasses import dataclass
+from decimal import Decimal
+
+import pytest
+
+from airflow_handoff.compat import comms, decimals
+from airflow_handoff.compat.taskflow import allow_deserialization
+
+
+@dataclass(frozen=True)
+class Fee:
+    """A dataclass, whose fields Airflow copies before it serializes them."""
+
+    amount: Decimal
+
+
+@pytest.mark.parametrize("digits", ["1250.50", "-0.10", "12345678901234567.89", "1" * 25, "42", "0.5"])
+@pytest.mark.parametrize("container", [lambda n: n, lambda n: {"rows": [(n,)]}, lambda n: {n}, Fee])
+def test_digits_survive_an_xcom(digits, container):
+    """A custom backend may use pickle instead of Airflow's serializer."""
+    allow_deserialization(Fee)
+    value = container(Decimal(digits))
+    prepared = decimals.preserved(value)
+    assert repr(comms.as_pulled(prepared)) == repr(value)
+    assert repr(pickle.loads(pickle.dumps(prepared))) == repr(value)
