@@ -47,6 +47,17 @@ def invoice():
 
 invoice()
 """
+LIMITS = """
+from airflow_handoff_sdk import Param, approval, dag, task
+
+@dag(start_date="2099-01-01", params={"limits": {"eu": 1.5}, "count": Param(1, type="integer")})
+def limits():
+    @task
+    def check(ctx): assert ctx.params["limits"] == {"eu": 1.5}, ctx.params
+    approval("approve", subject="Raise the limit of {{ params.limits.eu }}?") >> check()
+
+limits()
+"""
 
 
 @pytest.mark.parametrize(("choice", "paid"), [("Approve", "success"), ("Reject", "skipped")])
@@ -85,3 +96,14 @@ def test_approval_releases_its_value(human: Human, tmp_path: Path, choice: str, 
     run = human.run(program)
     assert "19.99" in run.asked[0].body
     assert (run.state, run.states["pay"]) == ("success", state)
+
+
+def test_params_are_those_of_a_deployed_dag(human: Human, tmp_path: Path) -> None:
+    """A default can be a dictionary, and the schema applies. The start date does not prevent the run."""
+    program = tmp_path / "limits.py"
+    program.write_text(LIMITS)
+    human.will("approve", "Approve")
+    run = human.run(program)
+    assert (run.asked[0].subject, run.states["check"]) == ("Raise the limit of 1.5?", "success")
+    with pytest.raises(Exception, match="count"):
+        human.run(program, {"count": "many"})

@@ -1,5 +1,5 @@
 """
-Rebuild native Dags with Airflow's Python SDK, to validate them and to run their approvals.
+Rebuild native Dags with Airflow's Python SDK, to validate them, run their approvals and test them locally.
 
 Each entry in a program's ``serialized_dags`` has the serialized Dag in ``data``, and optionally its source
 ``location``, its ``approvals`` by task ID, and the names of ``local_dates`` that have no UTC offset.
@@ -7,7 +7,8 @@ Each entry in a program's ``serialized_dags`` has the serialized Dag in ``data``
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from graphlib import TopologicalSorter
 from typing import Any
 
 from airflow.sdk import DAG, BaseOperator, Param, TaskGroup
@@ -45,10 +46,19 @@ class ProgramTask(BaseOperator):
         raise AirflowFailException(f"Task {self.task_id!r} must be run by its program.")
 
 
-def build_dag(entry: Mapping[str, Any]) -> DAG:
+def _placeholder(source: Any, **options: Any) -> Any:
+    return ProgramTask.partial(**options).expand(item=[0]) if source.is_mapped else ProgramTask(**options)
+
+
+def build_dag(
+    entry: Mapping[str, Any], program_task: Callable[..., Any] = _placeholder, **overrides: Any
+) -> DAG:
     """
     Return a Python Dag with the same structure and approvals.
 
+    :param program_task: Returns the operator for a task that the program implements, given the deserialized
+        task and the operator's arguments. Its upstream tasks are already in the Dag.
+    :param overrides: Arguments of ``DAG`` that replace the program's.
     :raises Exception: If Airflow would not accept the Dag in Python.
     """
     source = serialization.load_dag(entry["data"])
@@ -56,15 +66,15 @@ def build_dag(entry: Mapping[str, Any]) -> DAG:
     if unknown := sorted(approvals.keys() - source.task_dict.keys()):
         raise ValueError(f"Approvals are defined for unknown tasks: {', '.join(unknown)}")
     params = {name: Param(**arguments) for name, arguments in serialization.param_arguments(source).items()}
-    options = {name: getattr(source, name) for name in _DAG_OPTIONS}
-    dag: DAG = DAG(source.dag_id, schedule=source.timetable, params=params, auto_register=False, **options)
-    for task in source.tasks:
-        _add_task(dag, task, approvals.get(task.task_id))
-    for task in source.tasks:
-        dag.task_dict[task.task_id].set_downstream([dag.task_dict[name] for name in task.downstream_task_ids])
+    options = {name: getattr(source, name) for name in _DAG_OPTIONS} | {"schedule": source.timetable}
+    dag: DAG = DAG(source.dag_id, params=params, auto_register=False, **options | overrides)
+    upstream = {task.task_id: task.upstream_task_ids for task in source.tasks}
+    for task_id in TopologicalSorter(upstream).static_order():
+        task = _add_task(dag, source.task_dict[task_id], approvals.get(task_id), program_task)
+        task.set_upstream([dag.task_dict[name] for name in upstream[task_id]])
     dag.validate()  # type: ignore[no-untyped-call]
     for task_id, approval in approvals.items():
-        if approval.get("value_of") not in (None, *dag.task_dict[task_id].upstream_task_ids):
+        if approval.get("value_of") not in (None, *upstream[task_id]):
             raise ValueError(
                 f"The approval {task_id!r} must be directly downstream of the task that it approves"
             )
@@ -72,20 +82,23 @@ def build_dag(entry: Mapping[str, Any]) -> DAG:
     return dag
 
 
-def _add_task(dag: DAG, source: Any, approval: Mapping[str, Any] | None) -> None:
-    options = {"dag": dag, **{name: getattr(source, name) for name in _TASK_OPTIONS}}
+def _add_task(
+    dag: DAG, source: Any, approval: Mapping[str, Any] | None, program_task: Callable[..., Any]
+) -> Any:
+    options = {name: value for name in _TASK_OPTIONS if (value := getattr(source, name)) is not None}
     if source.is_mapped:
         _validate_mapped(source)
-    task: Any
     if approval is None:
-        task = ProgramTask.partial(**options).expand(item=[0]) if source.is_mapped else ProgramTask(**options)
+        task = program_task(source, dag=dag, **options)
     elif source.get_needs_expansion():
         raise ValueError(f"The approval {source.task_id!r} cannot be mapped in a native Dag")
     else:
         from airflow_handoff._native.approvals import approval_operator
 
-        task = approval_operator(approval, **options, **serialization.task_assets(source))
+        task = approval_operator(approval, dag=dag, **options, **serialization.task_assets(source))
     task.is_setup, task.is_teardown = source.is_setup, source.is_teardown
+    task.on_failure_fail_dagrun = source.is_teardown and source.on_failure_fail_dagrun
+    return task
 
 
 def _validate_mapped(source: Any) -> None:

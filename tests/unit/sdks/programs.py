@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 import subprocess
@@ -44,3 +45,10 @@ def build(
         (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)(f"{command[0]} is not installed")
     subprocess.run(command, cwd=folder, env={**os.environ, "CGO_ENABLED": "0"}, check=True)
     return [str(program)]
+
+
+def reporting(path: Path, *entries: dict) -> Path:
+    """Write a program that only reports these serialized Dags."""
+    path.write_text(f"#!/bin/sh\ncat <<'END'\n{json.dumps({'serialized_dags': entries})}\nEND\n")
+    path.chmod(0o755)
+    return path

@@ -11,7 +11,9 @@ import pytest
 from tests.unit.sdks import programs
 from tests.unit.sdks.descriptions import DAG_OPTIONS, TASK_OPTIONS, Generator, with_airflow
 
+from airflow_handoff._airflow.inprocess import DagFileUnreadable
 from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
+from airflow_handoff.testing.native import native_dags
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not HAS_NATIVE_DAGS, reason="requires native Dags")]
 
@@ -93,3 +95,38 @@ def test_native_dags_match_python_dags(tmp_path, monkeypatch, language, count):
             ]
     assert not differences, "\n".join(differences)
     assert 0.3 < len(dags) / count < 0.8
+
+
+#: The facts that affect a single run.
+RUN_FACTS = {
+    "params", "fail_fast", "trigger_rule", "retries", "retry_delay", "max_retry_delay", "execution_timeout",
+    "downstream_task_ids", "is_mapped", "expand", "is_setup", "is_teardown", "on_failure_fail_dagrun",
+}  # fmt: skip
+
+
+def test_local_dags_match_python_dags(tmp_path):
+    """``handoff test`` refuses the same Dags, and runs the others with the same options."""
+    from airflow.serialization.serialized_objects import DagSerialization
+
+    command = [*programs.build("python", "described", tmp_path), "--airflow-dags"]
+    specs = json.dumps([spec for spec, _ in reference(200)])
+    output = subprocess.run(command, input=specs, stdout=subprocess.PIPE, text=True, check=False).stdout
+    expectations, differences = {spec["id"]: expected for spec, expected in reference(200)}, []
+    for entry in json.loads(output)["serialized_dags"]:
+        name = entry["data"]["dag"]["dag_id"]
+        expected = expectations[name]
+        try:
+            dag = native_dags(programs.reporting(tmp_path / "described", entry))[name]
+        except DagFileUnreadable as error:
+            differences += [] if isinstance(expected, Exception) else [f"{name}: {error}"]
+            continue
+        if isinstance(expected, Exception):
+            differences.append(f"{name}: no error for {expected!r}")
+            continue
+        actual = facts(DagSerialization.to_dict(dag))
+        differences += [
+            f"{name}: {key}: expected {value!r}, got {actual.get(key)!r}"
+            for key, value in expected.items()
+            if key.split()[-1] in RUN_FACTS and actual.get(key) != value
+        ]
+    assert not differences, "\n".join(differences)

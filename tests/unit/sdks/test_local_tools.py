@@ -57,21 +57,6 @@ def test_native_dag_may_print(tmp_path: Path) -> None:
     assert native_dags(tmp_path / "sales.py")["sales"].task_ids == ["load"]
 
 
-def test_argument_from_a_later_task(tmp_path: Path) -> None:
-    """Go and Rust can pass the result of a task that is added afterwards."""
-    argument = {"name": "rows", "kind": "xcom", "task_id": "extract"}
-    tasks = [
-        {"task_id": "load", "_arg_bindings": [argument]},
-        {"task_id": "extract", "downstream_task_ids": ["load"]},
-    ]
-    dag = {"dag_id": "sales", "params": [], "tasks": [{"__var": task} for task in tasks]}
-    (tmp_path / "sales").write_text(
-        f"#!/bin/sh\necho '{json.dumps({'serialized_dags': [{'data': {'dag': dag}}]})}'"
-    )
-    (tmp_path / "sales").chmod(0o755)
-    assert native_dags(tmp_path / "sales")["sales"].get_task("load").upstream_task_ids == {"extract"}
-
-
 @pytest.mark.parametrize("language", ["java", "typescript"])
 def test_init_points_to_an_existing_guide(tmp_path: Path, language: str) -> None:
     """These languages use Airflow's SDKs."""

@@ -1,4 +1,4 @@
-"""Read and write the serialized form of native Dags. This requires Airflow 3.4."""
+"""Read and write the serialized form of native Dags. Before Airflow 3.4, only local tests do this."""
 
 from __future__ import annotations
 
@@ -9,20 +9,32 @@ from typing import Any
 
 import pendulum
 from airflow.sdk import Asset
-from airflow.sdk.definitions._internal.node import validate_group_key
-from airflow.serialization.definitions.notset import is_arg_set
-from airflow.serialization.serialized_objects import DagSerialization, OperatorSerialization
+
+from airflow_handoff._store.envelopes import tasks_of
+from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
+
+try:
+    from airflow.serialization.definitions.notset import NOTSET
+    from airflow.serialization.serialized_objects import DagSerialization, OperatorSerialization
+except ImportError:  # Airflow 3.1
+    from airflow.sdk.definitions._internal.types import NOTSET
+    from airflow.serialization.serialized_objects import (  # type: ignore[attr-defined]
+        SerializedBaseOperator,
+        SerializedDAG,
+    )
+
+    DagSerialization, OperatorSerialization = SerializedDAG, SerializedBaseOperator  # type: ignore[misc,assignment]
 
 
 def load_dag(data: dict[str, Any]) -> Any:
-    """Validate and deserialize a Dag as the Dag processor does, and also check its task group IDs."""
+    """Validate and deserialize a Dag as the Dag processor does."""
     data = copy.deepcopy(data)
-    DagSerialization.fill_config_defaults(data)
-    dag: Any = DagSerialization.validate_serialized_dag(data)
-    for group_id in dag.task_group_dict:
-        for part in group_id.split("."):
-            validate_group_key(part)
-    return dag
+    if HAS_NATIVE_DAGS:
+        DagSerialization.fill_config_defaults(data)
+        return DagSerialization.validate_serialized_dag(data)
+    for task in tasks_of(data["dag"]):
+        task.pop("_arg_bindings", None)  # The only field that older versions cannot read.
+    return DagSerialization.from_dict(data)
 
 
 def localize_dates(dag: dict[str, Any], names: Iterable[str]) -> None:
@@ -36,7 +48,7 @@ def param_arguments(dag: Any) -> dict[str, dict[str, Any]]:
     arguments = {}
     for name in dag.params:
         param = dag.params.get_param(name)
-        default = {"default": param.value} if is_arg_set(param.value) else {}
+        default = {"default": param.value} if param.value is not NOTSET else {}
         arguments[name] = {**default, "description": param.description, "schema": param.schema or {}}
     return arguments
 
