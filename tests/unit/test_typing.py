@@ -12,6 +12,7 @@ from airflow.sdk import BaseOperator
 from tests.unit.test_documentation import ROOT, blocks
 
 from airflow_handoff.compat.versions import HAS_COORDINATORS
+from airflow_handoff.notifications.base import NotifierArguments, RequestNotifier
 from airflow_handoff.operators import hitl, keywords, taskflow
 
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="the types describe the newest Airflow")
@@ -29,6 +30,7 @@ TASKFLOW = re.compile(
 #: With ``--strict``, each comment is an error unless the line has that mistake.
 MISTAKES = """
 from airflow_handoff.decorators import task
+from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.callback import ExternalCallbackOperator
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalPolicy, HITLEntryOperator, HITLOperator
 
@@ -39,6 +41,7 @@ HITLOperator(task_id="a", subject="?", options=["yes"], retries="3")  # type: ig
 HITLEntryOperator(task_id="a", subject="?", required_approvals=2)  # type: ignore[call-arg]
 ExternalCallbackOperator(task_id="a", notifiers="mail")  # type: ignore[arg-type]
 ApprovalPolicy(escalation=[{"after": 1}])  # type: ignore[list-item]
+RequestMail(adresses={})  # type: ignore[call-arg]
 task.approval(edit=1)  # type: ignore[call-overload]
 task.asking(options=["yes"])  # type: ignore[call-overload]
 task.hitl_branch(option_mapping={})  # type: ignore[call-overload]
@@ -81,6 +84,7 @@ def parameters(*classes):
 def test_keywords_match_the_signatures():
     """An argument that Airflow or Handoff adds must be added to its ``TypedDict``."""
     assert set(keywords.OperatorArguments.__annotations__) == parameters(BaseOperator)
+    assert set(NotifierArguments.__annotations__) == parameters(RequestNotifier)
     classes = [BaseOperator, hitl.HITLOperator, hitl.ApprovalOperator, hitl.HITLBranchOperator]
     classes += [taskflow.FunctionOperator, taskflow.ApprovalFunctionOperator]
     typed = {*keywords.ApprovalTaskArguments.__annotations__, *keywords.BranchTaskArguments.__annotations__}

@@ -9,12 +9,13 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.exceptions import EnvironmentUnfit
 from airflow_handoff.hitl.text import cut
-from airflow_handoff.notifications.base import NotSent, RequestNotifier
+from airflow_handoff.notifications.base import NotifierArguments, NotSent, RequestNotifier
 from airflow_handoff.notifications.builder import Notification
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
     from apprise import Apprise
+    from typing_extensions import Unpack
 
 
 #: Matches a single tag. Apprise splits on these separators, and "all" and "always" match every service.
@@ -31,7 +32,9 @@ class RequestAppriseMessage(RequestNotifier):
 
     template_fields = (*RequestNotifier.template_fields, "apprise_conn_id")
 
-    def __init__(self, *, apprise_conn_id: str = "apprise_default", **rest: Any) -> None:
+    def __init__(
+        self, *, apprise_conn_id: str = "apprise_default", **rest: Unpack[NotifierArguments]
+    ) -> None:
         super().__init__(**rest)
         self.apprise_conn_id = apprise_conn_id
 

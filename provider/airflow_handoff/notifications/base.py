@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypedDict
 
 from airflow.sdk import BaseNotifier
 
@@ -105,6 +105,18 @@ def reason(error: BaseException) -> str:
     Unexpected errors are reduced to their type, because their message may contain a signed link.
     """
     return (isinstance(error, EXPLAINED) and str(error).rstrip(".")) or type(error).__name__
+
+
+class NotifierArguments(TypedDict, total=False):
+    """The arguments of :class:`RequestNotifier`, for the ``**kwargs`` of a subclass."""
+
+    addresses: Mapping[str, str] | None
+    shared: str | Sequence[str]
+    people: Sequence[Any] | None
+    subject: str
+    text: str
+    signed: bool
+    base_url: str | None
 
 
 class RequestNotifier(BaseNotifier):

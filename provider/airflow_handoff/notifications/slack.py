@@ -16,12 +16,19 @@ from airflow_handoff.hitl.result import is_withheld
 from airflow_handoff.hitl.slack import MAX_LABEL, MAX_TEXT, plain, section
 from airflow_handoff.hitl.state import THREADS, RequestState
 from airflow_handoff.hitl.text import cut
-from airflow_handoff.notifications.base import SLACK_MEMBERS, TEXT, NotSent, RequestNotifier
+from airflow_handoff.notifications.base import (
+    SLACK_MEMBERS,
+    TEXT,
+    NotifierArguments,
+    NotSent,
+    RequestNotifier,
+)
 from airflow_handoff.notifications.builder import Notification, build_notifications, request_of
 from airflow_handoff.notifications.content import INCOMPLETE, forwarding_warning
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
+    from typing_extensions import Unpack
 
 escaped = slack.escaped  # Part of this module's public API.
 
@@ -59,7 +66,11 @@ class RequestSlackMessage(RequestNotifier):
     template_fields = (*RequestNotifier.template_fields, "slack_conn_id")
 
     def __init__(
-        self, *, slack_conn_id: str = "slack_api_default", interactive: bool = False, **rest: Any
+        self,
+        *,
+        slack_conn_id: str = "slack_api_default",
+        interactive: bool = False,
+        **rest: Unpack[NotifierArguments],
     ) -> None:
         super().__init__(**rest)
         self.slack_conn_id = slack_conn_id

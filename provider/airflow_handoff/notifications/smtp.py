@@ -9,16 +9,17 @@ from email.headerregistry import HeaderRegistry, UniqueUnstructuredHeader
 from email.message import EmailMessage
 from email.policy import SMTP, Policy
 from email.utils import getaddresses, localtime, make_msgid
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from airflow_handoff._airflow import mail
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.notifications.base import RequestNotifier
+from airflow_handoff.notifications.base import NotifierArguments, RequestNotifier
 from airflow_handoff.notifications.builder import Notification
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
+    from typing_extensions import Unpack
 
 #: Styled like the request page, and still readable in clients that ignore styles.
 HTML = """\
@@ -175,7 +176,7 @@ class RequestMail(RequestNotifier):
         from_email: str | None = None,
         smtp_conn_id: str = "smtp_default",
         html: str = HTML,
-        **rest: Any,
+        **rest: Unpack[NotifierArguments],
     ) -> None:
         super().__init__(**rest)
         self.from_email = from_email

@@ -10,12 +10,13 @@ from airflow.sdk import BaseHook
 
 from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications import http
-from airflow_handoff.notifications.base import TEXT, RequestNotifier
+from airflow_handoff.notifications.base import TEXT, NotifierArguments, RequestNotifier
 from airflow_handoff.notifications.builder import Notification
 from airflow_handoff.notifications.content import forwarding_warning
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
+    from typing_extensions import Unpack
 
 #: Teams accepts 28 KB per message. It counts UTF-16, which takes two bytes for most characters.
 MAX_CHARS = 13_000
@@ -33,7 +34,7 @@ class RequestTeamsMessage(RequestNotifier):
         is given, ``shared`` defaults to ``teams_default``.
     """
 
-    def __init__(self, **rest: Any) -> None:
+    def __init__(self, **rest: Unpack[NotifierArguments]) -> None:
         super().__init__(**rest)
         if not self.addresses and not self.shared:
             self.shared = ["teams_default"]

@@ -12,11 +12,12 @@ from airflow.sdk import BaseHook
 from airflow_handoff.hitl.signature import SIGNATURE, TIMESTAMP, sign
 from airflow_handoff.hitl.state import THREADS
 from airflow_handoff.notifications import http
-from airflow_handoff.notifications.base import RequestNotifier
+from airflow_handoff.notifications.base import NotifierArguments, RequestNotifier
 from airflow_handoff.notifications.builder import ENDED, Notification, build_notifications, request_of
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
+    from typing_extensions import Unpack
 
 MAX_PAUSE = http.MAX_PAUSE  # Part of this module's public API.
 
@@ -40,7 +41,9 @@ class RequestWebhook(RequestNotifier):
 
     template_fields = (*RequestNotifier.template_fields, "webhook_conn_id")
 
-    def __init__(self, *, webhook_conn_id: str = "handoff_webhook", **rest: Any) -> None:
+    def __init__(
+        self, *, webhook_conn_id: str = "handoff_webhook", **rest: Unpack[NotifierArguments]
+    ) -> None:
         super().__init__(**rest)
         self.webhook_conn_id = webhook_conn_id
 
