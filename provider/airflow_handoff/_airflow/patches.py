@@ -115,7 +115,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             ("server.services.shown_question",),
             "Appends invisible spaces to `map_index` in that response.",
             "Prevents a stale browser tab from answering a newer request, or approving a value that was "
-            "corrected since. `request_created_at` in Airflow 3.4 does not reveal a correction.",
+            "corrected since. Airflow 3.4 also sends `request_created_at`, but that changes with every vote.",
             requires=(f"{_MODELS}.task_instances:TaskInstanceResponse(id, map_index, rendered_map_index)",),
             routes=(f"GET {REQUEST}", f"GET {RUN}/hitlDetails"),
         ),

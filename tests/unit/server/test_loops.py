@@ -85,7 +85,7 @@ async def test_each_iteration_has_its_own_page(api, dag_id):
 @pytest.mark.skipif(not HAS_REGIONS, reason="Airflow takes the time of a request from 3.4 on")
 async def test_answer_to_earlier_request_is_not_accepted(api, dag_id):
     """Another user's vote does not make a page outdated."""
-    rows.add_task(dag_id, "run", "gate", policy=Rules(required_approvals=2))
+    rows.add_task(dag_id, "run", "gate", policy=Rules(required_approvals=2), row_age=0)
     asked_at = rows.stored(dag_id, "run", "gate")[1].created_at
     earlier = {"request_created_at": (asked_at - timedelta(hours=2)).isoformat()}
     read = {"request_created_at": asked_at.isoformat()}

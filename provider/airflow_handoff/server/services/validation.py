@@ -9,6 +9,7 @@ from itertools import islice
 from typing import Any
 
 from airflow_handoff._airflow import apiserver
+from airflow_handoff._store import audit_log, keys
 from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.links import required_actions_url
 from airflow_handoff.hitl.question import Answer, FormField, Respondent
@@ -203,12 +204,23 @@ def _was_read(request: OpenRequest, expected: Mapping[str, Any]) -> bool:
 
 
 def _was_open_at(request: OpenRequest, asked_at: datetime) -> bool:
-    """Return whether the current question was pending at *asked_at*. Votes update ``created_at``."""
-    row, state = request.record.row, request.state
-    if row is None or asked_at == row.created_at:
-        return row is not None
-    first = state.asked_at if state is not None and state.votes else None
-    return first is not None and first <= asked_at < row.created_at
+    """Return whether the current question was pending at *asked_at*, an earlier ``created_at`` of its row.
+
+    Each vote updates ``created_at``, so only the audit log shows whether one of them was a correction.
+    """
+    record, state = request.record, request.state
+    if record.row is None or asked_at == record.row.created_at:
+        return record.row is not None
+    if state is None or not state.votes:
+        return False
+    earlier = filter(None, (vote.responded_at for vote in state.earlier))
+    if any(asked_at < at for at in (keys.created_at([record.ti_id]), *earlier)):
+        return False  # It is from an earlier attempt or round.
+    task: Any = {name: getattr(record, name) for name in ("run_id", "task_id", "map_index", "iteration")}
+    answers = audit_log.read_audit(
+        [keys.Event.ANSWER], dag_ids=[record.dag_id], since=asked_at, limit=5_000, **task
+    )
+    return {one.facts.get("digest") for one in answers} == {request.digest}
 
 
 @dataclass(frozen=True)
