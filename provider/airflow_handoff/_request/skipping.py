@@ -96,44 +96,34 @@ def exclude(
 ) -> None:
     """Record for the start check that *targets* must not run, and :func:`skip` them.
 
+    :param policy: How many map indexes must agree to skip a shared task.
+    :param later_tasks: Whether to also skip direct downstream tasks that are added to the Dag later.
     :param all_levels: Whether *targets* stands for all downstream tasks.
     """
+    names = frozenset(target.task_id for target in targets)
+    followed = frozenset(task.downstream_task_ids - names) if later_tasks else None
+    routing = Routing(names, followed, all_levels, policy, withholds=value is None or not task.do_xcom_push)
     if comms.is_running(context):
-        names = frozenset(target.task_id for target in targets)
-        followed = frozenset(task.downstream_task_ids - names) if later_tasks else None
-        routing = Routing(names, followed, all_levels, policy, _withholds(task, value))
         comms.push_plainly(context["ti"], keys.XCom.ROUTING, routing.serialize())
-    skip(task, context, value, targets, policy, later_tasks=later_tasks)
-
-
-def _withholds(task: BaseOperator, value: Any) -> bool:
-    return value is None or not task.do_xcom_push
+    skip(task, context, value, targets, routing)
 
 
 def skip(
-    task: BaseOperator,
-    context: Context,
-    value: Any,
-    targets: Sequence[Operator],
-    policy: RejectPolicy = "all",
-    *,
-    later_tasks: bool = True,
+    task: BaseOperator, context: Context, value: Any, targets: Sequence[Operator], routing: Routing
 ) -> None:
     """Skip *targets* and finish the task with *value*. Returns only if there is nothing to skip.
 
-    :param policy: How many map indexes must agree to skip a shared task.
     :raises DownstreamTasksSkipped: Makes the task runner skip the targets and mark this task successful.
-    :param later_tasks: Whether to also skip direct downstream tasks that are added to the Dag later.
     """
+    children = None if routing.followed is None else task.downstream_task_ids
     if not targets:
         task.log.info("There is nothing downstream to skip.")
-        if later_tasks and comms.is_running(context):
-            _record(context["ti"], [], task.downstream_task_ids)
+        if children is not None and comms.is_running(context):
+            _record(context["ti"], [], children)
     elif comms.is_running(context):
         comms.push_result(context["ti"], value, task.log)
-        children = task.downstream_task_ids if later_tasks else None
-        where = reach(task, targets, withholds=_withholds(task, value))
-        skip_instances(context["ti"], where, policy=policy, children=children)
+        where = reach(task, targets, withholds=routing.withholds)
+        skip_instances(context["ti"], where, policy=routing.reject_policy, children=children)
     else:  # Called outside a running task.
         index = getattr(context.get("ti"), "map_index", -1)
         index = index if isinstance(index, int) else -1
@@ -165,7 +155,7 @@ def skip_instances(
     ti: RuntimeTaskInstanceProtocol,
     where: Reach,
     *,
-    policy: RejectPolicy,
+    policy: str,
     children: Collection[str] | None = None,
 ) -> None:
     """Skip the tasks in *where*. Returns only if there is nothing to skip.
@@ -214,7 +204,7 @@ def _instances(
     return [(name, index) for index in range(-1, count)]
 
 
-def _agreed(ti: RuntimeTaskInstanceProtocol, names: Sequence[str], policy: RejectPolicy) -> list[str]:
+def _agreed(ti: RuntimeTaskInstanceProtocol, names: Sequence[str], policy: str) -> list[str]:
     """Add the vote of this map index and return the tasks that enough indexes want to be skipped.
 
     Each index writes before it counts, so the last one sees all votes.
