@@ -11,7 +11,6 @@ import contextlib
 import copy
 import functools
 import importlib
-import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -25,7 +24,6 @@ from airflow_handoff.exceptions import HandoffError
 if TYPE_CHECKING:
     from airflow.sdk import DAG
 
-log = logging.getLogger(__name__)
 
 #: Triggers that wait for human input. All other triggers run inline.
 HUMAN_TRIGGERS = (

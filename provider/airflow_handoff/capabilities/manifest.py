@@ -5,13 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from pydantic import BaseModel, ConfigDict, Field
 
 from airflow_handoff.capabilities.dimensions import Dimension, DimensionList, known_dimensions
-from airflow_handoff.capabilities.document import read_document
-from airflow_handoff.capabilities.modes import STUB, flatten_modes
+from airflow_handoff.capabilities.modes import STUB
 from airflow_handoff.capabilities.patterns import AIRFLOW_VERSION, SCHEMA_VERSION, VISIBLE_TEXT
-from airflow_handoff.exceptions import CapabilitiesError
 
 SCHEMA_FILE = Path(__file__).with_name("capabilities.schema.json")
 
@@ -53,25 +51,6 @@ class Manifest(BaseModel):
     )
     states: dict[str, Entry] = Field(description="The states that a task can report.")
     capabilities: dict[str, Entry] = Field(description="The runtime and native Dag features.")
-
-
-def read_manifest(path: Path) -> Manifest:
-    """
-    Read a YAML or JSON capability manifest.
-
-    :raises CapabilitiesError: If it is unreadable or invalid, with the line number of the first error.
-    """
-    document = flatten_modes(read_document(path))
-    try:
-        return Manifest.model_validate(document.data)
-    except ValidationError as error:
-        first = error.errors()[0]
-        keys = tuple(str(key) for key in first["loc"])
-        raise CapabilitiesError(
-            str(path),
-            f"{'.'.join(keys) or 'the file'}: {first['msg']}; `handoff capabilities check` lists all errors",
-            document.line(*keys),
-        ) from None
 
 
 def json_schema(dimensions: DimensionList | None = None) -> dict[str, Any]:

@@ -8,14 +8,13 @@ from airflow_handoff._airflow.supervisor.config import HAS_COORDINATORS, configu
 from airflow_handoff._airflow.supervisor.limits import Stub, used_queues
 from airflow_handoff.compat import settings
 from airflow_handoff.compat.secrets import link_keys
-from airflow_handoff.compat.versions import installed_airflow, installed_versions
+from airflow_handoff.compat.versions import installed_versions
 from airflow_handoff.doctor.queues import trouble
 from airflow_handoff.get_provider_info import get_provider_info
 
 __all__ = [
     "HAS_COORDINATORS",
     "Stub",
-    "airflow_version",
     "configured",
     "invalid_settings",
     "link_key_texts",
@@ -40,11 +39,6 @@ def text(section: str, name: str) -> str:
     from airflow.configuration import conf
 
     return str(conf.get(section, name, fallback="") or "")
-
-
-def airflow_version() -> str:
-    """Return the major and minor version of Airflow, or an empty string if it is not installed."""
-    return ".".join(map(str, installed_airflow() or ()))
 
 
 def versions() -> dict[str, str]:

@@ -15,6 +15,7 @@ from airflow.sdk import Param
 from pydantic import BaseModel, ValidationError
 
 from airflow_handoff._request import arguments, dagchecks, skipping
+from airflow_handoff._store import keys
 from airflow_handoff.compat import comms, decimals
 from airflow_handoff.compat.structure import MappedOperator, skipping_if
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory
@@ -43,7 +44,7 @@ if TYPE_CHECKING:
     from airflow_handoff.operators.keywords import Form
 
 #: The XCom that stores the function's result while it is pending approval, and after a rejection.
-RESULT_KEY = "handoff_result"
+RESULT_KEY = keys.XCom.PENDING_RESULT
 #: The XCom that lists the reviewer's corrections, with each field's value before and after.
 DIFF_KEY = "diff"
 _KEEP: Any = object()

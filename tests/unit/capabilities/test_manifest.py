@@ -12,8 +12,14 @@ from tests.unit.capabilities.samples import DATA, MANIFESTS, changed, sound, sub
 
 from airflow_handoff.capabilities.checks import check
 from airflow_handoff.capabilities.dimensions import known_dimensions
-from airflow_handoff.capabilities.manifest import SCHEMA_FILE, json_schema, read_manifest
-from airflow_handoff.exceptions import CapabilitiesError
+from airflow_handoff.capabilities.document import read_document
+from airflow_handoff.capabilities.manifest import SCHEMA_FILE, Manifest, json_schema
+from airflow_handoff.capabilities.modes import flatten_modes
+
+
+def read_manifest(path: Path) -> Manifest:
+    """Validate a manifest file with the model."""
+    return Manifest.model_validate(flatten_modes(read_document(path)).data)
 
 
 @pytest.mark.parametrize("name", MANIFESTS)
@@ -82,15 +88,3 @@ def test_published_schema_completes_dimensions() -> None:
     for wrong in ({"task-loging": {"supported": True}}, {"task-logging": {"supported": "yes"}}):
         with pytest.raises(jsonschema.ValidationError):
             jsonschema.validate(changed(capabilities=wrong), schema)
-
-
-def test_invalid_manifest_error_has_line_number(tmp_path: Path) -> None:
-    """The error is one sentence instead of Pydantic's full report."""
-    path = tmp_path / "capabilities.yaml"
-    path.write_text(yaml.safe_dump(changed(skipped={"supported": "no"}), sort_keys=False))
-    line = next(n for n, text in enumerate(path.read_text().splitlines(), 1) if "'no'" in text)
-    with pytest.raises(
-        CapabilitiesError, match=r"states\.skipped\.supported: .*capabilities check"
-    ) as raised:
-        read_manifest(path)
-    assert raised.value.line == line
