@@ -56,6 +56,7 @@ SUPERVISOR_API = (
     "airflow.sdk.execution_time.coordinator:BaseCoordinator.execute_task"
     "(what, dag_rel_path, bundle_info, client, logger, subprocess_logs_to_stdout)",
     "airflow.sdk._shared.logging.structlog:reconfigure_logger(level_override)",
+    "airflow.sdk.execution_time.schema:SchemaVersionMigrator._version_values",
     "airflow.sdk.log:mask_logs",
     "airflow.sdk.api.client:XComOperations.get(dag_id, run_id, task_id, key, map_index, include_prior_dates)",
     *(f"{_MODULE}:{name}" for name in _CONSTANTS),
