@@ -27,11 +27,12 @@ from airflow_handoff.hitl.policy import EscalationStep
 from airflow_handoff.hitl.question import FormField, Question, Respondent
 from airflow_handoff.hitl.revocations import users_of
 from airflow_handoff.hitl.signature import is_genuine
-from airflow_handoff.hitl.state import THREADS, WITHDRAWN, RequestState
+from airflow_handoff.hitl.state import THREADS, WITHDRAWN, RequestState, ShownResult
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys
 from airflow_handoff.notifications import builder as builder_module
 from airflow_handoff.notifications.base import NotSent, RequestNotifier, cut
 from airflow_handoff.notifications.builder import NothingAsked, Notification, build_notifications
+from airflow_handoff.notifications.content import INCOMPLETE
 from airflow_handoff.notifications.teams import RequestTeamsMessage
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
@@ -429,7 +430,27 @@ def test_long_apprise_messages_are_truncated(
     text = json.loads(message["body"])["message"]
     assert len(text) <= most
     assert "words…" in text
+    assert INCOMPLETE in text
     assert ("/handoff/link?token=" if signed else "/handoff/answer?") in text
+
+
+@pytest.mark.parametrize("is_private", [False, True])
+def test_apprise_message_says_if_it_omits_the_result(
+    monkeypatch: pytest.MonkeyPatch, is_private: bool
+) -> None:
+    """It then has no link that approves with one click."""
+    pytest.importorskip("airflow.providers.apprise")
+    from airflow_handoff.notifications.apprise import RequestAppriseMessage
+
+    result = ShownResult(value=json.dumps({"payee": "Holm"}), is_private=is_private)
+    with web_server() as (url, caught):
+        extra = json.dumps({"config": [{"path": url.replace("http://", "json://"), "tag": "bob"}]})
+        monkeypatch.setenv("AIRFLOW_CONN_APP", json.dumps({"conn_type": "apprise", "extra": extra}))
+        RequestAppriseMessage(apprise_conn_id="app", addresses={"bob": "bob"})(context(BOB, result=result))
+    (message,) = caught
+    text = json.loads(message["body"])["message"]
+    assert ("does not show the result" in text) == is_private
+    assert ("Holm" in text) == ("Approve: " in text) == (not is_private)
 
 
 def test_slack_rate_limit_is_retried(monkeypatch: pytest.MonkeyPatch) -> None:
