@@ -33,7 +33,8 @@ class Format(NamedTuple):
 #: result that it has not shown: one that was revised, or that is not in the body.
 REQUEST_STATE = Format("request state", 3)
 #: Version 2 adds the attempt ID to every entry, and the requester and the question to answers.
-#: The history searches the JSON text, so the spacing and the position of ``question`` are part of it.
+#: The history searches the JSON text, so the spacing of ``json.dumps`` and the key order are part of it:
+#: ``question`` starts with ``subject``, and the text from there to ``responded_at`` is searched.
 AUDIT_ENTRY = Format("audit log entry", 2)
 #: Version 1 has six claims and version 2 has seven. Later versions must be objects with a ``version``.
 LINK_TOKEN = Format("signed link", 2)

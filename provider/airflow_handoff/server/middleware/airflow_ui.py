@@ -1,10 +1,10 @@
 """Extend the HITL details that the Airflow UI receives for a pending Handoff request.
 
-* Prefill fields from a link. The UI of Airflow 3.3 ignores field values in links, and 3.1 and 3.2 apply them
-  only to fields without a default. The link's query is read from the ``Referer`` header.
+* Prefill fields from a link. The UI of Airflow 3.3 and 3.4 ignores field values in links, and 3.1 and 3.2
+  apply them only to fields without a default. The link's query is read from the ``Referer`` header.
 * Mark which question was displayed; see ``shown_question.py``.
-* Show why the user's last answer was not accepted, because the UI displays only the HTTP status. The reason
-  is stored for a few minutes in a cookie scoped to the request's URL.
+* Show why the user's last answer was not accepted. The UI displays no reason before Airflow 3.4, and none for
+  a 403 since. The reason is stored for a few minutes in a cookie scoped to the request's URL.
 """
 
 from __future__ import annotations
