@@ -37,7 +37,7 @@ from dev.services import has_tool
 from dev.stack import NEWEST, ROOT, VERSIONS, Stack
 
 from tests.collector import Collector, collecting
-from tests.system.coordinator_settings import FOREIGN_ENV, PROGRAMS, QUEUES
+from tests.system.coordinator_settings import COORDINATOR_ENV, PROGRAMS, QUEUES
 from tests.system.keys import LINK_KEY
 from tests.system.languages import available
 from tests.system.together import Together, takes_part
@@ -54,7 +54,7 @@ DAGS = (ROOT / "tests" / "system" / "dags", ROOT / "example_dags")
 PEOPLE = {"group:finance": ["alice"], "role:auditor": [{"id": "bob", "name": "bob"}]}
 #: Production-like settings that apply to every test.
 SETTINGS: dict[str, str] = {
-    **FOREIGN_ENV,
+    **COORDINATOR_ENV,
     "TZ": "Asia/Kolkata",
     "AIRFLOW__CORE__DEFAULT_TIMEZONE": "America/New_York",
     "AIRFLOW__CORE__COMPRESS_SERIALIZED_DAGS": "True",

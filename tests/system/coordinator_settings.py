@@ -140,7 +140,7 @@ COORDINATORS["whole"] = {"classpath": f"{_OURS}.ExecutableCoordinator", "kwargs"
 QUEUES = {name: name for name in COORDINATORS}
 
 #: Settings for non-Python tasks. Airflow ignores them before 3.3.
-FOREIGN_ENV = {
+COORDINATOR_ENV = {
     "AIRFLOW__SDK__COORDINATORS": json.dumps(COORDINATORS),
     "AIRFLOW__SDK__QUEUE_TO_COORDINATOR": json.dumps(QUEUES),
     "AIRFLOW__HANDOFF__RUNTIMES": json.dumps(COORDINATORS),

@@ -62,7 +62,7 @@ def test_two_of_three(run: Any) -> None:
         (vote["respondent"]["name"], vote["channel"], vote["comment"]) for vote in run.xcom("ask")["votes"]
     ]
     assert votes == [("alice", "approve", "fine"), ("bob", "airflow", None)]
-    assert "TOLD answered approved bob" in run.task_log("ask")
+    assert "NOTIFIED answered approved bob" in run.task_log("ask")
 
 
 @pytest.mark.run("policy_dying")
@@ -83,7 +83,7 @@ def test_a_worker_that_dies_while_it_counts_loses_no_vote(run: Any) -> None:
     )
     assert page.text.count("counted in attempt 2") == 2
     assert run.task_instance("ask")["try_number"] == 2
-    assert "TOLD cancelled" in run.task_log("ask", 2)
+    assert "NOTIFIED cancelled" in run.task_log("ask", 2)
     taken(run, "ask", "carol")
     assert run.wait_run() == "failed"
     assert run.states() == {"ask": "success", "no_retries": "failed"}
@@ -106,7 +106,7 @@ def test_an_answer_in_the_second_of_a_reminder_or_before_a_deadline(run: Any) ->
     def reminds() -> bool:
         # This state lasts only a second or two, so polling may miss it.
         moves = run.task_instance("ask")["state"] != run.stack.parked_state
-        return moves or "TOLD reminded" in run.task_log("ask")
+        return moves or "NOTIFIED reminded" in run.task_log("ask")
 
     run.stack.until("the reminder", reminds, every=0.3)
     taken(run, "ask", "alice")
@@ -124,7 +124,7 @@ def test_an_answer_in_the_second_of_a_reminder_or_before_a_deadline(run: Any) ->
             left.append((deadline - at).total_seconds())
     assert run.wait_run() == "success"
     assert run.xcom("ask")["outcome"] == "approved"
-    assert run.task_log("ask").count("TOLD reminded") == 1, "whoever has answered is reminded no more"
+    assert run.task_log("ask").count("NOTIFIED reminded") == 1, "whoever has answered is reminded no more"
     for name, answer in answers.items():
         result = run.xcom(name)
         expected = ("approved", False) if answer.status_code == 200 else ("rejected", True)

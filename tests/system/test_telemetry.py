@@ -56,7 +56,7 @@ def play(run: Any) -> None:
 
 def _has_notified(run: Any, task_id: str, event: str) -> bool:
     assert run.states()[task_id] != "failed", run.describe()
-    return f"TOLD {event}" in run.task_log(task_id)
+    return f"NOTIFIED {event}" in run.task_log(task_id)
 
 
 def answer(run: Any, user: str, form: dict[str, str] | None = None, task_id: str = "gate") -> int:

@@ -16,7 +16,7 @@ START = datetime(2026, 1, 1, tzinfo=timezone.utc)
 def note(context):
     """Write a notifier's input to the task log."""
     details = context.get("handoff", {"event": "asked"})
-    print("TOLD", details["event"], details.get("outcome"), details.get("by"), details.get("level"))  # noqa: T201
+    print("NOTIFIED", details["event"], details.get("outcome"), details.get("by"), details.get("level"))  # noqa: T201
 
 
 def crew(kind, name):

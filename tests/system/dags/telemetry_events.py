@@ -18,7 +18,7 @@ DELAY = timedelta(seconds=45)
 
 def note(context):
     """Write a notifier's input to the task log."""
-    print("TOLD", context.get("handoff", {}).get("event", "asked"))  # noqa: T201
+    print("NOTIFIED", context.get("handoff", {}).get("event", "asked"))  # noqa: T201
 
 
 with DAG("telemetry_events", schedule=None, start_date=datetime(2026, 1, 1, tzinfo=timezone.utc)):
