@@ -77,6 +77,7 @@ def test_a_worker_that_dies_while_it_counts_loses_no_vote(run: Any) -> None:
         until_body(run, "1 of 3: alice approved.", task_id)
         taken(run, task_id, "bob")
     until_body(run, "2 of 3: alice approved, bob approved. Needs one more.")
+    run.wait_tasks({"ask": run.stack.parked_state})  # The page reads the votes that it suspends with.
     browser = run.stack.client()
     page = browser.get(
         "/handoff/answer", params={"dag_id": run.dag_id, "run_id": run.run_id, "task_id": "ask"}
