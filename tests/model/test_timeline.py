@@ -127,14 +127,16 @@ def test_newer_run_warning(airflow, arguments, warns):
     assert ("A newer run" in page(run)) == warns
 
 
-def test_vote_that_cannot_be_saved_keeps_its_input(airflow, monkeypatch):
+@pytest.mark.parametrize(("paused", "status"), [(False, 425), (True, 409)])
+def test_vote_that_cannot_be_saved_keeps_its_input(airflow, monkeypatch, paused, status):
     monkeypatch.setattr("airflow_handoff.server.services.answer.AnswerService.max_wait", 0)
     run = Run(airflow, QUORUM)
     run.advance()
+    run.ok("admin", "PATCH", f"/api/v2/dags/{run.dag_id}", is_paused=paused)
     assert run.answer("ada").is_success  # Its task does not start to count it.
     response = run.answer("bob", quantity=77, channel="page")
     assert (response.status_code, "was not saved" in response.text, 'value="77"' in response.text) == (
-        425,
+        status,
         True,
         True,
     )

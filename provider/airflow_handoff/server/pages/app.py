@@ -58,11 +58,11 @@ async def _task_key(
 TaskKeyParam = Annotated[TaskKey, Depends(_task_key)]
 
 
-def _found(task_key: TaskKey, user: Any) -> OpenRequest:
+async def _found(task_key: TaskKey, user: Any) -> OpenRequest:
     """Return the request at *task_key*, if *user* may read it."""
-    if not apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id):
+    if not await run_in_threadpool(apiserver.may_access, user, "GET", "HITL_DETAIL", task_key.dag_id):
         raise ApiError(403, f"You may not read requests of the Dag {task_key.dag_id}.")
-    return forms.after_counting(OpenRequest.at(task_key))
+    return await forms.after_counting(await run_in_threadpool(OpenRequest.at, task_key))
 
 
 def _page(request: Request, asked: OpenRequest, user: Any, status: int = 200, **rest: Any) -> Response:
@@ -75,14 +75,14 @@ def _page(request: Request, asked: OpenRequest, user: Any, status: int = 200, **
 
 
 @router.get("/answer")
-def answer_page(request: Request, task_key: TaskKeyParam, user: User, sent: str = "") -> Response:
+async def answer_page(request: Request, task_key: TaskKeyParam, user: User, sent: str = "") -> Response:
     """Show a request and its form. *sent* is the signed confirmation of the user's previous action."""
-    if records.read_request(*task_key) is None:
-        return history.record_page(request, task_key, user)
+    if await run_in_threadpool(records.read_request, *task_key) is None:
+        return await run_in_threadpool(history.record_page, request, task_key, user)
     notice = forms.read_notice(sent, user)
     if notice and "list" in request.query_params:
         notice["lines"] = [("The next request is shown below.", "")]
-    return _page(request, _found(task_key, user), user, notice=notice)
+    return await run_in_threadpool(_page, request, await _found(task_key, user), user, notice=notice)
 
 
 @router.get("/record")
@@ -96,7 +96,7 @@ async def send_withdrawal(request: Request, task_key: TaskKeyParam, user: User, 
     """Withdraw a request from a Dag run that the user triggered."""
     sent = await forms.sent_by(request)
     forms.check_mark(sent, f"user:{user.get_id()}")
-    asked = await run_in_threadpool(_found, task_key, user)
+    asked = await _found(task_key, user)
     try:
         await withdrawal.withdraw(asked, sent.get("ti_id", ""), sent.get("note", ""), user, airflow)
     except ApiError as error:
@@ -111,7 +111,7 @@ async def submit_reassignment(request: Request, task_key: TaskKeyParam, user: Us
     """Reassign a request."""
     sent = await forms.sent_by(request)
     forms.check_mark(sent, f"user:{user.get_id()}")
-    asked = await run_in_threadpool(_found, task_key, user)
+    asked = await _found(task_key, user)
     whom = sent.get("to", "").strip()
     try:
         if not whom:
@@ -136,16 +136,16 @@ async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airf
     """Process the form: submit the answer, or add a row to a table."""
     sent = await forms.sent_by(request)
     forms.check_mark(sent, f"user:{user.get_id()}")
-    asked = await run_in_threadpool(_found, task_key, user)
+    asked = await _found(task_key, user)
     if "add" in sent:
-        return await run_in_threadpool(_redisplay, request, task_key, user, sent)
+        return await run_in_threadpool(_redisplay, request, asked, user, sent)
     try:
         if not await run_in_threadpool(apiserver.may_access, user, "PUT", "HITL_DETAIL", task_key.dag_id):
             raise ApiError(403, f"You may not answer requests of the Dag {task_key.dag_id}.")
         given = await run_in_threadpool(forms.submission, user, sent, asked, "page")
         await AnswerService.configured().answer(task_key, given, airflow)
     except ApiError as error:
-        return await run_in_threadpool(_redisplay, request, task_key, user, sent, error)
+        return await run_in_threadpool(_redisplay, request, await _found(task_key, user), user, sent, error)
     position = lists.navigation(request).get("list")
     target = f"{home(request)}/next?{position}" if position else page_of(request, asked.record)
     notice = forms.notice(user, "Answer saved.", view.confirmation(asked, given.chosen_options))
@@ -153,10 +153,9 @@ async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airf
 
 
 def _redisplay(
-    request: Request, task_key: TaskKey, user: Any, sent: forms.Sent, error: ApiError | None = None
+    request: Request, asked: OpenRequest, user: Any, sent: forms.Sent, error: ApiError | None = None
 ) -> Response:
     """Show the page again. The user's values are kept unless the question has changed."""
-    asked = _found(task_key, user)
     if forms.is_current(sent, asked):
         return _page(request, asked, user, error.status if error else 200, sent=sent, error=error)
     if error is None or error.code == "asked_again":

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import time
 from typing import Any
 from urllib.parse import parse_qsl
 
 import itsdangerous
+from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
@@ -16,7 +18,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.controls import Form
 from airflow_handoff.server.pages.localization import submitted_formats
 from airflow_handoff.server.services import signing
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.validation import Submission, asked_again, require_pending
 
 #: The lifetime of a CSRF token, in seconds.
@@ -46,17 +48,18 @@ async def sent_by(request: Request) -> Sent:
         raise ApiError(400, "The form is not valid UTF-8 or has too many fields.") from None
 
 
-def after_counting(asked: OpenRequest, seconds: float = 5.0) -> OpenRequest:
+async def after_counting(asked: OpenRequest, seconds: float = 5.0) -> OpenRequest:
     """Wait briefly for a running task that may be applying a correction, and reload its request.
 
     The task clears the vote from the HITL row before it stores its new state, so the form is outdated in
-    between.
+    between. The wait holds no thread, because the task's calls to the API server need one.
     """
-    give_up = time.monotonic() + seconds
-    may_change = asked.state and asked.state.policy and asked.state.question.form
-    while may_change and asked.record.state == "running" and time.monotonic() < give_up:
-        time.sleep(0.2)
-        asked = OpenRequest.at(asked.task_key)
+    give_up, state, record = time.monotonic() + seconds, asked.state, asked.record
+    is_rewritten = record.row and record.queued_at and record.row.created_at >= record.queued_at
+    may_change = is_rewritten and state and state.policy and state.question.form
+    while may_change and asked.status is RequestStatus.BUSY and time.monotonic() < give_up:
+        await asyncio.sleep(0.2)
+        asked = await run_in_threadpool(OpenRequest.at, asked.task_key)
     return asked
 
 

@@ -131,7 +131,7 @@ async def _answer(interaction: Interaction) -> str:
         request, given = await run_in_threadpool(_submission, interaction)
         accepted = await AnswerService.configured().answer(request.task_key, given)
     except ApiError as error:
-        if error.status == 425:
+        if error.code in ("busy", "paused"):
             return f"{error.detail}{_entered(request, given)}"
         return f"Your answer was not saved. {sentence(error.detail)}"
     except Exception:
