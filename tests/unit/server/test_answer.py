@@ -305,6 +305,16 @@ async def test_slow_suspension_returns_425(api, dag_id, channel, monkeypatch):
     assert int(response.headers["retry-after"]) > 0
 
 
+async def test_resume_delay_does_not_extend_the_limit(api, dag_id, monkeypatch):
+    """A delay that begins shortly before the limit is cut short."""
+    service = answer.AnswerService(timedelta(minutes=10))
+    monkeypatch.setattr(answer.AnswerService, "configured", lambda: service)
+    monkeypatch.setattr(answer.AnswerService, "max_wait", 1)
+    rows.add_task(dag_id, "run", "gate")
+    response = await asyncio.wait_for(api.approve(dag_id, "gate"), 30)
+    assert response.status_code == 425
+
+
 def _shorten_waits(api, monkeypatch):
 
     monkeypatch.setattr(answer.AnswerService, "max_wait", 0.2)

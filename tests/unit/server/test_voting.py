@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import json
+import time
 from dataclasses import replace
 from datetime import timedelta
 from types import SimpleNamespace
 from typing import Any
 from uuid import uuid4
 
+import anyio
 import httpx
 import jwt
 import pytest
@@ -27,6 +29,7 @@ from airflow_handoff.hitl.question import Question, Respondent, Vote
 from airflow_handoff.hitl.state import LOOK_UP, RequestState
 from airflow_handoff.operators.hitl import HITLOperator
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
+from airflow_handoff.server.pages import forms
 from airflow_handoff.server.services import answer, recovery
 
 pytestmark = pytest.mark.asyncio
@@ -129,6 +132,108 @@ async def test_delay_is_limited_while_other_votes_keep_arriving(api, dag_id, mon
     response = await api.approve(dag_id, "gate", user="bob")
     assert (response.status_code, len(votes)) == (425, 4)
     assert response.json().keys() >= {"digest", "try_number"}
+
+
+def at_each_poll(monkeypatch: pytest.MonkeyPatch, *steps: Any) -> None:
+    """Await the next step instead of sleeping while an answer is delayed."""
+    left = list(steps)
+    monkeypatch.setattr(answer, "asyncio", SimpleNamespace(sleep=lambda _: left.pop(0)()))
+
+
+def before_suspension(dag_id: str, earlier_kwargs: Any) -> Any:
+    """Put the gate between writing its row and storing its state. The result completes the suspension."""
+    kwargs = records.read_request(dag_id, "run", "gate", -1).next_kwargs
+    rows.change_task(dag_id, "run", "gate", state="running", next_kwargs=earlier_kwargs)
+
+    async def suspend() -> None:
+        rows.change_task(dag_id, "run", "gate", state=rows.PARKED, next_kwargs=kwargs)
+
+    return suspend
+
+
+@pytest.mark.parametrize("case", ["first start", "resumed", "slow poll"])
+async def test_vote_that_arrives_before_suspension_waits_for_other_votes(api, dag_id, case, monkeypatch):
+    """Each counted vote rewrites the row, which does not make it another question."""
+    ask(dag_id, required_approvals=3)
+    kwargs = records.read_request(dag_id, "run", "gate", -1).next_kwargs
+    suspend = before_suspension(dag_id, None if case == "first start" else kwargs)
+
+    async def vote():
+        await suspend()
+        assert (await api.approve(dag_id, "gate", user="alice")).status_code == 200
+        if case == "slow poll":
+            await count()
+
+    async def count():
+        rows.count(dag_id, "run", "gate")
+
+    at_each_poll(monkeypatch, vote, count)
+    response = await api.approve(dag_id, "gate", user="bob")
+    assert response.status_code == 200, response.text
+
+
+async def test_vote_that_loses_a_race_does_not_approve_a_correction(api, dag_id, monkeypatch):
+    """It reads the request again when the row is corrected but the state is not."""
+    ask(dag_id, required_approvals=3)
+    ready = answer.AnswerService._ready
+
+    async def before_a_correction(*arguments):
+        monkeypatch.setattr(answer.AnswerService, "_ready", ready)
+        validated = await ready(*arguments)
+        assert (await api.patch(dag_id, "gate", ["Approve"], {"n": 7}, user="alice")).status_code == 200
+        kwargs = records.read_request(dag_id, "run", "gate", -1).next_kwargs
+        rows.count(dag_id, "run", "gate")
+        at_each_poll(monkeypatch, before_suspension(dag_id, kwargs))
+        return validated
+
+    monkeypatch.setattr(answer.AnswerService, "_ready", before_a_correction)
+    response = await api.approve(dag_id, "gate", user="bob")
+    assert (response.status_code, "open" in response.json()) == (409, True), response.text
+
+
+async def test_corrected_request_is_not_reported_as_answered(api, dag_id, monkeypatch):
+    """The vote in its row does not close it."""
+    ask(dag_id, required_approvals=3)
+    assert (await api.patch(dag_id, "gate", ["Approve"], {"n": 7}, user="alice")).status_code == 200
+
+    async def next_vote():
+        rows.count(dag_id, "run", "gate")
+        assert (await api.approve(dag_id, "gate", user="admin")).status_code == 200
+
+    at_each_poll(monkeypatch, next_vote)
+    response = await api.approve(dag_id, "gate", user="bob")
+    assert (response.status_code, "open" in response.json()) == (409, True), response.text
+
+
+async def test_repeated_vote_is_told_that_the_first_was_saved(api, dag_id, monkeypatch):
+    """After a double click, the browser shows only the second response."""
+    monkeypatch.setattr(answer.AnswerService, "max_wait", 0)
+    ask(dag_id, required_approvals=2)
+    assert (await api.approve(dag_id, "gate", user="alice")).status_code == 200
+    for user, is_own in (("alice", True), ("bob", False)):
+        response = await api.approve(dag_id, "gate", user=user)
+        assert (response.status_code, "earlier vote was saved" in response.text) == (425, is_own)
+
+
+@pytest.mark.parametrize("resumed_by", ["vote", "timer", "stored vote"])
+async def test_page_waits_only_while_a_vote_is_being_stored(api, dag_id, resumed_by, monkeypatch):
+    """A task can take a minute to start. Waiting must not hold a thread, which the task's calls need."""
+    ask(dag_id, required_approvals=2)
+    if resumed_by == "vote":
+        assert (await api.approve(dag_id, "gate", user="alice")).status_code == 200
+    queued = {} if resumed_by == "stored vote" else {"queued_dttm": rows.utcnow()}
+    rows.change_task(dag_id, "run", "gate", state="running", **queued)
+    address = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=gate"
+    waits = []
+
+    async def sleep(_):
+        waits.append(anyio.to_thread.current_default_thread_limiter().borrowed_tokens)
+        rows.change_task(dag_id, "run", "gate", state=rows.PARKED)
+
+    monkeypatch.setattr(forms, "asyncio", SimpleNamespace(sleep=sleep), raising=False)
+    monkeypatch.setattr(forms, "time", SimpleNamespace(monotonic=time.monotonic))
+    assert (await api.call("GET", address, user="bob", cookie=True)).status_code == 200
+    assert waits == ([0] if resumed_by == "stored vote" else [])
 
 
 async def test_excluded_user_sees_reason(api, dag_id):

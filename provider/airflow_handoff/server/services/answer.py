@@ -26,6 +26,7 @@ from airflow_handoff._store import answers, keys, records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat.suspension import resume_delay
 from airflow_handoff.hitl.approvers import was_admitted
+from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import LOOK_UP, RequestState
 from airflow_handoff.hitl.verdict import Counted, Decision, Rejected, Revised
 from airflow_handoff.hitl.votes import progress, tally
@@ -145,25 +146,29 @@ class AnswerService:
     async def _take(
         self, task_key: TaskKey, given: Submission, airflow: AirflowClient | None
     ) -> AcceptedAnswer:
-        request, give_up = await _read(task_key), time.monotonic() + self.max_wait
+        request = read = await _read(task_key)
+        give_up = time.monotonic() + self.max_wait
         for attempt in itertools.count(1):
-            request, decided = await self._ready(task_key, given, request, give_up)
+            request, decided = await self._ready(task_key, given, request, read, give_up)
             async with self.turn:
                 result = await self._write(request, given, decided, airflow)
             if isinstance(result, AcceptedAnswer):
                 return result
             if request.state and request.state.policy:
-                _check_can_wait(request, give_up if attempt < MAX_VOTE_ATTEMPTS else 0, "counting")
+                _check_can_wait(request, given, give_up if attempt < MAX_VOTE_ATTEMPTS else 0, "counting")
             elif attempt >= ATTEMPTS:
                 break
-            request = await _read(task_key, request)
+            request, read = await _read(task_key, request), request
         raise ApiError(409, str(result))
 
     async def _ready(
-        self, task_key: TaskKey, given: Submission, request: OpenRequest, give_up: float
+        self, task_key: TaskKey, given: Submission, request: OpenRequest, read: OpenRequest, give_up: float
     ) -> tuple[OpenRequest, Decision | None]:
-        """Validate the answer and wait until Airflow can safely accept it, at most until *give_up*."""
-        read, delayed = request, False
+        """Validate the answer and wait until Airflow can safely accept it, at most until *give_up*.
+
+        :param read: The request with the question that the answer is for. *request* is its latest version.
+        """
+        delayed = False
         # The user may already have seen a correction that is being counted. Validation checks the digest.
         is_ahead = (
             request.digest != given.expected.get("digest") == request.once_counted().digest
@@ -181,12 +186,14 @@ class AnswerService:
             else:
                 # Add a margin, because the resume delay must be strictly exceeded.
                 why, wait = "settling", wait + 0.02
-            _check_can_wait(request, give_up, why)
+            _check_can_wait(request, given, give_up, why)
             if not delayed:
                 telemetry.held(why)
             delayed = True
-            await asyncio.sleep(wait)
+            await asyncio.sleep(min(wait, give_up - time.monotonic()))
             request = await _read(task_key, None if is_ahead and given.expected.get("ti_id") else read)
+            # Only its row identifies the question of a busy request, and the next vote rewrites the row.
+            read = read if request.status is RequestStatus.BUSY else request
 
     async def _validate(
         self, request: OpenRequest, given: Submission
@@ -231,13 +238,16 @@ class AnswerService:
         return AcceptedAnswer(response, request)
 
 
-def _check_can_wait(request: OpenRequest, give_up: float, why: str) -> None:
+def _check_can_wait(request: OpenRequest, given: Submission, give_up: float, why: str) -> None:
     record = request.record
     if record.dag_paused and record.state == "scheduled":
         text = f"Dag {record.dag_id} is paused, so your answer cannot be counted and was not saved. "
         raise ApiError(409, f"{text}Answer again when the Dag is unpaused.", code="paused")
     if time.monotonic() >= give_up:
         text = f"{_REASONS[why]}, so your answer was not saved. Try again in a few seconds."
+        voter = record.row and record.row.responded_by
+        if voter and given.respondent_of(request).is_same_as(Respondent.of(voter)):
+            text = "Your earlier vote was saved and is being counted. This answer was not saved."
         # A client sends these with its retry, so that it cannot approve a correction made in the meantime.
         has_votes = request.state is not None and request.state.policy is not None
         seen: Any = {"digest": request.digest, "try_number": record.try_number} if has_votes else {}
@@ -248,7 +258,7 @@ async def _read(task_key: TaskKey, earlier: OpenRequest | None = None) -> OpenRe
     """Load the request at *task_key*, and raise if its question differs from *earlier*."""
     request = await run_in_threadpool(OpenRequest.at, task_key)
     if earlier is not None and not request.same_question_as(earlier):
-        raise asked_again(request)
+        raise asked_again(request.once_counted())
     return request
 
 

@@ -133,11 +133,12 @@ class OpenRequest:
         """Return whether both have the same attempt and question."""
         if self.record.ti_id != other.record.ti_id:
             return False
-        # While a task resumes, its kwargs may describe an earlier question than its row.
-        is_known = self.state and self.state.policy and other.status is not RequestStatus.BUSY
-        if is_known and self.state and other.state:
+        if self.state and self.state.policy and other.state:
             # Votes do not change the question, so a user who loaded it earlier can still vote.
-            return (self.digest, self.state.round) == (other.digest, other.state.round)
+            is_same = (self.digest, self.state.round) == (other.digest, other.state.round)
+            # While a task resumes, its kwargs may describe an earlier question than its row.
+            if is_same or other.status is not RequestStatus.BUSY:
+                return is_same
         # Each upsert updates created_at. Suspending again after a timer does not.
         mine, theirs = self.record.row, other.record.row
         return (mine and mine.created_at) == (theirs and theirs.created_at)
