@@ -4,11 +4,26 @@ from __future__ import annotations
 
 import os
 import signal
+import subprocess
+import sys
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
+from functools import partial
+from pathlib import Path
 from typing import Any
 
 import pytest
+from dev.stack import Stack
+
+from airflow_handoff.client import HandoffClient
+from airflow_handoff.client.errors import NotOpen
+from tests.system.conftest import DAGS, Run
+from tests.system.pages import form_of, link_of, page_of
+
+#: The proxy timeout that the documentation asks for.
+PROXY_TIMEOUT = 45
 
 
 def say(run: Any, key: str, user: str, query: str = "", **body: Any) -> Any:
@@ -27,6 +42,11 @@ def taken(run: Any, key: str, user: str, **body: Any) -> dict[str, Any]:
     answer = say(run, key, user, **body)
     assert answer.status_code == 200, answer.text
     return dict(answer.json())
+
+
+def token(run: Any, user: str) -> str:
+    """Return a user's API token."""
+    return str(run.stack.client(user).headers["authorization"].split()[-1])
 
 
 def row(run: Any, task_id: str = "ask") -> dict[str, Any]:
@@ -166,6 +186,90 @@ def test_user_identity(run: Any) -> None:
     assert ("operator", "dora") in {(line["who"], line["for_whom"]) for line in lines}
     count = run.xcom("count")
     assert (count["approved"], count["rejected"], count["total"]) == (2, 1, 3)
+
+
+@pytest.mark.full
+@pytest.mark.run("policy_slow")
+def test_votes_while_the_task_is_slow_to_resume(run: Any) -> None:
+    """The API and the pages report that the vote was not saved. The client and the CLI retry."""
+    stack, retried = run.stack, threading.Event()
+    taken(run, "ask", "alice")
+
+    def by_page(url: str, action: str) -> Any:
+        browser = stack.client("carol")
+        typed = {"option": "Approve", "comment": "Checked twice", "field-0": "77"}
+        return browser.post(action, data=form_of(browser.get(url)) | typed)
+
+    command = [Path(sys.executable).with_name("handoff"), "approve", run.run_id, "ask"]
+    env = {"HANDOFF_URL": stack.url, "HANDOFF_TOKEN": token(run, "admin")}
+    with (
+        subprocess.Popen(command, env=env, stderr=subprocess.PIPE, text=True) as cli,
+        HandoffClient(stack.url, token(run, "operator"), on_retry=lambda _: retried.set()) as client,
+        ThreadPoolExecutor(4) as pool,
+    ):
+        try:
+            by_client = pool.submit(client.answer, f"{run.dag_id}/{run.run_id}/ask", "Approve")
+            by_api = pool.submit(run.answer, "ask", "Approve", user="bob")
+            urls = page_of(run, "ask"), link_of(run, "ask")
+            pages = list(pool.map(by_page, urls, (urls[0], "/handoff/link")))
+            for response in (by_api.result(), *pages):
+                assert (response.status_code, "was not saved" in response.text) == (425, True)
+                assert response.elapsed.total_seconds() < PROXY_TIMEOUT
+            for page in pages:
+                assert ('value="77"' in page.text, "Checked twice" in page.text) == (True, True), page.text
+            assert cli.stderr
+            assert "Retrying" in cli.stderr.readline()
+            stack.until("the client to retry", retried.is_set)
+        finally:
+            stack.client().post("/api/v2/variables", json={"key": run.run_id, "value": "started"})
+        by_client.result()
+        assert cli.wait() == 0
+    assert run.wait_run() == "success"
+    assert {vote["respondent"]["id"] for vote in run.xcom("ask")["votes"]} == {"alice", "admin", "operator"}
+
+
+@pytest.mark.full
+@pytest.mark.needs("postgresql")
+@pytest.mark.since("3.4")  # With the resume delay, 40 votes take longer than the client retries.
+def test_forty_simultaneous_votes(airflow_version: str) -> None:
+    """Every voter learns the result, and exactly the accepted votes are logged and counted."""
+    voters = [f"voter{number:02}" for number in range(40)]
+
+    def send(run: Run, task_id: str, user: str) -> Any:
+        if voters.index(user) % 2:
+            return run.answer(task_id, "Approve", user=user)
+        return run.stack.client(user).post(f"{run.route}/approve/{task_id}", json={"approved": True})
+
+    def is_accepted(run: Run, task_id: str, user: str) -> bool:
+        first = send(run, task_id, user)
+        assert first.status_code in (200, 409, 425), first.text
+        assert first.elapsed.total_seconds() < PROXY_TIMEOUT
+        if first.status_code != 425:
+            return bool(first.status_code == 200)
+        with HandoffClient(run.stack.url, token(run, user)) as client:
+            try:
+                return bool(client.approve(run.run_id, task_id))
+            except NotOpen:
+                return False
+
+    users = {"admin": "admin", **dict.fromkeys(voters, "user")}
+    with Stack(
+        airflow_version, DAGS[0], database="postgresql", users=users, dag_files=["policy_votes.py"]
+    ) as stack:
+        run = Run(stack, "policy_crowd", stack.trigger("policy_crowd"))
+        for user in voters:
+            stack.client(user)
+        run.wait_tasks(dict.fromkeys(("quorum_25", "quorum_40"), stack.parked_state))
+        for quorum in (25, 40):
+            task_id = f"quorum_{quorum}"
+            with ThreadPoolExecutor(len(voters)) as pool:
+                results = pool.map(partial(is_accepted, run, task_id), voters)
+                accepted = [user for user, result in zip(voters, results, strict=True) if result]
+            assert len(accepted) == quorum
+            run.wait_tasks({task_id: "success"})
+            assert sorted(vote["respondent"]["id"] for vote in run.xcom(task_id)["votes"]) == accepted
+            logged = stack.get("eventLogs", task_id=task_id, event="handoff_answer", limit=100)
+            assert sorted(entry["owner"] for entry in logged["event_logs"]) == accepted
 
 
 @pytest.mark.alone

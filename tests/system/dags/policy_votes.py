@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import time
 from datetime import datetime, timedelta, timezone
 
 from airflow.sdk import DAG, Variable, task
@@ -41,6 +42,30 @@ class DyingOnce(ApprovalOperator):
         ):
             os.kill(os.getpid(), signal.SIGKILL)
 
+
+class SlowToResume(ApprovalOperator):
+    """Like a pod that is still starting, it counts no vote until a Variable named after the run exists."""
+
+    def execute_complete(self, context, *args, **kwargs):
+        """Wait for the Variable."""
+        while not Variable.get(context["run_id"], default=None):
+            time.sleep(1)
+        return super().execute_complete(context, *args, **kwargs)
+
+
+with DAG("policy_slow", schedule=None, start_date=START):
+    SlowToResume(
+        task_id="ask",
+        subject="Pay?",
+        required_approvals=3,
+        params={"amount": 5},
+        assigned_users=["alice", "bob", "carol", "admin", "operator", "mona@example.org"],
+        signed_links=True,
+    )
+
+with DAG("policy_crowd", schedule=None, start_date=START):
+    for quorum in (25, 40):
+        ApprovalOperator(task_id=f"quorum_{quorum}", subject="Agreed?", required_approvals=quorum)
 
 with DAG("policies_quorum", schedule=None, start_date=START):
     ask = ApprovalOperator(
