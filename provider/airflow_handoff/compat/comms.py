@@ -100,7 +100,8 @@ def push_result(ti: RuntimeTaskInstanceProtocol, result: Any, log: Any) -> None:
     """Push the return value of a task that ends with an exception, for which the runner pushes nothing."""
     from airflow.sdk.execution_time import task_runner
 
-    task_runner._push_xcom_if_needed(result, ti, log)  # type: ignore[arg-type]
+    if result is not None:  # Airflow would raise if a downstream task expands over it.
+        task_runner._push_xcom_if_needed(result, ti, log)  # type: ignore[arg-type]
 
 
 def keeps_xcoms_elsewhere() -> bool:
