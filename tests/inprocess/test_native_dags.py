@@ -58,6 +58,26 @@ def limits():
 
 limits()
 """
+PAYMENTS = """
+from datetime import date
+from decimal import Decimal
+
+from airflow_handoff_sdk import approval, dag, task
+
+ROWS = [{"amount": Decimal("12345678901234567.80"), "due": date(2027, 1, 15)}, {"amount": None}]
+
+@dag
+def payments():
+    @task
+    def rows(): return ROWS
+    @task
+    def check(ctx, row, text): assert (repr(row), text) == (repr(ROWS[ctx.map_index]), "{{ text }}")
+    found = rows()
+    for items in (found, approval("approve", subject="Pay?", value=found)):
+        check.expand(row=items, text=["{{ text }}"])
+
+payments()
+"""
 
 
 @pytest.mark.parametrize(("choice", "paid"), [("Approve", "success"), ("Reject", "skipped")])
@@ -107,3 +127,25 @@ def test_params_are_those_of_a_deployed_dag(human: Human, tmp_path: Path) -> Non
     assert (run.asked[0].subject, run.states["check"]) == ("Raise the limit of 1.5?", "success")
     with pytest.raises(Exception, match="count"):
         human.run(program, {"count": "many"})
+
+
+def test_mapping_over_typed_results_and_literals(human: Human, tmp_path: Path) -> None:
+    """Decimals keep their digits on the way through an approval, and literal items are not templates."""
+    program = tmp_path / "payments.py"
+    program.write_text(PAYMENTS)
+    human.will("approve", "Approve")
+    run = human.run(program)
+    assert run.states == {
+        "rows": "success",
+        "approve": "success",
+        **{(task_id, index): "success" for task_id in ("check", "check__1") for index in (0, 1)},
+    }
+
+
+def test_invalid_dag_does_not_hide_the_others(human: Human, tmp_path: Path) -> None:
+    """As in Airflow, only the invalid Dag has an error."""
+    program = tmp_path / "both.py"
+    program.write_text(CLUSTER + INVOICE.replace("@dag", '@dag(schedule="6 30 * * *")'))
+    assert human.run(program, dag_id="cluster").states["stop"] == "success"
+    with pytest.raises(DagFileUnreadable, match="invoice"):
+        human.run(program, dag_id="invoice")

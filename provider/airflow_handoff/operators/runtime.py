@@ -23,6 +23,7 @@ from airflow.sdk import BaseOperator  # noqa: E402
 from airflow_handoff._airflow.supervisor.config import configured  # noqa: E402
 from airflow_handoff._airflow.supervisor.replies import Reply, failure  # noqa: E402
 from airflow_handoff._store.keys import Call  # noqa: E402
+from airflow_handoff.compat import decimals  # noqa: E402
 from airflow_handoff.compat.errors import (  # noqa: E402
     AirflowException,
     AirflowFailException,
@@ -203,7 +204,7 @@ class ExternalRuntimeOperator(BaseOperator):
         kind = type(report).__name__
         ending(body)
         if kind == "SucceedTask":
-            return None if airflow.result is _NOTHING else airflow.result
+            return airflow.return_value()
         if kind == "RetryTask":
             raise ProgramFailed(
                 f"The task will be retried: {body.get('retry_reason') or 'the program gave no reason'}"
@@ -259,6 +260,8 @@ class _ResultCapture:
         index = getattr(ti, "map_index", None)
         self._where = {name: getattr(ti, name) for name in ("dag_id", "run_id", "task_id")}
         self._where["map_index"] = -1 if index is None else index
+        #: Airflow takes the length of a result that other tasks expand over only from a return value.
+        self._is_expanded_over = self._where["map_index"] < 0 and any(self._task.iter_mapped_dependants())
 
     def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
@@ -269,7 +272,8 @@ class _ResultCapture:
             value = {"params": encoded(self._context["params"])}
             return Reply({"type": "XComResult", "key": model.key, "value": value})
         if kind in ("SetXCom", "GetXCom", "DeleteXCom") and self._is_result(model):
-            if kind == "SetXCom" and (_returnable(model.value) or not self._task.do_xcom_push):
+            is_captured = self._is_expanded_over or not self._task.do_xcom_push
+            if kind == "SetXCom" and (is_captured or _returnable(model.value)):
                 self.result = model.value
                 return Reply()
             self.push_result(request_id)
@@ -294,6 +298,14 @@ class _ResultCapture:
         index = -1 if model.map_index is None else model.map_index
         where = {**{name: getattr(model, name) for name in self._where}, "map_index": index}
         return model.key == "return_value" and where == self._where
+
+    def return_value(self) -> Any:
+        """Return the captured value in a form that Airflow can serialize."""
+        from airflow_handoff._airflow.supervisor.bridge import revived
+
+        if self._is_expanded_over and not _returnable(self.result):
+            return decimals.preserved(revived(self.result))
+        return None if self.result is _NOTHING else self.result
 
     def push_result(self, request_id: int = 0) -> None:
         """Push the captured value as an XCom instead of returning it from the operator."""

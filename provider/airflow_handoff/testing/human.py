@@ -272,7 +272,8 @@ def dag_of(dag: Any, dag_id: str | None) -> DAG:
     """Resolve a Dag, a ``@dag`` function or a file path to a Dag."""
     if isinstance(dag, (str, Path)):
         path = Path(dag)
-        found = native_dags(path) if path.is_file() and defines_dags(path) else inprocess.load_dags(path)
+        is_program = path.is_file() and defines_dags(path)
+        found = native_dags(path, dag_id) if is_program else inprocess.load_dags(path)
         if dag_id is None and len(found) == 1:
             return next(iter(found.values()))
         if dag_id in found:

@@ -48,9 +48,10 @@ def defines_dags(path: Path) -> bool:
     return is_native(path) or (path.suffix == ".py" and b"airflow_handoff_sdk" in path.read_bytes())
 
 
-def native_dags(path: Path) -> dict[str, DAG]:
+def native_dags(path: Path, dag_id: str | None = None) -> dict[str, DAG]:
     """Return the Dags that a program defines, by their ids.
 
+    :param dag_id: If the program defines this Dag, its other Dags and their errors are ignored.
     :raises DagFileUnreadable: If the program fails, defines no Dags or has an import error.
     """
     program = _Program(path)
@@ -58,6 +59,8 @@ def native_dags(path: Path) -> dict[str, DAG]:
         result = read_native_dags(program.argv, {**os.environ, **program.env}, timeout=60)
     except (OSError, ValueError, subprocess.TimeoutExpired) as error:
         raise DagFileUnreadable(f"Cannot read Dags from the program {path}: {error}") from error
+    if selected := [one for one in result["serialized_dags"] if one["data"]["dag"]["dag_id"] == dag_id]:
+        result = {"serialized_dags": selected}
     if errors := finalize_result(copy.deepcopy(result), str(path))["import_errors"]:
         raise DagFileUnreadable("\n".join(errors.values()))
     if not result["serialized_dags"]:
@@ -70,6 +73,8 @@ def _runnable_dag(entry: Mapping[str, Any], program: _Program) -> DAG:
     serialized = {task["task_id"]: task for task in tasks_of(entry["data"]["dag"])}
 
     class Operator(RuntimeFunctionOperator):
+        template_fields = ()
+
         def _bindings(self, arguments: Mapping[str, Any]) -> list[dict[str, Any]]:
             """Pass references as in production, so that the arguments keep their types."""
             return list(serialized[self.task_id].get("_arg_bindings", ()))
