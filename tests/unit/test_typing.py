@@ -22,6 +22,18 @@ LENIENT = (
     "# mypy: allow-untyped-defs, allow-untyped-calls, allow-incomplete-defs, allow-any-generics, "
     'allow-untyped-decorators, disable-error-code="name-defined,import-not-found,empty-body,no-any-return"\n'
 )
+#: The imports that an example may leave to an earlier one.
+IMPORTS = """
+from datetime import timedelta
+from airflow.sdk import Param
+from airflow_handoff import decorators as typed
+from airflow_handoff.notifications.slack import RequestSlackMessage
+from airflow_handoff.notifications.smtp import RequestMail
+from airflow_handoff.operators.callback import ExternalCallbackOperator
+from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalPolicy, BusinessHours, EscalationStep
+from airflow_handoff.operators.hitl import Group, HITLBranchOperator, HITLEntryOperator, HITLOperator
+from airflow_handoff.decorators import ask, once
+"""
 #: Airflow's own types reject ordinary TaskFlow code, such as passing a result or omitting a context value.
 TASKFLOW = re.compile(
     r'error: (Argument \d has incompatible type "XComArg"|Too few arguments  |Missing named argument "loop"'
@@ -63,16 +75,18 @@ def test_examples_pass_and_mistakes_do_not(tmp_path):
     examples = {block.id: block.values[0] for block in blocks("python")}
     examples |= {path.name: path.read_text() for path in (ROOT / "example_dags").glob("*.py")}
     for name, source in examples.items():
-        if re.search(r"airflow_handoff\.(operators|decorators)|@task\.", source):
+        if re.search(r"airflow_handoff\.(operators|decorators|notifications)|@task\.|Operator\(|Policy\(", source):
             typed = re.sub(r"@task\.(?=approval|asking|hitl|runtime)", "@typed.task.", source)
             file = tmp_path / f"example_{re.sub(r'[^a-z0-9]', '_', name.lower())}.py"
-            file.write_text(f"{typed}\n{LENIENT}from airflow_handoff import decorators as typed  # noqa\n")
+            file.write_text(f"{typed}\n{LENIENT}{IMPORTS}")
     (tmp_path / "mistakes.py").write_text(MISTAKES)
-    command = [sys.executable, "-m", "mypy", "--disable-error-code=used-before-def", str(tmp_path)]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    # Without this project's configuration, whose Pydantic plugin accepts any value for a field.
+    command = [sys.executable, "-m", "mypy", "--strict", "--disable-error-code=used-before-def", "."]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert re.search(r"(checked|in) \d\d+ source files", done.stdout), done.stdout + done.stderr
     errors = [line for line in done.stdout.splitlines() if ": error: " in line]
-    assert [line for line in errors if not TASKFLOW.search(line)] == []
+    errors = [line for line in errors if not TASKFLOW.search(line)]
+    assert not errors, "\n".join(errors)
 
 
 def parameters(*classes):

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from datetime import date, datetime, time, timedelta
 from datetime import timezone as fixed
-from typing import Literal, get_args
+from typing import TYPE_CHECKING, Literal, get_args
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from pydantic import BaseModel, ConfigDict, Field, field_validator, model_validator
@@ -39,6 +40,19 @@ class BusinessHours(BaseModel):
     end: time = time()
     country: str | None = None
     holidays: tuple[date, ...] = ()
+
+    if TYPE_CHECKING:  # The arguments are converted to the types of the fields.
+
+        def __init__(
+            self,
+            *,
+            timezone: str,
+            weekdays: Collection[Weekday] = ...,
+            start: time | str | int = ...,
+            end: time | str | int = ...,
+            country: str | None = ...,
+            holidays: Collection[date | str] = ...,
+        ) -> None: ...
 
     @field_validator("start", "end", mode="before")
     @classmethod

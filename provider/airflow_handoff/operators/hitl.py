@@ -55,7 +55,7 @@ from airflow_handoff.operators.summary import ApprovalSummaryOperator
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
-    from typing_extensions import Unpack
+    from typing_extensions import Self, Unpack
 
     from airflow_handoff._request.definition import RequestArguments
     from airflow_handoff._request.runner import Hooks, RequestRunner
@@ -168,13 +168,14 @@ class HITLOperator(BaseOperator):
         if "approval_key" not in cls.template_fields:
             cls.template_fields = (*cls.template_fields, "approval_key")
 
-    def __new__(cls, *args: Any, **kwargs: Any) -> HITLOperator:
+    def __new__(cls, *args: Any, **kwargs: Any) -> Self:
         """Record the task's own params, because Airflow 3.1 merges in the Dag's before ``__init__``.
 
         Also register as a virtual subclass of the standard operators, which may have been imported by now.
+        Pyright checks the arguments of a subclass only if this returns ``Self``.
         """
         standard.register_virtual_subclasses(load=False)
-        self: HITLOperator = super().__new__(cls)
+        self: Self = super().__new__(cls)
         given = () if kwargs.get("_airflow_from_mapped") else kwargs.get("params") or ()
         object.__setattr__(self, "_given_params", frozenset(given))
         return self
