@@ -14,7 +14,7 @@ from dev import rows
 from tests.unit.server.conftest import Api
 
 from airflow_handoff._store import audit_log, records
-from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS
+from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS, installed_airflow
 from airflow_handoff.hitl.question import FormField
 from airflow_handoff.server.middleware.dispatch import VALIDATED
 from airflow_handoff.server.services import answer, audit, shown_question
@@ -447,7 +447,8 @@ async def test_every_authorized_answer_is_audited_as_by_airflow(api, dag_id, mon
         own = [(row[1:4], json.loads(row.extra)) for row in found if row.task_id == task_id]
         return [(who, facts["chosen_options"], facts["params_input"]) for who, facts in own]
 
-    assert entries("gate") == entries("standard")
+    # Airflow 3.1 rolls back its entry for the second answer, but Handoff keeps it.
+    assert entries("gate")[: -1 if installed_airflow() == (3, 1) else None] == entries("standard")
     assert [json.loads(row.extra).get("refused") for row in found[:3]] == [True, None, True]
 
 
