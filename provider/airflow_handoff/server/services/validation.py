@@ -161,7 +161,7 @@ def asked_again(request: OpenRequest) -> ApiError:
     page = _page_of(request)
     return ApiError(
         409,
-        f"This request was asked again after you loaded it. Review the current version: {page}",
+        f"This request was corrected or asked again after you loaded it. Review the current version: {page}",
         open=page,
         code="asked_again",
         try_number=request.record.try_number,
