@@ -75,11 +75,11 @@ def open_requests(stack: Stack, dag_id: str, count: int) -> str:
     """Trigger a run and wait until all its requests are pending."""
     run_id = stack.trigger(dag_id)
 
-    def parked() -> bool:
+    def suspended() -> bool:
         states = [task["state"] for task in instances(stack, dag_id, run_id)]
-        return states == [stack.parked_state] * count
+        return states == [stack.suspended_state] * count
 
-    stack.until(f"{count} parked", parked, timeout=900, every=2)
+    stack.until(f"{count} suspended", suspended, timeout=900, every=2)
     return run_id
 
 
@@ -263,7 +263,7 @@ def measure_batch(version: str, count: int) -> dict[str, Any]:
                 "the answered tasks to end",
                 lambda left=left: (
                     Counter(task["state"] for task in instances(stack, dag_id, run_id))
-                    == +Counter({"success": 3 * count + 100 - left, stack.parked_state: left})
+                    == +Counter({"success": 3 * count + 100 - left, stack.suspended_state: left})
                 ),
                 timeout=600,
                 every=2,

@@ -142,7 +142,7 @@ def count(stack: Stack, dag_id: str, run_id: str, state: str) -> int:
     return int(answer.json()["total_entries"])
 
 
-def parked(stack: Stack, dag_id: str, expected: int) -> str:
+def suspended(stack: Stack, dag_id: str, expected: int) -> str:
     """Trigger a run and return its ID once all its requests are pending.
 
     The triggerer is stopped until then. Otherwise, the standard triggers would use a whole core, and opening
@@ -152,7 +152,7 @@ def parked(stack: Stack, dag_id: str, expected: int) -> str:
     run_id: str = stack.trigger(dag_id)
     until(
         f"{expected} waiting in {dag_id}",
-        lambda: count(stack, dag_id, run_id, stack.parked_state) == expected,
+        lambda: count(stack, dag_id, run_id, stack.suspended_state) == expected,
         timeout=1200,
     )
     stack.start("triggerer")
@@ -165,7 +165,7 @@ def end_run(stack: Stack, dag_id: str, run_id: str) -> None:
     """Mark a run as failed and wait until it has no pending requests."""
     path = f"/api/v2/dags/{dag_id}/dagRuns/{run_id}"
     stack.client().patch(path, json={"state": "failed"}, timeout=120).raise_for_status()
-    until(f"the end of {dag_id}", lambda: count(stack, dag_id, run_id, stack.parked_state) == 0)
+    until(f"the end of {dag_id}", lambda: count(stack, dag_id, run_id, stack.suspended_state) == 0)
 
 
 def cpu_seconds(pid: int) -> float:
@@ -184,7 +184,7 @@ def measure_cpu(stack: Stack, plan: Plan, afterwards: Callable[[str], None] | No
     for pair in range(plan.pairs):
         for kind in KINDS if pair % 2 == 0 else reversed(KINDS):
             dag_id = f"bench_{kind}_many"
-            run_id = parked(stack, dag_id, plan.waiting)
+            run_id = suspended(stack, dag_id, plan.waiting)
             before = cpu_seconds(stack.pids["triggerer"])
             time.sleep(plan.window)
             samples[kind].append(cpu_seconds(stack.pids["triggerer"]) - before)
@@ -210,7 +210,7 @@ def measure_net(version: str, plan: Plan) -> Figure:
     """Measure the triggerer with many pending requests and the answer service enabled."""
     crowd = replace(plan, pairs=1, waiting=plan.crowd)
     with airflow(version, crowd) as stack:
-        run_id = parked(stack, "bench_handoff_many", crowd.waiting)
+        run_id = suspended(stack, "bench_handoff_many", crowd.waiting)
         before = cpu_seconds(stack.pids["triggerer"])
         time.sleep(crowd.window)
         used = cpu_seconds(stack.pids["triggerer"]) - before
@@ -250,7 +250,7 @@ def open_both(stack: Stack, plan: Plan) -> dict[str, str]:
         dag_id = f"bench_{kind}_few"
         until(
             f"{plan.answers} waiting in {dag_id}",
-            lambda d=dag_id, r=run_id: count(stack, d, r, stack.parked_state) == plan.answers,
+            lambda d=dag_id, r=run_id: count(stack, d, r, stack.suspended_state) == plan.answers,
         )
     return runs
 
@@ -320,7 +320,7 @@ def measure_downstream(stack: Stack, plan: Plan) -> list[Figure]:
             if when == "new request":
                 asked = {kind: (f"bench_{kind}_one", stack.trigger(f"bench_{kind}_one"), 0) for kind in KINDS}
                 for dag_id, run_id, _ in asked.values():
-                    waits = partial(count, stack, dag_id, run_id, stack.parked_state)
+                    waits = partial(count, stack, dag_id, run_id, stack.suspended_state)
                     stack.until(f"{dag_id} to wait", waits, every=0.1)
             answered = {
                 kind: stack.answer(*asked[kind][:2], "one.ask", "go on", map_index=asked[kind][2])

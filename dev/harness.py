@@ -19,7 +19,7 @@ from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, installed_airflo
 
 SINCE_32 = (installed_airflow() or (0, 0)) >= (3, 2)
 WHEN = datetime(2026, 3, 1, 12, tzinfo=timezone.utc)
-PARKED = "awaiting_input" if HAS_AWAITING_INPUT else "deferred"
+SUSPENDED = "awaiting_input" if HAS_AWAITING_INPUT else "deferred"
 RUN_ID = "manual__1"
 ADA = {"id": "1", "name": "ada"}
 
@@ -157,9 +157,9 @@ class Driver:
         """Run the task from its beginning."""
         return self._run(task, map_index, conf=conf)
 
-    def resume(self, task: Any, parked: Outcome, event: dict[str, Any], *, map_index: int = -1) -> Outcome:
+    def resume(self, task: Any, suspended: Outcome, event: dict[str, Any], *, map_index: int = -1) -> Outcome:
         """Resume a suspended task with an event."""
-        kwargs = parked.kwargs if parked.state == PARKED else {}
+        kwargs = suspended.kwargs if suspended.state == SUSPENDED else {}
         return self.resume_with(task, {**kwargs, "event": event}, map_index=map_index)
 
     def resume_with(
@@ -177,12 +177,12 @@ class Driver:
         return self._run(task, map_index, next_method=method, next_kwargs=json.loads(json.dumps(stored)))
 
     def answer(
-        self, task: Any, *options: str, map_index: int = -1, parked: Outcome | None = None, **params: Any
+        self, task: Any, *options: str, map_index: int = -1, suspended: Outcome | None = None, **params: Any
     ) -> Outcome:
         """Start the task if necessary, and resume it with an answer."""
-        parked = parked or self.start(task, map_index=map_index)
-        assert parked.state == PARKED, (parked.state, parked.error)
-        return self.resume(task, parked, event(*options, **params), map_index=map_index)
+        suspended = suspended or self.start(task, map_index=map_index)
+        assert suspended.state == SUSPENDED, (suspended.state, suspended.error)
+        return self.resume(task, suspended, event(*options, **params), map_index=map_index)
 
     def _run(self, task: Any, map_index: int, *, conf: Any = None, **resume: Any) -> Outcome:
         run = DagRun.model_validate(

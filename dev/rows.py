@@ -23,7 +23,7 @@ from airflow_handoff.hitl.question import Answer, FormField, Question, Vote
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Counted, after, decide
 
-PARKED = "awaiting_input" if HAS_AWAITING_INPUT else "deferred"
+SUSPENDED = "awaiting_input" if HAS_AWAITING_INPUT else "deferred"
 #: The column of ``task_instance`` that has the index of a mapped task.
 MAP_INDEX = "region_index" if HAS_REGIONS else "map_index"
 COUNT = FormField(name="n", schema={"type": "integer", "minimum": 3}, has_default=True, value=5)
@@ -99,7 +99,7 @@ def add_task(
     run_id: str,
     task_id: str,
     *,
-    state: str | None = PARKED,
+    state: str | None = SUSPENDED,
     ours: bool = True,
     asked: Question | None = None,
     age: float = 60.0,
@@ -271,7 +271,7 @@ def ask_again(dag_id: str, run_id: str, task_id: str, asked: Question) -> None:
         detail = session.scalar(select(HITLDetail).where(HITLDetail.ti_id == native(HITLDetail.ti_id, ti_id)))
         detail.subject, detail.created_at = asked.subject, then
     change_task(
-        *(dag_id, run_id, task_id), state=PARKED, next_method="execute_complete",
+        *(dag_id, run_id, task_id), state=SUSPENDED, next_method="execute_complete",
         next_kwargs=known.to_kwargs(), updated_at=then,
     )  # fmt: skip
 
@@ -298,7 +298,7 @@ def count(dag_id: str, run_id: str, task_id: str) -> None:
         row.responded_at = row.responded_by = row.chosen_options = None
         row.params_input, row.created_at = {}, then
     change_task(
-        *(dag_id, run_id, task_id), state=PARKED, next_method="execute_complete",
+        *(dag_id, run_id, task_id), state=SUSPENDED, next_method="execute_complete",
         next_kwargs=known.to_kwargs(), updated_at=then,
     )  # fmt: skip
 

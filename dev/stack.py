@@ -91,7 +91,7 @@ class Stack(AirflowApi):
         self.plugins_folder = plugins_folder
         self.dag_files = tuple(dag_files)
         self.path = path
-        self.parked_state = "deferred" if version in ("3.1.0", "3.1", "3.2") else "awaiting_input"
+        self.suspended_state = "deferred" if version in ("3.1.0", "3.1", "3.2") else "awaiting_input"
         self.auth_manager = auth_manager
         self._fab = auth_manager.partition(":")[0] == "fab"
         self.venv = ROOT / f".venv-{version}"
@@ -156,7 +156,7 @@ class Stack(AirflowApi):
     def component_names(self) -> tuple[str, ...]:
         """The components of this version and executor."""
         names = ["api-server", "scheduler", "dag-processor"]
-        if self.parked_state == "deferred":
+        if self.suspended_state == "deferred":
             names.append("triggerer")
         if self.executor == "CeleryExecutor":
             names.append("worker")
@@ -406,7 +406,7 @@ class Stack(AirflowApi):
                 return instances
             return None
 
-        return self.until(f"{dag_id} {run_id} to park", settled, timeout=timeout)  # type: ignore[no-any-return]
+        return self.until(f"{dag_id} {run_id} to suspend", settled, timeout=timeout)  # type: ignore[no-any-return]
 
     def reached(
         self, instances: Iterable[dict[str, Any]], expected: Expected
@@ -424,7 +424,7 @@ class Stack(AirflowApi):
     def is_settled(self, instances: Iterable[Mapping[str, Any]]) -> bool:
         """Return whether a task is waiting for input and no task is active."""
         states = {instance["state"] for instance in instances}
-        return self.parked_state in states and not states & TASK_MOVING
+        return self.suspended_state in states and not states & TASK_MOVING
 
     def describe(self, dag_id: str, run_id: str) -> str:
         """Return the task states of a run and the logs of its failed tasks, for messages."""

@@ -59,7 +59,7 @@ class Standalone(Stack):
         def still() -> bool:
             states = {task["state"] for task in self.task_instances(dag_id, run_id)}
             # On Airflow 3.1 and 3.2 with SQLite, the trigger resumes answered tasks one at a time.
-            return not states & {"scheduled", "queued", "running", self.parked_state}
+            return not states & {"scheduled", "queued", "running", self.suspended_state}
 
         with contextlib.suppress(StackError):  # A scheduler that has died leaves them as they are.
             self.until("the run to stand still", still, timeout=180, every=1)

@@ -1,7 +1,7 @@
 """Play the cases of this folder: through the pure judge, the operator and the api-server's answer service.
 
 Each case asks as a Dag author does; its steps are answers and timers, with what follows from each. The judge
-says it from the state that the task was parked with, the operator has to park with the same state, and the
+says it from the state that the task was suspended with, the operator must store the same state, and the
 answer service has to take or refuse each answer alike.
 """
 
@@ -18,7 +18,7 @@ from typing import Any
 import pytest
 import yaml
 from airflow.sdk import DAG, Param
-from dev.harness import PARKED, TIMEOUT, Driver, Outcome
+from dev.harness import SUSPENDED, TIMEOUT, Driver, Outcome
 from msgspec.structs import replace
 
 from airflow_handoff.hitl import verdict
@@ -154,7 +154,7 @@ def start(driver: Driver, case: Mapping[str, Any], task: Any) -> Outcome:
 
 
 def turns(case: Mapping[str, Any], state: RequestState) -> Iterator[Turn]:
-    """Let the judge alone play a case, from the *state* that its task was parked with."""
+    """Let the judge alone play a case, from the *state* that its task was suspended with."""
     passed = timedelta()
     for step in steps(case):
         state, passed, now = aged(state, step.at - passed), step.at, datetime.now(timezone.utc)
@@ -207,30 +207,30 @@ def aged(state: RequestState, by: timedelta) -> RequestState:
 
 
 def play(case: Mapping[str, Any], driver: Driver) -> None:
-    """Let the operator play a case beside the judge: it has to park with what the request becomes."""
+    """Let the operator play a case beside the judge: it must suspend with the request's new state."""
     notified = list[str]()
     task = operator(case, notified)
-    parked = start(driver, case, task)
+    suspended = start(driver, case, task)
     assert sorted(notified) == case.get("tells", [])
     if "ends" in case:
-        check_end(case["ends"], parked, driver)
+        check_end(case["ends"], suspended, driver)
         return
-    for turn in turns(case, parked_with(parked)):
+    for turn in turns(case, suspended_with(suspended)):
         if "by" in turn.step.expected or turn.step.expected["is"] == "nothing":
             continue  # Only an answer or a due timer resumes the task.
         rows, now = len(driver.supervisor.of("CreateHITLDetailPayload")), datetime.now(timezone.utc)
         notified.clear()
         # Only who tells knows who has heard.
-        state = turn.state.model_copy(update={"notified": parked_with(parked).notified})
-        parked = driver.resume_with(task, {**parked.kwargs, **state.to_kwargs(), "event": event(turn)})
+        state = turn.state.model_copy(update={"notified": suspended_with(suspended).notified})
+        suspended = driver.resume_with(task, {**suspended.kwargs, **state.to_kwargs(), "event": event(turn)})
         assert sorted(notified) == turn.step.expected.get("tells", [])
         if turn.step.expected["is"] in ENDS:
-            check_end(turn.step.expected, parked, driver)
+            check_end(turn.step.expected, suspended, driver)
             continue
         # Writing the row clears the answer that it has: never after a timer.
         written = len(driver.supervisor.of("CreateHITLDetailPayload")) - rows
         assert written == (turn.answer is not None)
-        again = parked_with(parked)
+        again = suspended_with(suspended)
         for name in ("votes", "refused", "level", "reminders", "round", "question", "digest", "earlier"):
             assert getattr(again, name) == getattr(turn.becomes, name), name
         if not isinstance(turn.decided, verdict.Revised):  # only a changed question gets its time anew
@@ -239,10 +239,10 @@ def play(case: Mapping[str, Any], driver: Driver) -> None:
             assert abs(late) < timedelta(minutes=1), late
 
 
-def parked_with(parked: Outcome) -> RequestState:
-    """Return the state of a park, which has to be one."""
-    assert parked.state == PARKED, (parked.state, parked.error)
-    state = RequestState.from_kwargs(parked.kwargs)
+def suspended_with(suspended: Outcome) -> RequestState:
+    """Return the state of a task, which must be suspended."""
+    assert suspended.state == SUSPENDED, (suspended.state, suspended.error)
+    state = RequestState.from_kwargs(suspended.kwargs)
     assert state is not None
     return state
 

@@ -100,7 +100,7 @@ def scenes() -> tuple[str, str]:
     scripts()
     ask("invoice", "Pay invoice 4711 of Example Ltd.?", body="120.50 EUR, due on Friday.", age=600)
     # Keep this request within its resume delay for the whole test.
-    ask("just_parked", "Pay invoice 4712 of Example Ltd.?", age=-3600, row_age=0)
+    ask("just_asked", "Pay invoice 4712 of Example Ltd.?", age=-3600, row_age=0)
     roles = ("Creator", "Explorer", "ExplorerCanPublish", "Viewer")
     long = tuple(f"{number:02d} {'a very long option ' * 4}"[:80] for number in range(40))
     ask("role", "Which role does the new colleague get?", options=(*roles, *long), multiple=True, age=900)

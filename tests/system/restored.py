@@ -18,7 +18,7 @@ import sqlalchemy
 from dev.services import Postgres
 from dev.stack import ROOT, Stack
 
-PARKED = ROOT / "tests" / "upgrade_fixtures"
+FIXTURES = ROOT / "tests" / "upgrade_fixtures"
 
 
 @contextmanager
@@ -30,13 +30,13 @@ def database(name: str, folder: Path) -> Iterator[str]:
     :param name: the name of the fixture file, without its extension.
     :param folder: the location of the SQLite file.
     """
-    parked = json.loads((PARKED / f"{name}.json").read_text())
+    recorded = json.loads((FIXTURES / f"{name}.json").read_text())
     with ExitStack() as services:
-        if parked["database"] == "sqlite":
+        if recorded["database"] == "sqlite":
             url = f"sqlite:///{folder / 'airflow.db'}?timeout=120"
         else:
             url = services.enter_context(Postgres()).create("airflow")
-        version = parked["airflow"].rpartition(".")[0]
+        version = recorded["airflow"].rpartition(".")[0]
         environment = {
             **{key: value for key, value in os.environ.items() if not key.startswith("AIRFLOW")},
             "AIRFLOW_HOME": str(folder),
@@ -44,18 +44,18 @@ def database(name: str, folder: Path) -> Iterator[str]:
         }
         migrate = [str(ROOT / f".venv-{version}" / "bin" / "airflow"), "db", "migrate"]
         subprocess.run(migrate, env=environment, check=True, capture_output=True)
-        load(parked, url)
+        load(recorded, url)
         yield url
 
 
-def load(parked: dict[str, Any], url: str) -> None:
+def load(recorded: dict[str, Any], url: str) -> None:
     """Insert all rows with their raw values, to avoid encoding them again."""
     engine = sqlalchemy.create_engine(url)
     mark = "?" if engine.dialect.name == "sqlite" else "%s"
     with engine.begin() as connection:
         revision = connection.exec_driver_sql("SELECT version_num FROM alembic_version").scalar()
-        assert revision == parked["revision"], f"the rows are of Airflow {parked['airflow']}"
-        for table, rows in parked["tables"].items():  # parents first
+        assert revision == recorded["revision"], f"the rows are of Airflow {recorded['airflow']}"
+        for table, rows in recorded["tables"].items():  # parents first
             for row in rows:
                 columns = ", ".join(f'"{name}"' for name in row)
                 statement = f'INSERT INTO "{table}" ({columns}) VALUES ({", ".join([mark] * len(row))})'

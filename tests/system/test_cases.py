@@ -51,7 +51,7 @@ class Case(Run):
 
         def reached():
             found = [one for one in self.task_instances() if one["task_id"] == task_id]
-            wanted = {"state": state or self.stack.parked_state, **expected}
+            wanted = {"state": state or self.stack.suspended_state, **expected}
             return next((one for one in found if wanted.items() <= one.items()), None)
 
         return self.stack.until(f"{self.dag_id}.{task_id} to be {state or 'pending'}", reached, timeout=600)

@@ -268,9 +268,9 @@ def test_no_answer_is_lost_whatever_becomes_of_the_dag(changing: Stack) -> None:
     changing.until("Airflow to take it", lambda: client.post("/api/v2/backfills", json=asked).is_success)
     backfill = [Run(changing, "moving_back", f"backfill__2026-03-0{day}T00:00:00+00:00") for day in (2, 3)]
     changing.until("the backfill", lambda: all(client.get(run.api).status_code == 200 for run in backfill))
-    parked = {"gate": changing.parked_state}
+    suspended = {"gate": changing.suspended_state}
     for run in (removed, paused, second, *backfill):
-        run.wait_tasks(parked)
+        run.wait_tasks(suspended)
 
     def is_stale() -> bool:
         return bool(client.get("/api/v2/dags/moving_removed").json().get("is_stale"))
@@ -288,7 +288,7 @@ def test_no_answer_is_lost_whatever_becomes_of_the_dag(changing: Stack) -> None:
     for run in (second, *backfill):
         assert run.wait_run() == "success"
     # The second run starts after the first and creates its own request.
-    third.wait_tasks(parked)
+    third.wait_tasks(suspended)
 
     (folder / "moving_removed.py").write_text(kept)
     client.patch("/api/v2/dags/moving_paused", json={"is_paused": False}).raise_for_status()

@@ -18,7 +18,7 @@ from dev.stack import ROOT, Stack
 @pytest.mark.run("expense_approval")
 def test_approval_pauses_a_run(run: Any) -> None:
     """The approval is answered over REST, and the downstream task receives the form."""
-    assert run.task_instance("manager_approval")["state"] == run.stack.parked_state
+    assert run.task_instance("manager_approval")["state"] == run.stack.suspended_state
     (request,) = run.hitl()
     assert request["subject"] == "Mira Holm claims 128.5 EUR"
     answered = run.answer("manager_approval", "Approve", {"cost_center": "0815"}, user="alice")

@@ -105,7 +105,7 @@ def test_every_page_is_fit_to_be_seen(gallery: dict[str, Any], browser: Browser,
     look("invoice", f"{answer}supplier", "Unit price")
     look("right-to-left", f"{answer}arabic", "EUR")
     assert browser.run("return getComputedStyle(document.querySelector('h1')).direction") == "rtl"
-    look("held", f"{answer}just_parked", "may take up to")
+    look("held", f"{answer}just_asked", "may take up to")
     look("long", f"{answer}role", "Select one or more")
     look("votes", f"{answer}vault", "Waiting for Ada Lovelace or Bob, 1 of 2, due in 5 hours")
     look("not-for-me", f"{answer}others", "assigned to Alice")
@@ -127,7 +127,7 @@ def test_every_page_is_fit_to_be_seen(gallery: dict[str, Any], browser: Browser,
     browser.open(f"{url}/handoff/inbox?view=all&dag=monthly&per_page=50")
     number = browser.run("""
       const boxes = [...document.querySelectorAll('input[name=request]:enabled')].filter(
-        e => !e.closest('tr').innerText.includes('just_parked'));
+        e => !e.closest('tr').innerText.includes('just_asked'));
       for (const box of boxes) box.click();
       return boxes.length""")
     look("selected", shown="Review individually")

@@ -133,7 +133,7 @@ def test_two_of_three_approve_by_email(stack: Any) -> None:
         for user in ("alice", "carol"):
             for run in runs:
                 run.wait_settled()
-                assert (run.states()["approve"], run.states()["pay"]) == (stack.parked_state, None), (
+                assert (run.states()["approve"], run.states()["pay"]) == (stack.suspended_state, None), (
                     run.describe()
                 )
             for mail in [mail for mail in mails[:9] if mail["To"] == f"{user}@example.org"]:

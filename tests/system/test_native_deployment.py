@@ -168,7 +168,7 @@ def test_answer_survives_a_reworded_question(airflow, work):
     project = Project(airflow, work, "go", "sales")
     project.deploy()
     run = start(airflow, "sales")
-    run.wait_tasks({"approve": airflow.parked_state})
+    run.wait_tasks({"approve": airflow.suspended_state})
     project.edit("Publish this", "Release this")
     project.deploy()
     assert run.answer("approve", "Approve").status_code == 200

@@ -156,8 +156,8 @@ def test_a_pool_of_one_slot_that_counts_deferred_tasks(run: Any) -> None:
     stack = run.stack
     pool = {"name": "operators_one_slot", "slots": 1, "include_deferred": True}
     assert stack.client().post("/api/v2/pools", json=pool).status_code in (201, 409)
-    run.wait_tasks({"ask": stack.parked_state})
-    if stack.parked_state == "awaiting_input":
+    run.wait_tasks({"ask": stack.suspended_state})
+    if stack.suspended_state == "awaiting_input":
         run.wait_tasks({"other": "success"})
     else:
         # Wait for several scheduler loops to show that the task does not start.
@@ -166,8 +166,8 @@ def test_a_pool_of_one_slot_that_counts_deferred_tasks(run: Any) -> None:
                 stack.get("monitor/health")["scheduler"]["latest_scheduler_heartbeat"]
             )
 
-        parked = seen()
-        stack.until("the scheduler to come by", lambda: seen() - parked > timedelta(seconds=10))
+        suspended_at = seen()
+        stack.until("the scheduler to come by", lambda: seen() - suspended_at > timedelta(seconds=10))
         assert run.task_instance("other")["state"] in (None, "scheduled")
     ok(run.answer("ask", "Approve"))
     assert run.wait_run() == "success"
@@ -180,12 +180,14 @@ def test_the_standard_providers_own_example(run: Any) -> None:
     ok(run.answer("wait_for_input", "OK", {"information": "green"}))
     ok(run.answer("wait_for_option", "option 2"))
     ok(run.answer("wait_for_multiple_options", ["option 4", "option 6"]))
-    run.wait_tasks({"wait_for_default_option": "success", "valid_input_and_options": run.stack.parked_state})
+    run.wait_tasks(
+        {"wait_for_default_option": "success", "valid_input_and_options": run.stack.suspended_state}
+    )
     body = next(r["body"] for r in run.hitl() if r["task_instance"]["task_id"] == "valid_input_and_options")
     for shown in ("Input: green", "['option 2']", "['option 4', 'option 6']", "['option 7']"):
         assert shown in body
     ok(run.answer("valid_input_and_options", "Approve"))
-    run.wait_tasks({"choose_a_branch_to_run": run.stack.parked_state})
+    run.wait_tasks({"choose_a_branch_to_run": run.stack.suspended_state})
     ok(run.answer("choose_a_branch_to_run", "task_2"))
     assert run.wait_run() == "success"
     states = run.states()

@@ -50,7 +50,7 @@ def test_a_link_opens_airflows_page_with_its_values(stack: Stack, browser: Brows
     """
     run = Run(stack, "links_pages", "manual__2026-01-01T00:00:00+00:00")
     stack.trigger(run.dag_id, run_id=run.run_id)
-    run.wait_tasks({"group.ask": stack.parked_state, ("each.ask", 1): stack.parked_state})
+    run.wait_tasks({"group.ask": stack.suspended_state, ("each.ask", 1): stack.suspended_state})
     log_in(browser, stack)
     for task_id, map_index, subject in (("group.ask", -1, "Unmapped?"), ("each.ask", 1, "Mapped 1?")):
         link = run.xcom(task_id, "link", map_index=map_index)
@@ -88,7 +88,7 @@ def test_a_stale_tab_of_airflows_page_answers_nothing(run: Any, browser: Browser
     browser.until("the first question", lambda: "Which of try 1?" in browser.text())
     browser.run(ASLEEP)
     run.clear(["choose"])
-    run.wait_tasks({"choose": run.stack.parked_state})
+    run.wait_tasks({"choose": run.stack.suspended_state})
     new = browser.new_tab()
     browser.open(page)
     browser.until("the second question", lambda: "Which of try 2?" in browser.text())

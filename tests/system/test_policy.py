@@ -97,7 +97,7 @@ def test_a_worker_that_dies_while_it_counts_loses_no_vote(run: Any) -> None:
         until_body(run, "1 of 3: alice approved.", task_id)
         taken(run, task_id, "bob")
     until_body(run, "2 of 3: alice approved, bob approved. Needs one more.")
-    run.wait_tasks({"ask": run.stack.parked_state})  # The page reads the votes that it suspends with.
+    run.wait_tasks({"ask": run.stack.suspended_state})  # The page reads the votes that it suspends with.
     browser = run.stack.client()
     page = browser.get(
         "/handoff/answer", params={"dag_id": run.dag_id, "run_id": run.run_id, "task_id": "ask"}
@@ -122,11 +122,11 @@ def test_an_answer_in_the_second_of_a_reminder_or_before_a_deadline(run: Any) ->
     """An accepted answer counts. A late one gets an error, and the timeout applies."""
     taken(run, "begin", "alice")
     names = [f"deadline_{seconds}" for seconds in (60, 80, 100)]
-    run.wait_tasks(dict.fromkeys(("ask", *names), run.stack.parked_state))
+    run.wait_tasks(dict.fromkeys(("ask", *names), run.stack.suspended_state))
 
     def reminds() -> bool:
         # This state lasts only a second or two, so polling may miss it.
-        moves = run.task_instance("ask")["state"] != run.stack.parked_state
+        moves = run.task_instance("ask")["state"] != run.stack.suspended_state
         return moves or "NOTIFIED reminded" in run.task_log("ask")
 
     run.stack.until("the reminder", reminds, every=0.3)
@@ -170,7 +170,7 @@ def test_user_identity(run: Any) -> None:
     assert run.answer("delegated", "Approve", user="operator").status_code == 200
     taken(run, "by_variable", "alice")
     taken(run, "by_variable", "bob")
-    if run.stack.database == "sqlite" and run.stack.parked_state == "deferred":
+    if run.stack.database == "sqlite" and run.stack.suspended_state == "deferred":
         taken(run, "joined", "alice")
     else:
         # An answer in the Airflow UI also refreshes the assignees, at most once a minute.
@@ -259,7 +259,7 @@ def test_forty_simultaneous_votes(airflow_version: str) -> None:
         run = Run(stack, "policy_crowd", stack.trigger("policy_crowd"))
         for user in voters:
             stack.client(user)
-        run.wait_tasks(dict.fromkeys(("quorum_25", "quorum_40"), stack.parked_state))
+        run.wait_tasks(dict.fromkeys(("quorum_25", "quorum_40"), stack.suspended_state))
         for quorum in (25, 40):
             task_id = f"quorum_{quorum}"
             with ThreadPoolExecutor(len(voters)) as pool:
@@ -279,7 +279,7 @@ def test_vote_survives_component_restart(run: Any) -> None:
     stack = run.stack
     taken(run, "ask", "alice")
     until_body(run, "1 of 2: alice approved")
-    run.wait_tasks({"ask": stack.parked_state})
+    run.wait_tasks({"ask": stack.suspended_state})
     for name in ("scheduler", "triggerer"):
         os.kill(stack.pids[name], signal.SIGKILL)
         stack.stop(name)

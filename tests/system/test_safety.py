@@ -44,7 +44,7 @@ class Run:
 
     def wait(self, **states):
         """Wait for task states, by default for the request, and return the try number of ``ask``."""
-        self.airflow.wait_tasks(*self.key, states or {"ask": self.airflow.parked_state})
+        self.airflow.wait_tasks(*self.key, states or {"ask": self.airflow.suspended_state})
         return self.airflow.task_instance(*self.key, "ask")["try_number"]
 
     def answer(self, user, option="Approve", **body):
@@ -135,7 +135,7 @@ class TestWithFab:
         """Otherwise the same user could approve both."""
         run = Run(airflow, "distinct")
         assert run.answer("bob") == 200
-        run.wait(pay=airflow.parked_state)
+        run.wait(pay=airflow.suspended_state)
         for key in ("handoff", "return_value"):
             run.delete(f"/taskInstances/ask/xcomEntries/{key}")
         run.clear("pay")

@@ -108,7 +108,8 @@ def test_only_the_current_question_is_shown_and_answered(run: Any) -> None:
         def shows() -> dict[str, Any] | None:
             for row in run.hitl():  # from Airflow 3.4 on a retry has none before it asks
                 waits = (
-                    row["task_instance"]["state"] == run.stack.parked_state and not row["response_received"]
+                    row["task_instance"]["state"] == run.stack.suspended_state
+                    and not row["response_received"]
                 )
                 if waits and row["subject"] == subject:
                     return dict(row)

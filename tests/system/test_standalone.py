@@ -17,13 +17,13 @@ def test_case_sqlite_answer_while_a_task_starts(airflow_version: str) -> None:
     env = {"HANDOFF_TEST_MANY": str(COUNT)}
     with Standalone(airflow_version, dags, env=env, dag_files=("server_requests.py",)) as stack:
         run_id = stack.trigger("server_many")
-        parked = [stack.parked_state] * COUNT
+        suspended = [stack.suspended_state] * COUNT
 
-        def all_parked() -> bool:
+        def all_suspended() -> bool:
             found = stack.task_instances("server_many", run_id)
-            return [task["state"] for task in found if task["map_index"] >= 0] == parked
+            return [task["state"] for task in found if task["map_index"] >= 0] == suspended
 
-        stack.until(f"{COUNT} parked", all_parked, every=1, timeout=300)
+        stack.until(f"{COUNT} suspended", all_suspended, every=1, timeout=300)
         found = stack.answer_many("server_many", run_id, COUNT)
         expected = {"got_200": COUNT, "other": {}, "resumed": COUNT, "dead": []}
         assert {name: found[name] for name in expected} == expected

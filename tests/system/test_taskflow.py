@@ -16,7 +16,7 @@ def test_a_model_form_then_a_correction(run: Any) -> None:
     refused = run.answer("hand_in", "OK", {"amount": 5000, "purpose": "chairs"})
     assert refused.status_code == 400, refused.text
     assert run.answer("hand_in", "OK", {"amount": 500, "purpose": "tables"}).status_code == 200
-    run.wait_tasks({"check": run.stack.parked_state})
+    run.wait_tasks({"check": run.stack.suspended_state})
     asked = next(row for row in run.hitl() if row["task_instance"]["task_id"] == "check")
     assert asked["params"]["amount"]["value"] == 500
     assert run.answer("check", "Approve", {"amount": 400}).status_code == 200

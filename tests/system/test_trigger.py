@@ -22,23 +22,23 @@ def test_case_deadline_race_and_default_replayed_while_nobody_looks(stack):
     The component restarts after the deadline, with one answered and one unanswered request. The default that
     it applies has no respondent.
     """
-    keeper = "scheduler" if stack.parked_state == "awaiting_input" else "triggerer"
-    parked_state = stack.parked_state
+    keeper = "scheduler" if stack.suspended_state == "awaiting_input" else "triggerer"
+    suspended_state = stack.suspended_state
     stack.trigger("trigger_restart", run_id=RUN_ID)
-    stack.wait_tasks("trigger_restart", RUN_ID, dict.fromkeys(TASKS, parked_state))
-    parked = datetime.now(timezone.utc)
+    stack.wait_tasks("trigger_restart", RUN_ID, dict.fromkeys(TASKS, suspended_state))
+    suspended_at = datetime.now(timezone.utc)
     if keeper == "scheduler":  # Answers pass after its first poll following the resume delay.
-        stack.until("the scheduler to come by", lambda: _scheduler_seen_at(stack) > parked + SETTLED)
+        stack.until("the scheduler to come by", lambda: _scheduler_seen_at(stack) > suspended_at + SETTLED)
     else:
         time.sleep(3)  # The triggers are polling.
     stack.stop(keeper)
     assert stack.answer("trigger_restart", RUN_ID, "both", "yes", user="alice").status_code == 200
-    late = (datetime.now(timezone.utc) - parked).total_seconds()
+    late = (datetime.now(timezone.utc) - suspended_at).total_seconds()
     assert stack.answer("trigger_restart", RUN_ID, "answered", "yes", user="alice").status_code == 200
     assert late < DEADLINE - 5, (
         f"this machine took {late:.0f} s to answer: the case needs an answer before the deadline"
     )
-    passed = (datetime.now(timezone.utc) - parked).total_seconds()
+    passed = (datetime.now(timezone.utc) - suspended_at).total_seconds()
     time.sleep(max(DEADLINE + 3 - passed, 0))
     stack.start(keeper)
     stack.wait_healthy()

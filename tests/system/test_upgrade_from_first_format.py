@@ -9,14 +9,14 @@ from typing import Any
 import pytest
 from dev.stack import Stack
 
-from tests.system.restored import PARKED, answer_by_link, database
+from tests.system.restored import FIXTURES, answer_by_link, database
 
 KEY = "throwaway-key-of-the-parked-data"
 USERS = {"admin": "admin", "ada": "user", "grace": "user", "mira": "user"}
 
 
 @pytest.mark.parametrize(
-    ("parked", "version"),
+    ("recorded", "version"),
     [
         ("3.3", "3.4"),
         pytest.param("3.3-postgresql", "3.4", marks=[pytest.mark.full, pytest.mark.needs("postgresql")]),
@@ -26,14 +26,14 @@ USERS = {"admin": "admin", "ada": "user", "grace": "user", "mira": "user"}
         pytest.param("3.1", "3.1", marks=[pytest.mark.full, pytest.mark.older]),
     ],
 )
-def test_requests_of_an_earlier_version_are_finished(parked: str, version: str, tmp_path: Path) -> None:
+def test_requests_of_an_earlier_version_are_finished(recorded: str, version: str, tmp_path: Path) -> None:
     """The answers come from ``answers.json``. This also covers an Airflow upgrade."""
     env = {"AIRFLOW__HANDOFF__SECRET_KEY": KEY}
     with (
-        database(parked, tmp_path) as url,
-        Stack(version, PARKED / "dags", database=url, env=env, users=USERS) as stack,
+        database(recorded, tmp_path) as url,
+        Stack(version, FIXTURES / "dags", database=url, env=env, users=USERS) as stack,
     ):
-        runs = json.loads((PARKED / "answers.json").read_text())
+        runs = json.loads((FIXTURES / "answers.json").read_text())
         for place, requests in runs.items():
             dag_id, run_id = place.split("/")
             stack.wait_dag(dag_id)

@@ -75,7 +75,9 @@ def test_examples_pass_and_mistakes_do_not(tmp_path):
     examples = {block.id: block.values[0] for block in blocks("python")}
     examples |= {path.name: path.read_text() for path in (ROOT / "example_dags").glob("*.py")}
     for name, source in examples.items():
-        if re.search(r"airflow_handoff\.(operators|decorators|notifications)|@task\.|Operator\(|Policy\(", source):
+        if re.search(
+            r"airflow_handoff\.(operators|decorators|notifications)|@task\.|Operator\(|Policy\(", source
+        ):
             typed = re.sub(r"@task\.(?=approval|asking|hitl|runtime)", "@typed.task.", source)
             file = tmp_path / f"example_{re.sub(r'[^a-z0-9]', '_', name.lower())}.py"
             file.write_text(f"{typed}\n{LENIENT}{IMPORTS}")

@@ -146,7 +146,7 @@ class Terminal(unittest.TestCase):
         self.assertEqual(run.logs[-1]["level"], "error")
 
 
-class Parking(unittest.TestCase):
+class Suspending(unittest.TestCase):
     """Suspending and resuming a task."""
 
     def test_defer(self):
@@ -190,46 +190,46 @@ class Parking(unittest.TestCase):
     def test_two_questions(self):
         """Each answer runs the function again and replays the earlier answers."""
         run = run_program(startup("asks"))
-        question, parked = run.bodies
+        question, suspended = run.bodies
         self.assertEqual((question["subject"], question["options"]), ("Publish?", ["yes", "no"]))
         field = {"value": "because", "description": None, "schema": {}}
         self.assertEqual(question["params"], {"why": field})
-        self.assertEqual((parked["type"], parked["timeout"]), ("AwaitInputTask", "PT60S"))
-        kept = {**parked["next_kwargs"], "event": ANSWER}
-        run = run_program(startup("asks", next_method=parked["next_method"], next_kwargs=kept))
-        question, parked = run.bodies
+        self.assertEqual((suspended["type"], suspended["timeout"]), ("AwaitInputTask", "PT60S"))
+        kept = {**suspended["next_kwargs"], "event": ANSWER}
+        run = run_program(startup("asks", next_method=suspended["next_method"], next_kwargs=kept))
+        question, suspended = run.bodies
         self.assertEqual((question["subject"], question["defaults"]), ("Sure?", ["no"]))
         self.assertEqual(question["assigned_users"], [{"id": "1", "name": "Ada"}])
         late = {**ANSWER, "chosen_options": ["no"], "timedout": True, "responded_by_user": None}
-        kept = {**parked["next_kwargs"], "event": late}
-        run = run_program(startup("asks", next_method=parked["next_method"], next_kwargs=kept))
+        kept = {**suspended["next_kwargs"], "event": late}
+        run = run_program(startup("asks", next_method=suspended["next_method"], next_kwargs=kept))
         moment = "2026-11-30T10:05:09.250000+00:00"
         self.assertEqual(run.of("SetXCom")[0]["value"], ["yes", {"why": "tested"}, moment, "no", True])
 
     def test_question_of_a_function_that_resumed(self):
         """The answer runs the function that asked again, with its event and arguments, not the first one."""
         kept = {"a": 1, "event": {"ok": True}}
-        parked = run_program(startup("defers", next_method="asks", next_kwargs=kept)).last
+        suspended = run_program(startup("defers", next_method="asks", next_kwargs=kept)).last
         for _ in range(2):
-            self.assertEqual(parked["type"], "AwaitInputTask")
-            kept = {**parked["next_kwargs"], "event": ANSWER}
-            run = run_program(startup("defers", next_method=parked["next_method"], next_kwargs=kept))
-            parked = run.last
+            self.assertEqual(suspended["type"], "AwaitInputTask")
+            kept = {**suspended["next_kwargs"], "event": ANSWER}
+            run = run_program(startup("defers", next_method=suspended["next_method"], next_kwargs=kept))
+            suspended = run.last
         self.assertEqual(run.of("SetXCom")[0]["value"], [{"ok": True}, 1, "yes", "yes"])
 
     def test_request_timeout(self):
         """``ask_human`` raises if a request without defaults times out."""
-        parked = run_program(startup("asks_in_vain")).last
-        kept = {**parked["next_kwargs"], "event": {"error": "too late", "error_type": "timeout"}}
-        run = run_program(startup("asks_in_vain", next_method=parked["next_method"], next_kwargs=kept))
+        suspended = run_program(startup("asks_in_vain")).last
+        kept = {**suspended["next_kwargs"], "event": {"error": "too late", "error_type": "timeout"}}
+        run = run_program(startup("asks_in_vain", next_method=suspended["next_method"], next_kwargs=kept))
         self.assertEqual(run.of("SetXCom")[0]["value"], "'Anybody?': too late")
 
     def test_request_timeout_is_not_retried(self):
         """An uncaught timeout fails without retries, unless the policy returns Retry."""
         for task_id, kind in (("asks_to_the_end", "TaskState"), ("asks_until_somebody_answers", "RetryTask")):
-            parked = run_program(startup(task_id)).last
-            kept = {**parked["next_kwargs"], "event": {"error": "too late", "error_type": "timeout"}}
-            woken = {"next_method": parked["next_method"], "next_kwargs": kept, "should_retry": True}
+            suspended = run_program(startup(task_id)).last
+            kept = {**suspended["next_kwargs"], "event": {"error": "too late", "error_type": "timeout"}}
+            woken = {"next_method": suspended["next_method"], "next_kwargs": kept, "should_retry": True}
             run = run_program(startup(task_id, **woken))
             self.assertEqual(run.last["type"], kind)
             self.assertNotEqual(run.last.get("state"), "skipped")
@@ -242,9 +242,9 @@ class Parking(unittest.TestCase):
 
     def test_changed_question(self):
         """A changed question does not receive the answer to the original one."""
-        parked = run_program(startup("asks_in_vain")).last
-        kept = {**parked["next_kwargs"], "event": ANSWER}
-        run = run_program(startup("asks", next_method=parked["next_method"], next_kwargs=kept))
+        suspended = run_program(startup("asks_in_vain")).last
+        kept = {**suspended["next_kwargs"], "event": ANSWER}
+        run = run_program(startup("asks", next_method=suspended["next_method"], next_kwargs=kept))
         self.assertEqual(run.last["state"], "failed")
 
 

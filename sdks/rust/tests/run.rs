@@ -301,11 +301,11 @@ fn an_invalid_question_creates_no_request() {
 fn an_answer_returns_to_the_function_that_resumed() {
     let mut server = json!({"next_method": "asks", "next_kwargs": {"a": 1, "event": {"ok": true}}});
     for _ in 0..2 {
-        let parked = simple(startup("defers", json!({}), server)).last().clone();
-        assert_eq!(parked["type"], "AwaitInputTask");
-        let mut kwargs = parked["next_kwargs"].clone();
+        let suspended = simple(startup("defers", json!({}), server)).last().clone();
+        assert_eq!(suspended["type"], "AwaitInputTask");
+        let mut kwargs = suspended["next_kwargs"].clone();
         kwargs["event"] = json!({"chosen_options": ["yes"], "params_input": {}, "timedout": false});
-        server = json!({"next_method": parked["next_method"], "next_kwargs": kwargs});
+        server = json!({"next_method": suspended["next_method"], "next_kwargs": kwargs});
     }
     let run = simple(startup("defers", json!({}), server));
     assert_eq!(run.of("SetXCom")[0]["value"], json!([{"ok": true}, 1, "yes", "yes"]));
@@ -466,16 +466,16 @@ fn event_timestamps_are_decoded() {
 
 #[test]
 fn form_schemas_and_answer_timestamp() {
-    let parked = simple(plain("asks_a_form"));
+    let suspended = simple(plain("asks_a_form"));
     let form = json!({
         "amount": {"value": 5, "description": "in **euros**", "schema": {"type": "integer"}},
         "why": {"value": null, "description": null, "schema": {}},
     });
-    assert_eq!(parked.frames[0][1]["params"], form);
+    assert_eq!(suspended.frames[0][1]["params"], form);
     for (given, expected) in [(moment(1_796_033_109.25), json!(1_796_033_109)), (Json::Null, Json::Null)] {
-        let mut kwargs = parked.last()["next_kwargs"].clone();
+        let mut kwargs = suspended.last()["next_kwargs"].clone();
         kwargs["event"] = json!({"chosen_options": ["OK"], "params_input": {}, "responded_at": given});
-        let server = json!({"next_method": parked.last()["next_method"], "next_kwargs": kwargs});
+        let server = json!({"next_method": suspended.last()["next_method"], "next_kwargs": kwargs});
         let run = simple(startup("asks_a_form", json!({}), server));
         assert_eq!(run.of("SetXCom").first().map_or(Json::Null, |body| body["value"].clone()), expected);
         assert_eq!(run.last()["type"], "SucceedTask");

@@ -79,7 +79,7 @@ def _use(stack: Stack) -> Iterator[str]:
     tasks = f"/api/v2/dags/lookalikes/dagRuns/{RUN}/taskInstances"
     request = f"{tasks}/asked_twice/-1/hitlDetails"
     ended = {"same_xcom_keys": ("success", "failed"), "ticket": "failed"}
-    stack.wait_tasks("lookalikes", RUN, {"asked_twice": stack.parked_state, **ended})
+    stack.wait_tasks("lookalikes", RUN, {"asked_twice": stack.suspended_state, **ended})
     _wait_for_log(stack, "lookalikes", "ticket")
     yield from call("marked", "PATCH", f"{tasks}/ticket", json={"new_state": "success"})
     yield from call("pending", "GET", request)
@@ -120,7 +120,7 @@ def _is_parsed(stack: Stack) -> bool:
 def _wait_for_exit(stack: Stack, dag_id: str, task_id: str, try_number: int = 1) -> None:
     """Wait until the scheduler knows that a task is suspended. Before 3.4, an earlier answer can fail it."""
     _wait_for_log(stack, dag_id, task_id, try_number)
-    stack.wait_tasks(dag_id, RUN, {task_id: stack.parked_state})
+    stack.wait_tasks(dag_id, RUN, {task_id: stack.suspended_state})
 
 
 def _wait_for_log(stack: Stack, dag_id: str, task_id: str, try_number: int = 1) -> None:

@@ -24,7 +24,7 @@ versions: ["3.1", "3.3"]
 features:
   - name: waiting
     title: A waiting task
-    airflow: {"3.1": defers, "3.3": parks}
+    airflow: {"3.1": defers, "3.3": awaits}
   - name: coordinators
     title: Coordinators
     airflow: {"3.1": {absent: Airflow has none}, "3.3": by queue}
@@ -50,7 +50,7 @@ def test_status_comes_from_test_results() -> None:
     assert render(feature_blocks(features), "md").split("\n")[:4] == [
         "| Feature | Airflow 3.1 | Airflow 3.3 |",
         "| --- | --- | --- |",
-        "| A waiting task | defers (unproven) | ✓ parks |",
+        "| A waiting task | defers (unproven) | ✓ awaits |",
         "| Coordinators | no: Airflow has none | ✗ by queue (failing) |",
     ]
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from airflow_handoff.compat import suspension as park_module
+from airflow_handoff.compat import suspension
 from airflow_handoff.compat.errors import TaskDeferred
 from airflow_handoff.compat.suspension import execution_timeout_paused, suspend_task, unusable_answer
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
@@ -20,7 +20,7 @@ class Deferred(Exception):
     """What the operator's double raises instead of deferring."""
 
 
-def parked(monkeypatch: pytest.MonkeyPatch, *, awaiting: bool) -> tuple[BaseException, list[str]]:
+def suspended(monkeypatch: pytest.MonkeyPatch, *, awaiting: bool) -> tuple[BaseException, list[str]]:
     """Suspend once with the given mechanism."""
     made: list[str] = []
 
@@ -31,7 +31,7 @@ def parked(monkeypatch: pytest.MonkeyPatch, *, awaiting: bool) -> tuple[BaseExce
         made.append("trigger")
         return "the trigger"
 
-    monkeypatch.setattr(park_module, "HAS_AWAITING_INPUT", awaiting)
+    monkeypatch.setattr(suspension, "HAS_AWAITING_INPUT", awaiting)
     with pytest.raises(BaseException) as caught:  # noqa: PT011 -- the two sides raise different things
         suspend_task(
             SimpleNamespace(defer=defer),  # type: ignore[arg-type]
@@ -45,7 +45,7 @@ def parked(monkeypatch: pytest.MonkeyPatch, *, awaiting: bool) -> tuple[BaseExce
 
 def test_task_defers_without_awaiting_input_state(monkeypatch: pytest.MonkeyPatch) -> None:
     """The trigger handles the timeout, because a deferral timeout would fail the task."""
-    raised, made = parked(monkeypatch, awaiting=False)
+    raised, made = suspended(monkeypatch, awaiting=False)
     assert made == ["trigger"]
     assert raised.args[0] == {
         "trigger": "the trigger",
@@ -57,7 +57,7 @@ def test_task_defers_without_awaiting_input_state(monkeypatch: pytest.MonkeyPatc
 @pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="this Airflow has no state awaiting_input")
 def test_task_awaits_input_without_a_trigger(monkeypatch: pytest.MonkeyPatch) -> None:
     """No trigger is created."""
-    raised, made = parked(monkeypatch, awaiting=True)
+    raised, made = suspended(monkeypatch, awaiting=True)
     assert made == []
     assert type(raised).__name__ == "TaskAwaitingInput"
     assert vars(raised) == {
@@ -92,7 +92,7 @@ def test_airflow_error_message_is_unchanged() -> None:
 
     from airflow.models import trigger
 
-    assert park_module._UNUSABLE in inspect.getsource(trigger.handle_event_submit.dispatch(object))
+    assert suspension._UNUSABLE in inspect.getsource(trigger.handle_event_submit.dispatch(object))
 
 
 def test_timer_resumes_with_remaining_time() -> None:

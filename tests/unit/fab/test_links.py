@@ -38,7 +38,7 @@ def _keys(api: Api, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 
 def mailed(dag_id: str, person: Respondent, *, made_at: datetime | None = None, **asked: Any) -> str:
-    """Park a request for Carol and Bob, and return the address of a link that one of them was sent."""
+    """Create a request for Carol and Bob, and return the address of a link that one of them was sent."""
     question = rows.question(SECRET, form={}, assigned_users=(CAROL, BOB))
     found = rows.stored(dag_id, "run", "ask")[1] if asked.pop("again", False) else None
     ti_id = str(found.ti_id) if found else rows.add_task(

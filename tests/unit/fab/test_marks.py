@@ -47,7 +47,7 @@ async def test_case_cancel_is_not_approve(api: Api, dag_id: str, path: str, body
 
     refused = await mark("bob")
     assert "Marking gate.ask" in refused.text
-    assert rows.stored(dag_id, "run", "gate.ask")[0] == rows.PARKED
+    assert rows.stored(dag_id, "run", "gate.ask")[0] == rows.SUSPENDED
     taken = await mark("olaf")
     assert taken.status_code == 200, taken.text
     assert rows.stored(dag_id, "run", "gate.ask")[0] == "success", taken.text

@@ -52,7 +52,7 @@ def _groups(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def ask(dag_id: str) -> None:
-    """Park a request for each of :data:`PEOPLE`."""
+    """Create a request for each of :data:`PEOPLE`."""
     for task_id, people in PEOPLE.items():
         asked = rows.question(task_id, form={}, assigned_users=tuple(map(Respondent.of, people)))
         rows.add_task(dag_id, "run", task_id, asked=asked)

@@ -19,7 +19,7 @@ pytest.importorskip("airflow.sdk", reason="needs Airflow")
 
 from airflow.sdk import DAG
 from dev.harness import TIMEOUT, event, supervised
-from tests.rules.play import aged, parked_with
+from tests.rules.play import aged, suspended_with
 from tests.unit.notifications.receivers import mail_server, web_server
 from tests.unit.notifications.slack_workspace import workspace
 
@@ -514,13 +514,15 @@ def test_emails_describe_each_event(monkeypatch: pytest.MonkeyPatch) -> None:
         conn = {"conn_type": "slack", "password": "xoxb-1", "extra": {"base_url": f"{url}/api/"}}
         monkeypatch.setenv("AIRFLOW_CONN_SLACK_API_DEFAULT", json.dumps(conn))
         driver.triggered_by, driver.try_number = "zoe", 2
-        parked = driver.start(task, conf={"cost_center": 4711, "password": "a-secret"})
+        suspended = driver.start(task, conf={"cost_center": 4711, "password": "a-secret"})
         for _ in range(2):
-            later = aged(parked_with(parked), timedelta(hours=1))
-            parked = driver.resume_with(task, {**parked.kwargs, **later.to_kwargs(), "event": TIMEOUT})
+            later = aged(suspended_with(suspended), timedelta(hours=1))
+            suspended = driver.resume_with(task, {**suspended.kwargs, **later.to_kwargs(), "event": TIMEOUT})
         withdrawn = {"error": "", "error_type": WITHDRAWN, "by": "zoe [EU]", "note": "Ordered twice"}
-        assert driver.resume(task, parked, withdrawn).state == "failed"
-        driver.resume(task, parked, event("Approve", user={"id": "mira", "name": "mira"}, comment="<b>Fine."))
+        assert driver.resume(task, suspended, withdrawn).state == "failed"
+        driver.resume(
+            task, suspended, event("Approve", user={"id": "mira", "name": "mira"}, comment="<b>Fine.")
+        )
     marks = {
         name: [
             one["Subject"].removesuffix(" ".join(subject.split())).strip()
@@ -580,16 +582,16 @@ def test_failed_delivery_is_retried(monkeypatch: pytest.MonkeyPatch) -> None:
     with mail_server() as (closed, _):
         connect(closed)
     with supervised() as driver:
-        parked = driver.start(task)
-        notifier_result = str(parked_with(parked).undelivered)
+        suspended = driver.start(task)
+        notifier_result = str(suspended_with(suspended).undelivered)
         assert "connection smtp_default" in notifier_result
-        assert parked.timeout is not None
-        assert parked.timeout <= 60
+        assert suspended.timeout is not None
+        assert suspended.timeout <= 60
         with mail_server() as (port, caught):
             connect(port)
-            parked = driver.resume(task, parked, TIMEOUT)
+            suspended = driver.resume(task, suspended, TIMEOUT)
         assert [one["Subject"] for one in caught] == ["Pay?"]
-        assert (parked_with(parked).undelivered, parked.timeout) == (None, None)
+        assert (suspended_with(suspended).undelivered, suspended.timeout) == (None, None)
 
 
 @pytest.mark.parametrize(("asked", "waited"), [("3", 3), ("3600", 15), (None, 1)])

@@ -9,7 +9,7 @@ from typing import Any
 import pydantic
 import pytest
 from airflow.sdk import DAG
-from dev.harness import PARKED, RUN_ID, Driver, event
+from dev.harness import RUN_ID, SUSPENDED, Driver, event
 
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import callback
@@ -44,12 +44,12 @@ def keep_early(driver: Driver, *posts: dict[str, Any]) -> str:
 def test_the_payload_is_the_value(driver: Driver) -> None:
     """The HITL row shows that a callback is expected, and no user can answer instead."""
     task = waits(payload_schema=SCHEMA, body="Of order 7.")
-    parked = driver.start(task)
-    assert parked.state == PARKED
+    suspended = driver.start(task)
+    assert suspended.state == SUSPENDED
     row = driver.supervisor.row
     assert row.body == "Of order 7.\n\n*Another system answers this, not a person.*"
     assert [user.id for user in row.assigned_users] == [callback.SYSTEM.id]
-    ended = driver.resume(task, parked, posted("success", {"id": 7}))
+    ended = driver.resume(task, suspended, posted("success", {"id": 7}))
     assert ended.state == "success", ended.error
     assert driver.supervisor.xcom("paid") == {"id": 7}
     assert driver.supervisor.xcom("paid", "handoff")["outcome"] == "received"
@@ -58,9 +58,9 @@ def test_the_payload_is_the_value(driver: Driver) -> None:
 def test_invalid_payload_reopens_the_request(driver: Driver) -> None:
     """This covers payloads that bypass the API server's validation."""
     task = waits(payload_schema=SCHEMA)
-    parked = driver.start(task)
-    again = driver.resume(task, parked, posted("success", {}))
-    assert again.state == PARKED
+    suspended = driver.start(task)
+    again = driver.resume(task, suspended, posted("success", {}))
+    assert again.state == SUSPENDED
     assert "'id' is a required property" in again.handoff["refused"][0]["reasons"][0]
 
 
@@ -68,8 +68,8 @@ def test_invalid_payload_reopens_the_request(driver: Driver) -> None:
 def test_a_fatal_result(driver: Driver, on_fatal: Any, state: str) -> None:
     """Fails without retries, or skips."""
     task = waits(on_fatal=on_fatal, retries=3)
-    parked = driver.start(task)
-    ended = driver.resume(task, parked, posted("fatal", {"reason": "lost"}))
+    suspended = driver.start(task)
+    ended = driver.resume(task, suspended, posted("fatal", {"reason": "lost"}))
     assert ended.state == state
     if on_fatal == "fail":
         assert isinstance(ended.error, CallbackFailed)
@@ -79,9 +79,9 @@ def test_a_fatal_result(driver: Driver, on_fatal: Any, state: str) -> None:
 def test_user_decides_on_a_fatal_result(driver: Driver) -> None:
     """The same task asks, and shows the payload."""
     task = waits(on_fatal="hitl_escalate", escalate_to=["ada"])
-    parked = driver.start(task)
-    asked = driver.resume(task, parked, posted("fatal", {"reason": "lost"}))
-    assert asked.state == PARKED
+    suspended = driver.start(task)
+    asked = driver.resume(task, suspended, posted("fatal", {"reason": "lost"}))
+    assert asked.state == SUSPENDED
     assert (asked.handoff["kind"], asked.handoff["callback"]) == ("approval", None)
     assert list(driver.supervisor.row.options) == ["Approve", "Reject"]
     assert "| **Reason** | lost |" in driver.supervisor.row.body
@@ -124,13 +124,13 @@ def test_callback_during_row_creation_is_processed(driver: Driver) -> None:
 def test_progress_keeps_the_wait_alive(driver: Driver) -> None:
     """The API server extends the deadline, so the task suspends again when the old timer fires."""
     task = waits(response_timeout=timedelta(seconds=60))
-    parked = driver.start(task)
+    suspended = driver.start(task)
     late = (datetime.now(timezone.utc) + timedelta(seconds=500)).isoformat()
-    moved = {**parked.handoff, "deadline": late, "progress": [["2026-03-01T12:00:00+00:00", "half way"]]}
+    moved = {**suspended.handoff, "deadline": late, "progress": [["2026-03-01T12:00:00+00:00", "half way"]]}
     timeout = {"error": "Timeout", "error_type": "timeout"}
     rows = len(driver.supervisor.of("CreateHITLDetailPayload"))
     again = driver.resume_with(task, {"handoff": moved, "event": timeout})
-    assert again.state == PARKED
+    assert again.state == SUSPENDED
     assert again.timeout is not None
     assert 400 < again.timeout <= 500
     assert len(driver.supervisor.of("CreateHITLDetailPayload")) == rows, (

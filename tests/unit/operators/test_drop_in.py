@@ -11,7 +11,7 @@ import airflow.providers.standard
 import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, BaseOperator, Param
-from dev.harness import ADA, PARKED, TIMEOUT, Driver, event
+from dev.harness import ADA, SUSPENDED, TIMEOUT, Driver, event
 
 from airflow_handoff.operators import hitl as ours
 
@@ -149,11 +149,11 @@ def test_a_subclass_keeps_its_own_execute_complete_and_its_hooks(module: Any, dr
     """Answers and timeouts reach an override that is unaware of Handoff's state."""
     with DAG("d"):
         task = subclass(module)(task_id="ask", subject="s", options=["a"], params={"n": 1})
-    parked = driver.start(task)
-    assert parked.state == PARKED
+    suspended = driver.start(task)
+    assert suspended.state == SUSPENDED
     if module is ours:
-        done = driver.resume(task, parked, event("a", n=2))
-        late = driver.resume(task, parked, TIMEOUT)
+        done = driver.resume(task, suspended, event("a", n=2))
+        late = driver.resume(task, suspended, TIMEOUT)
     else:
         done = driver.resume_with(task, {"event": event("a", n=2)})
         late = driver.resume_with(task, {"event": TIMEOUT})
@@ -169,7 +169,7 @@ def test_subclass_validation_reopens_the_request(driver: Driver) -> None:
     first = driver.start(task)
     second = driver.resume(task, first, event("a", n=13))
     third = driver.resume(task, second, event("a", n=13))
-    assert (second.state, third.state) == (PARKED, PARKED)
+    assert (second.state, third.state) == (SUSPENDED, SUSPENDED)
     assert [r["reasons"] for r in third.handoff["refused"]] == [["not thirteen"]] * 2
     assert third.handoff["refused"][0]["respondent"] == ADA
     assert driver.resume(task, third, event("a", n=14)).state == "success"

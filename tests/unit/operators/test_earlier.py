@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from airflow.sdk import DAG
-from dev.harness import ADA, PARKED, TIMEOUT, WHEN, Driver, Outcome, event
+from dev.harness import ADA, SUSPENDED, TIMEOUT, WHEN, Driver, Outcome, event
 
 from airflow_handoff.hitl import callback
 from airflow_handoff.operators.callback import ExternalCallbackOperator
@@ -23,10 +23,10 @@ def choose(cls: type[HITLOperator] = HITLOperator, **arguments: Any) -> Any:
         return cls(**{"task_id": "ask", "subject": "Go?", "options": ["a", "b"], **arguments})
 
 
-def put_off(driver: Driver, parked: Outcome, *given: dict[str, Any], name: str = "ask") -> None:
+def put_off(driver: Driver, suspended: Outcome, *given: dict[str, Any], name: str = "ask") -> None:
     """Reschedule the task as it resumes, with these answers in the audit log."""
-    assert parked.state == PARKED, parked.error
-    common = {"respondent": ADA, "responded_at": WHEN.isoformat(), "digest": parked.handoff["digest"]}
+    assert suspended.state == SUSPENDED, suspended.error
+    common = {"respondent": ADA, "responded_at": WHEN.isoformat(), "digest": suspended.handoff["digest"]}
     driver.rescheduled = 1
     driver.supervisor.xcoms[name, -1, "handoff_votes_after_try_0"] = [{**common, **one} for one in given]
 
@@ -57,7 +57,7 @@ def test_invalid_answer_is_not_recovered(driver: Driver, answer: dict[str, Any])
     """The request had reopened before the reschedule."""
     gate = choose()
     put_off(driver, driver.start(gate), answer)
-    assert driver.start(gate).state == PARKED
+    assert driver.start(gate).state == SUSPENDED
 
 
 def test_answer_rejected_by_a_subclass_is_not_recovered(driver: Driver) -> None:
@@ -76,11 +76,11 @@ def test_answer_rejected_by_a_subclass_is_not_recovered(driver: Driver) -> None:
         driver.rescheduled = 0
         put_off(driver, driver.start(gate), {"chosen_options": ["Approve"], "stands": True})
         again = driver.start(gate)
-        assert again.state == PARKED, again.error
+        assert again.state == SUSPENDED, again.error
         assert again.handoff["votes"] == []
 
 
-@pytest.mark.parametrize(("max_tries", "state"), [(2, PARKED), (1, "success")], ids=["a clear", "a retry"])
+@pytest.mark.parametrize(("max_tries", "state"), [(2, SUSPENDED), (1, "success")], ids=["a clear", "a retry"])
 def test_answers_are_recovered_until_a_clear(driver: Driver, max_tries: int, state: str) -> None:
     """A clear asks again and resets Airflow's reschedule count."""
     gate = choose(retries=1)
@@ -104,7 +104,7 @@ def test_recovered_approval_applies_only_to_the_same_result(driver: Driver, same
     if not same:
         returned.append({"to": "Olaf", "amount": 4200})
     again = driver.start(gate.operator)
-    assert again.state == ("success" if same else PARKED), again.error
+    assert again.state == ("success" if same else SUSPENDED), again.error
     assert driver.supervisor.xcom("ask") == (returned[0] if same else None)
 
 
@@ -127,7 +127,7 @@ def test_answer_given_without_handoff_is_matched_by_its_row(
     given = {"chosen_options": ["b"], "stands": True, "digest": None, "asked": asked}
     put_off(driver, driver.start(gate), given)
     again = driver.start(gate)
-    assert again.state == ("success" if fits else PARKED), again.error
+    assert again.state == ("success" if fits else SUSPENDED), again.error
 
 
 def test_a_vote_count_in_the_row_is_ignored_with_a_policy(driver: Driver) -> None:
@@ -167,7 +167,7 @@ def test_recovered_delegate_vote_keeps_its_slot(driver: Driver) -> None:
     again = driver.start(gate)
     assert [vote["on_behalf_of"] for vote in again.handoff["votes"]] == [ADA]
     refused = driver.resume(gate, again, event("Approve", user=ADA))
-    assert refused.state == PARKED
+    assert refused.state == SUSPENDED
     assert "cleo for ada approved" in str(refused.handoff["refused"])
 
 
@@ -291,11 +291,11 @@ def test_repeated_question_does_not_reuse_its_answer(driver: Driver) -> None:
             return self.execute(context) if answer["chosen_options"] == ["a"] else answer
 
     driver.try_number = 2
-    parked = driver.start(choose(UntilDoneOperator, retries=1))
-    put_off(driver, parked, {"chosen_options": ["a"], "stands": True})
+    suspended = driver.start(choose(UntilDoneOperator, retries=1))
+    put_off(driver, suspended, {"chosen_options": ["a"], "stands": True})
     for again in (
-        driver.resume(choose(UntilDoneOperator, retries=1), parked, event("a")),
+        driver.resume(choose(UntilDoneOperator, retries=1), suspended, event("a")),
         driver.start(choose(UntilDoneOperator, retries=1)),  # The worker died with this answer.
     ):
-        assert again.state == PARKED, again.error
+        assert again.state == SUSPENDED, again.error
     assert driver.resume(choose(UntilDoneOperator, retries=1), again, event("b")).state == "success"

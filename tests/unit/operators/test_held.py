@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG
-from dev.harness import PARKED, TIMEOUT, Driver, Outcome, event
+from dev.harness import SUSPENDED, TIMEOUT, Driver, Outcome, event
 from pydantic import BaseModel
 
 from airflow_handoff.hitl import callback
@@ -39,9 +39,9 @@ def held(value: Any, **arguments: Any) -> Any:
 
 def exchanged(driver: Driver, task: Any, answer: dict[str, Any]) -> Outcome:
     """Change the stored result before the task resumes."""
-    parked = driver.start(task)
+    suspended = driver.start(task)
     driver.supervisor.xcoms["ask", -1, RESULT_KEY] = OLAF
-    return driver.resume(task, parked, answer)
+    return driver.resume(task, suspended, answer)
 
 
 @pytest.mark.parametrize(
@@ -60,7 +60,7 @@ def test_tampered_result_is_asked_again(
     """The request explains why, and the displayed result is released."""
     task = held(MIRA, **arguments)
     again = exchanged(driver, task, answer)
-    assert again.state == PARKED, again.error
+    assert again.state == SUSPENDED, again.error
     assert "was changed after it had been shown" in driver.supervisor.row.body
     assert "was changed after it had been shown" in str(again.handoff["refused"])
     assert driver.supervisor.xcom("ask") is None

@@ -16,7 +16,7 @@ from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, BaseNotifier, BaseOperator, Param, TaskGroup
 from airflow.sdk.bases.xcom import BaseXCom
 from airflow.sdk.execution_time import task_runner, xcom
-from dev.harness import ADA, PARKED, TIMEOUT, WHEN, Driver, event
+from dev.harness import ADA, SUSPENDED, TIMEOUT, WHEN, Driver, event
 
 from airflow_handoff.compat.errors import AirflowFailException, AirflowProviderDeprecationWarning
 from airflow_handoff.exceptions import InvalidQuestion
@@ -56,12 +56,12 @@ def choose(**arguments: Any) -> Any:
 def test_resume_kwargs_contain_the_question(driver: Driver) -> None:
     """The row is written before the task suspends."""
     task = choose(subject="Go {{ ti.try_number }}?", body="Because {{ run_id }}", assigned_users=ADA)
-    parked = driver.start(task)
-    assert parked.state == PARKED
+    suspended = driver.start(task)
+    assert suspended.state == SUSPENDED
     row = driver.supervisor.row
     assert (row.subject, row.body, row.options) == ("Go 1?", "Because manual__1", ["a", "b"])
     assert [(user.id, user.name) for user in row.assigned_users] == [("1", "ada")]
-    state = parked.handoff
+    state = suspended.handoff
     assert state["question"]["subject"] == "Go 1?"
     assert state["question"]["assigned_users"] == [ADA]
     assert (state["approval_key"], state["kind"], state["version"]) == ("ask", "hitl", 1)
@@ -71,16 +71,16 @@ def test_resume_kwargs_contain_the_question(driver: Driver) -> None:
 
 def test_without_a_response_timeout_there_is_no_limit(driver: Driver) -> None:
     """There is no default timeout."""
-    parked = driver.start(choose())
-    assert parked.timeout is None
-    assert parked.handoff["deadline"] is None
+    suspended = driver.start(choose())
+    assert suspended.timeout is None
+    assert suspended.handoff["deadline"] is None
 
 
 @pytest.mark.parametrize("value", [timedelta(seconds=90), 90, "90", "PT90S", "{{ 60 + 30 }}"])
 def test_the_response_timeout_may_be_written_in_several_ways(driver: Driver, value: Any) -> None:
     """A timedelta, seconds, a text or a template all mean the same."""
-    parked = driver.start(choose(response_timeout=value))
-    assert parked.timeout == pytest.approx(90, abs=20)
+    suspended = driver.start(choose(response_timeout=value))
+    assert suspended.timeout == pytest.approx(90, abs=20)
 
 
 @pytest.mark.parametrize(("early", "seconds"), [(False, 8), (True, 1)])
@@ -89,8 +89,8 @@ def test_timeout_waits_for_the_resume_delay(
 ) -> None:
     """Resuming earlier would fail the task."""
     monkeypatch.setattr("airflow_handoff.compat.suspension.HAS_EARLY_RESUME", early)
-    parked = driver.start(choose(response_timeout=timedelta(seconds=1)))
-    assert parked.timeout == pytest.approx(seconds, abs=0.5)
+    suspended = driver.start(choose(response_timeout=timedelta(seconds=1)))
+    assert suspended.timeout == pytest.approx(seconds, abs=0.5)
 
 
 def test_question_arguments_are_templated(driver: Driver) -> None:
@@ -194,14 +194,14 @@ def test_literals_of_a_mapped_request_are_checked_when_the_dag_is_parsed(argumen
 def test_param_without_a_default_is_required(driver: Driver) -> None:
     """The validation error names the missing field."""
     task = ask(HITLEntryOperator, params={"p": Param(type="integer")})
-    parked = driver.start(task)
-    assert parked.state == PARKED
+    suspended = driver.start(task)
+    assert suspended.state == SUSPENDED
     assert driver.supervisor.row.params["p"]["value"] is None
     assert driver.supervisor.row.params["p"]["schema"] == {"type": "integer"}
-    again = driver.answer(task, "OK", parked=parked)
-    assert again.state == PARKED
+    again = driver.answer(task, "OK", suspended=suspended)
+    assert again.state == SUSPENDED
     assert "'p' is required" in again.handoff["refused"][0]["reasons"][0]
-    assert driver.answer(task, "OK", parked=again, p=3).state == "success"
+    assert driver.answer(task, "OK", suspended=again, p=3).state == "success"
     assert driver.supervisor.xcom("ask")["params_input"] == {"p": 3}
 
 
@@ -211,7 +211,7 @@ def test_defaults_of_the_form_are_visible_to_templates(driver: Driver) -> None:
         subject="{{ params.amount }} {{ params.note }}",
         params={"amount": Param(5, type="integer"), "note": Param("", type="string", minLength=3)},
     )
-    assert driver.start(task).state == PARKED
+    assert driver.start(task).state == SUSPENDED
     assert driver.supervisor.row.subject == "5 "
 
 
@@ -230,15 +230,15 @@ def test_only_param_defaults_are_templated(driver: Driver) -> None:
                 "for": "{{ dag_run.conf['who'] }}",
             },
         )
-    parked = driver.start(task, conf={"who": "{{ ds }}"})
+    suspended = driver.start(task, conf={"who": "{{ ds }}"})
     row = driver.supervisor.row
     assert (row.subject, {name: field["value"] for name, field in row.params.items()}) == (
         "Pay 420?",
         {"amount": 420, "for": "{{ ds }}"},
     )
-    driver.answer(task, "OK", parked=parked, **{"amount": 400, "for": "{{ ds }}"})
+    driver.answer(task, "OK", suspended=suspended, **{"amount": 400, "for": "{{ ds }}"})
     assert driver.supervisor.xcom("ask")["params_input"] == {"amount": 400, "for": "{{ ds }}"}
-    assert driver.start(mapped, map_index=0).state == PARKED
+    assert driver.start(mapped, map_index=0).state == SUSPENDED
     values = {name: field["value"] for name, field in driver.supervisor.row.params.items()}
     assert values == {"amount": "420", "for": "{{ ds }}"}
 
@@ -256,7 +256,7 @@ def test_dag_params_are_not_form_fields(driver: Driver) -> None:
         bare = HITLOperator(task_id="bare", subject="{{ params.a }}", options=["x"])
         own = HITLOperator(task_id="own", subject="s", options=["x"], params={"a": 1, "c": 2})
         mapped = HITLOperator.partial(task_id="mapped", options=["x"], params={"c": 2}).expand(subject=["s"])
-    assert driver.start(bare).state == PARKED
+    assert driver.start(bare).state == SUSPENDED
     assert driver.supervisor.row.params == {}
     assert driver.supervisor.row.subject == "1"
     driver.start(own)
@@ -268,9 +268,9 @@ def test_dag_params_are_not_form_fields(driver: Driver) -> None:
 def test_comment_field_is_shown_if_enabled(driver: Driver) -> None:
     """It is optional and is not part of the form values."""
     task = choose(comment=True, params={"n": 1})
-    parked = driver.start(task)
+    suspended = driver.start(task)
     assert list(driver.supervisor.row.params) == ["n", "comment"]
-    assert driver.answer(task, "a", parked=parked, comment="fine").state == "success"
+    assert driver.answer(task, "a", suspended=suspended, comment="fine").state == "success"
     returned = driver.supervisor.xcom("ask")
     assert returned["comment"] == "fine"
     assert returned["params_input"] == {"n": 1}
@@ -282,10 +282,10 @@ def test_comment_field_is_shown_if_enabled(driver: Driver) -> None:
 def test_reserved_keys_from_the_trigger_are_rejected(driver: Driver) -> None:
     """Input that Airflow cannot serialize arrives as a string."""
     task = choose()
-    parked = driver.start(task)
+    suspended = driver.start(task)
     answer = {**event("a"), "params_input": '{"__classname__": "x"}'}
-    again = driver.resume(task, parked, answer)
-    assert again.state == PARKED
+    again = driver.resume(task, suspended, answer)
+    assert again.state == SUSPENDED
     assert "__classname__" in again.handoff["refused"][0]["reasons"][0]
 
 
@@ -299,7 +299,7 @@ def test_reserved_keys_from_the_api_server_are_rejected(driver: Driver) -> None:
     }
     for count in (1, 2):
         again = driver.resume_with(task, fail, method="__fail__")
-        assert again.state == PARKED
+        assert again.state == SUSPENDED
         assert len(again.handoff["refused"]) == count
     assert again.handoff["deadline"] is not None
 
@@ -313,14 +313,14 @@ def test_invalid_answers_are_counted_per_map_index(driver: Driver) -> None:
     }
     for index, count in ((0, 1), (1, 1), (0, 2), (1, 2)):
         again = driver.resume_with(task, fail, method="__fail__", map_index=index)
-        assert again.state == PARKED, again.error
+        assert again.state == SUSPENDED, again.error
         assert len(again.handoff["refused"]) == count
 
 
 def test_unstorable_option_is_rejected(driver: Driver) -> None:
     """The stored validation error omits it."""
     again = driver.answer(choose(), "a\0", "b" * 10_000)
-    assert again.state == PARKED
+    assert again.state == SUSPENDED
     (refusal,) = again.handoff["refused"]
     assert [len(option) for option in refusal["chosen_options"]] == [200]
     assert "\0" not in str(driver.supervisor.xcoms)
@@ -339,8 +339,8 @@ def test_task_fails_after_twenty_invalid_answers(driver: Driver) -> None:
     task = choose()
     current = driver.start(task)
     for count in range(1, 21):
-        assert current.state == PARKED
-        current = driver.answer(task, f"z{count}", parked=current)
+        assert current.state == SUSPENDED
+        current = driver.answer(task, f"z{count}", suspended=current)
     assert current.state == "failed"
     assert isinstance(current.error, TooManyRefused)
     assert isinstance(current.error, AirflowFailException)
@@ -401,9 +401,9 @@ def test_the_summary_is_the_standard_one(driver: Driver) -> None:
 def test_timeout_defaults_have_no_respondent(driver: Driver) -> None:
     """The defaults apply regardless of the event's content."""
     task = choose(defaults="b", params={"n": 7}, response_timeout=timedelta(hours=1))
-    parked = driver.start(task)
+    suspended = driver.start(task)
     assert driver.supervisor.row.defaults == ["b"]
-    done = driver.resume(task, parked, event("b", user=None, timedout=True, n=7))
+    done = driver.resume(task, suspended, event("b", user=None, timedout=True, n=7))
     assert done.state == "success"
     returned = driver.supervisor.xcom("ask")
     assert (returned["chosen_options"], returned["params_input"]) == (["b"], {"n": 7})
@@ -424,9 +424,9 @@ def test_timeout_is_not_retried(driver: Driver) -> None:
 def test_implicit_default_does_not_apply_with_a_required_field(driver: Driver) -> None:
     """OK is not written to the row, so the request times out."""
     task = ask(HITLEntryOperator, params={"p": Param(type="integer")}, response_timeout=timedelta(hours=1))
-    parked = driver.start(task)
+    suspended = driver.start(task)
     assert driver.supervisor.row.defaults is None
-    failed = driver.resume(task, parked, TIMEOUT)
+    failed = driver.resume(task, suspended, TIMEOUT)
     assert isinstance(failed.error, HumanTimeout)
     assert "'p'" in str(failed.error)
 
@@ -434,9 +434,9 @@ def test_implicit_default_does_not_apply_with_a_required_field(driver: Driver) -
 def test_an_entry_whose_fields_have_defaults_is_ok_on_timeout(driver: Driver) -> None:
     """The standard meaning of the implicit default."""
     task = ask(HITLEntryOperator, params={"p": 1}, response_timeout=timedelta(hours=1))
-    parked = driver.start(task)
+    suspended = driver.start(task)
     assert driver.supervisor.row.defaults == ["OK"]
-    assert driver.resume(task, parked, event("OK", user=None, timedout=True)).state == "success"
+    assert driver.resume(task, suspended, event("OK", user=None, timedout=True)).state == "success"
 
 
 def test_other_errors_can_be_retried(driver: Driver) -> None:
@@ -453,7 +453,7 @@ def test_request_of_the_standard_operator_resumes(driver: Driver) -> None:
     driver.start(task)
     assert driver.resume_with(task, {"event": event("a")}).state == "success"
     again = driver.resume_with(task, {"event": {"error": "n: too small", "error_type": "validation"}})
-    assert again.state == PARKED
+    assert again.state == SUSPENDED
     assert again.handoff["refused"][0]["reasons"] == ["n: too small"]
     ends = datetime.fromisoformat(again.handoff["deadline"].replace("Z", "+00:00"))
     assert timedelta() <= ends - WHEN - timedelta(days=400 * 365) < timedelta(minutes=1)
@@ -585,9 +585,9 @@ def test_invalid_resume_delay_uses_the_default(
 ) -> None:
     """The log names the setting."""
     monkeypatch.setenv("AIRFLOW__HANDOFF__SETTLE_SECONDS", value)
-    parked = driver.start(choose(response_timeout=20))
-    assert parked.state == PARKED
-    assert parked.timeout == pytest.approx(20, abs=1)
+    suspended = driver.start(choose(response_timeout=20))
+    assert suspended.state == SUSPENDED
+    assert suspended.timeout == pytest.approx(20, abs=1)
     assert "settle_seconds" in caplog.text
 
 
@@ -788,7 +788,7 @@ def test_notifier_error_is_logged(driver: Driver, capfd: pytest.CaptureFixture[s
             fail(AirflowFailException("no")),
         ]
     )
-    assert driver.start(task).state == PARKED
+    assert driver.start(task).state == SUSPENDED
     assert seen == ["notified"]
     log = "".join(capfd.readouterr())
     assert log.count("test_hitl.RecordingNotifier failed") == 3
@@ -813,7 +813,7 @@ def test_hanging_notifier_times_out(
         notifiers=[RecordingNotifier(hang), RecordingNotifier(lambda context: seen.append("notified"))],
         execution_timeout=timedelta(seconds=30),
     )
-    assert driver.start(task).state == PARKED
+    assert driver.start(task).state == SUSPENDED
     assert seen == ["notified"]
     assert "test_hitl.RecordingNotifier timed out after 0.2 s" in "".join(capfd.readouterr())
 
@@ -849,9 +849,9 @@ def test_notifiers_do_not_count_toward_execution_timeout(driver: Driver) -> None
         response_timeout=timedelta(days=1),
         notifiers=RecordingNotifier(slow),
     )
-    parked = driver.start(task)
-    assert parked.state == PARKED, parked.error
-    assert parked.timeout == pytest.approx(86_400, abs=20)
+    suspended = driver.start(task)
+    assert suspended.state == SUSPENDED, suspended.error
+    assert suspended.timeout == pytest.approx(86_400, abs=20)
     assert signal.getitimer(signal.ITIMER_REAL) == (0, 0)
 
 
@@ -876,7 +876,7 @@ def test_standard_notifier_accepts_handoff_operators(driver: Driver) -> None:
             )
         )
 
-    assert driver.start(ask(ApprovalOperator, notifiers=[RecordingNotifier(act)])).state == PARKED
+    assert driver.start(ask(ApprovalOperator, notifiers=[RecordingNotifier(act)])).state == SUSPENDED
     assert links[0].startswith("https://host/airflow/dags/d/runs/manual__1/tasks/ask/required_actions?")
 
 
@@ -958,7 +958,7 @@ def test_callbacks_fire_once_for_each_outcome(
         task >> WorkOperator(task_id="work")
     again = driver.answer(task, "z")
     assert calls == []
-    driver.answer(task, answer, parked=again)
+    driver.answer(task, answer, suspended=again)
     assert calls == fired
 
 

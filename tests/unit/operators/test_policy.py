@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from airflow.sdk import DAG, BaseOperator, TaskGroup
-from dev.harness import ADA, PARKED, TIMEOUT, Driver, Outcome, event
+from dev.harness import ADA, SUSPENDED, TIMEOUT, Driver, Outcome, event
 
 from airflow_handoff._airflow import traces
 from airflow_handoff.decorators import Question
@@ -44,15 +44,15 @@ def ask(cls: type[HITLOperator] = ApprovalOperator, **arguments: Any) -> Any:
 
 
 def vote(
-    driver: Driver, task: Any, parked: Outcome, user: Any, option: str = "Approve", **params: Any
+    driver: Driver, task: Any, suspended: Outcome, user: Any, option: str = "Approve", **params: Any
 ) -> Outcome:
     """Let *user* answer."""
-    return driver.resume(task, parked, event(option, user=user, **params))
+    return driver.resume(task, suspended, event(option, user=user, **params))
 
 
-def late(driver: Driver, task: Any, parked: Outcome, after: timedelta) -> Outcome:
+def late(driver: Driver, task: Any, suspended: Outcome, after: timedelta) -> Outcome:
     """Fire the timer of a request of the given age."""
-    state = parked.handoff
+    state = suspended.handoff
     for name in ("asked_at", "deadline", "wakes_at"):
         if state[name]:
             moved = datetime.fromisoformat(state[name].replace("Z", "+00:00")) - after
@@ -60,10 +60,10 @@ def late(driver: Driver, task: Any, parked: Outcome, after: timedelta) -> Outcom
     return driver.resume_with(task, {"handoff": state, "event": TIMEOUT})
 
 
-def asked(parked: Outcome) -> dict[str, Any]:
-    """The state of a park, which must be one."""
-    assert parked.state == PARKED, (parked.state, parked.error)
-    return parked.handoff
+def asked(suspended: Outcome) -> dict[str, Any]:
+    """The state of a task, which must be suspended."""
+    assert suspended.state == SUSPENDED, (suspended.state, suspended.error)
+    return suspended.handoff
 
 
 # Quorum
@@ -92,12 +92,12 @@ def test_groups(driver: Driver) -> None:
     """A resolver finds the finance and security members, and the row lists all of them."""
     people = {"group:finance": ["ada", "bob"], "group:security": [{"id": "3", "name": "cleo"}]}
     task = ask(groups={"finance": 2, "security": 1}, resolver=people)
-    parked = driver.start(task)
+    suspended = driver.start(task)
     assert [user.id for user in driver.supervisor.row.assigned_users] == ["ada", "bob", "3"]
-    parked = vote(driver, task, parked, {"id": "ada", "name": "ada"})
+    suspended = vote(driver, task, suspended, {"id": "ada", "name": "ada"})
     assert "Needs one more of finance and one more of security." in driver.supervisor.row.body
-    parked = vote(driver, task, parked, {"id": "bob", "name": "bob"})
-    assert vote(driver, task, parked, CLEO).state == "success"
+    suspended = vote(driver, task, suspended, {"id": "bob", "name": "bob"})
+    assert vote(driver, task, suspended, CLEO).state == "success"
 
 
 # Separation of duties
@@ -113,12 +113,12 @@ def test_distinct_from_excludes_earlier_approvers(driver: Driver) -> None:
         other >> second
     assert vote(driver, first, driver.start(first), ADA).state == "success"
     driver.supervisor.xcoms["g.other", -1, "return_value"] = {"responded_by_user": BOB}
-    parked = driver.start(second)
-    parked = vote(driver, second, parked, ADA)
-    assert "ada has decided g.first" in str(asked(parked)["refused"])
-    parked = vote(driver, second, parked, BOB)
-    assert "bob has decided g.other" in str(asked(parked)["refused"])
-    assert vote(driver, second, parked, CLEO).state == "success"
+    suspended = driver.start(second)
+    suspended = vote(driver, second, suspended, ADA)
+    assert "ada has decided g.first" in str(asked(suspended)["refused"])
+    suspended = vote(driver, second, suspended, BOB)
+    assert "bob has decided g.other" in str(asked(suspended)["refused"])
+    assert vote(driver, second, suspended, CLEO).state == "success"
 
 
 def test_distinct_from_has_to_be_upstream() -> None:
@@ -177,15 +177,15 @@ def test_resolver_runs_again_on_resume(driver: Driver, timer: bool) -> None:
     """It runs after each vote or timer, and errors are then ignored."""
     people: dict[str, Any] = {"group:ops": [ADA, BOB]}
     task = ask(required_approvals=2, assigned_users="group:ops", resolver=people, remind_every=HOUR)
-    parked = driver.start(task)
+    suspended = driver.start(task)
     people["group:ops"] = [BOB, CLEO]
-    parked = late(driver, task, parked, HOUR) if timer else vote(driver, task, parked, ADA)
-    assert [person["name"] for person in asked(parked)["policy"]["first"]] == ["ada", "bob", "cleo"]
+    suspended = late(driver, task, suspended, HOUR) if timer else vote(driver, task, suspended, ADA)
+    assert [person["name"] for person in asked(suspended)["policy"]["first"]] == ["ada", "bob", "cleo"]
     people.clear()
     voters = (CLEO, BOB) if timer else (CLEO,)
     for person in voters:
-        parked = vote(driver, task, parked, person)
-    assert parked.state == "success", parked.error
+        suspended = vote(driver, task, suspended, person)
+    assert suspended.state == "success", suspended.error
 
 
 @pytest.mark.parametrize("grown", [False, True])
@@ -201,15 +201,15 @@ def test_plugin_can_refresh_assignees(driver: Driver, grown: bool) -> None:
         response_timeout=9 * HOUR,
         on_timeout="fail",
     )
-    parked = driver.start(task)
+    suspended = driver.start(task)
     if grown:
         people["group:ops"] = [BOB, CLEO]
-    known = {**parked.handoff, "people_at": "2026-01-01T00:00:00Z"}
-    parked = driver.resume_with(task, {"handoff": known, "event": {**TIMEOUT, LOOK_UP: True}})
-    state = asked(parked)
+    known = {**suspended.handoff, "people_at": "2026-01-01T00:00:00Z"}
+    suspended = driver.resume_with(task, {"handoff": known, "event": {**TIMEOUT, LOOK_UP: True}})
+    state = asked(suspended)
     assert state["people_at"] > "2026-01-02"
     assert (state["reminders"], notified) == (0, ["asked"])
-    assert parked.timeout == pytest.approx(3600, abs=60)
+    assert suspended.timeout == pytest.approx(3600, abs=60)
     assert len(driver.supervisor.of("CreateHITLDetailPayload")) == 1 + grown
     names = [user.id for user in driver.supervisor.row.assigned_users]
     assert names == (["1", "2", "3"] if grown else ["1", "2"])
@@ -221,9 +221,9 @@ def test_new_assignee_is_notified(driver: Driver, options: dict[str, Any]) -> No
     notified: list[str] = []
     notifiers = [lambda context: notified.append("asked")]
     task = ask(assigned_users=["1", "2"], notifiers=notifiers, response_timeout=9 * HOUR, **options)
-    parked = driver.start(task)
-    parked = driver.resume_with(task, {"handoff": parked.handoff, "event": {**TIMEOUT, NOTIFY: True}})
-    assert (asked(parked)["reminders"], notified) == (0, ["asked", "asked"])
+    suspended = driver.start(task)
+    suspended = driver.resume_with(task, {"handoff": suspended.handoff, "event": {**TIMEOUT, NOTIFY: True}})
+    assert (asked(suspended)["reminders"], notified) == (0, ["asked", "asked"])
 
 
 # Automatic approval
@@ -283,9 +283,9 @@ def test_no_reminder_is_sent_after_an_answer(driver: Driver) -> None:
     task = ask(
         assigned_users=[ADA], remind_after=HOUR, reminder_notifiers=lambda context: notified.append("nag")
     )
-    parked = driver.start(task)
+    suspended = driver.start(task)
     long_ago = (datetime.now(timezone.utc) - 5 * HOUR).isoformat()
-    overdue = {**parked.handoff, "asked_at": long_ago, "wakes_at": long_ago}
+    overdue = {**suspended.handoff, "asked_at": long_ago, "wakes_at": long_ago}
     assert driver.resume_with(task, {"handoff": overdue, "event": event("Approve")}).state == "success"
     assert notified == []
 
@@ -315,19 +315,19 @@ def test_timers_do_not_rewrite_the_row(driver: Driver) -> None:
         response_timeout=10 * HOUR,
         on_timeout="fail",
     )
-    parked = driver.start(task)
+    suspended = driver.start(task)
     assert [user.id for user in driver.supervisor.row.assigned_users] == ["1", "2", "3"]
-    assert parked.timeout == pytest.approx(3600, abs=60)
-    parked = late(driver, task, parked, HOUR)
-    assert (asked(parked)["reminders"], parked.handoff["level"]) == (1, 0)
-    parked = late(driver, task, parked, HOUR)
-    assert asked(parked)["reminders"] == 2
-    parked = late(driver, task, parked, HOUR)
-    assert asked(parked)["level"] == 1
-    parked = late(driver, task, parked, HOUR)
-    assert asked(parked)["level"] == 2
+    assert suspended.timeout == pytest.approx(3600, abs=60)
+    suspended = late(driver, task, suspended, HOUR)
+    assert (asked(suspended)["reminders"], suspended.handoff["level"]) == (1, 0)
+    suspended = late(driver, task, suspended, HOUR)
+    assert asked(suspended)["reminders"] == 2
+    suspended = late(driver, task, suspended, HOUR)
+    assert asked(suspended)["level"] == 1
+    suspended = late(driver, task, suspended, HOUR)
+    assert asked(suspended)["level"] == 2
     assert len(driver.supervisor.of("CreateHITLDetailPayload")) == 1
-    done = vote(driver, task, parked, CLEO)
+    done = vote(driver, task, suspended, CLEO)
     assert done.state == "success"
     assert driver.supervisor.xcom("ask")["votes"][0]["level"] == 2
     assert notified == [
@@ -361,12 +361,12 @@ def test_a_reminder_that_is_due_with_an_escalation(
     step = EscalationStep(after=HOUR, users=[BOB], notifiers=boss, exclusive=exclusive)
     last = EscalationStep(after=2 * HOUR, users=[CLEO])
     task = ask(assigned_users=[ADA], notifiers=people, remind_every=HOUR, escalation=[step, last])
-    parked = late(driver, task, driver.start(task), HOUR)
-    assert (asked(parked)["level"], parked.handoff["reminders"]) == (1, 1)
+    suspended = late(driver, task, driver.start(task), HOUR)
+    assert (asked(suspended)["level"], suspended.handoff["reminders"]) == (1, 1)
     assert notified == [("people", "asked"), ("boss", "escalated"), *((who, "reminded") for who in reminded)]
-    assert len([one for one in parked.handoff["events"] if "reminded" in one]) == len(reminded)
+    assert len([one for one in suspended.handoff["events"] if "reminded" in one]) == len(reminded)
     notified.clear()
-    late(driver, task, parked, HOUR)
+    late(driver, task, suspended, HOUR)
     assert notified == [("people", "escalated")]
 
 
@@ -406,9 +406,9 @@ def test_timeout_sends_a_notification(driver: Driver) -> None:
 def test_on_timeout_default(driver: Driver) -> None:
     """The row has no defaults, so that a reminder cannot apply them."""
     task = ask(HITLOperator, options=["a", "b"], defaults="b", response_timeout=HOUR, on_timeout="default")
-    parked = driver.start(task)
+    suspended = driver.start(task)
     assert driver.supervisor.row.defaults is None
-    done = late(driver, task, parked, HOUR)
+    done = late(driver, task, suspended, HOUR)
     assert driver.supervisor.xcom("ask")["chosen_options"] == ["b"], done.error
 
 
@@ -453,9 +453,9 @@ def test_votes_of_an_earlier_attempt_are_recovered(driver: Driver) -> None:
     kept = {**asked(first)["votes"][0], "level": 0}
     driver.try_number = 2
     driver.supervisor.xcoms["ask", -1, "handoff_votes_after_try_0"] = [kept]
-    parked = driver.start(task)
-    assert [item["respondent"]["name"] for item in asked(parked)["votes"]] == ["ada"]
-    assert vote(driver, task, parked, BOB).state == "success"
+    suspended = driver.start(task)
+    assert [item["respondent"]["name"] for item in asked(suspended)["votes"]] == ["ada"]
+    assert vote(driver, task, suspended, BOB).state == "success"
 
 
 def test_votes_are_recovered_after_a_reschedule(driver: Driver) -> None:
@@ -464,17 +464,17 @@ def test_votes_are_recovered_after_a_reschedule(driver: Driver) -> None:
     kept = asked(vote(driver, task, driver.start(task), ADA))["votes"]
     driver.rescheduled = 1
     driver.supervisor.xcoms["ask", -1, "handoff_votes_after_try_0"] = kept
-    parked = driver.start(task)
-    assert [item["respondent"]["name"] for item in asked(parked)["votes"]] == ["ada"]
-    assert vote(driver, task, parked, BOB).state == "success"
+    suspended = driver.start(task)
+    assert [item["respondent"]["name"] for item in asked(suspended)["votes"]] == ["ada"]
+    assert vote(driver, task, suspended, BOB).state == "success"
 
 
 def test_votes_are_recovered_after_the_group_grows(driver: Driver) -> None:
     """New assignees do not change the question."""
     people: dict[str, Any] = {"group:ops": [ADA, BOB]}
     task = ask(required_approvals=2, assigned_users="group:ops", resolver=people, retries=1)
-    parked = vote(driver, task, driver.start(task), ADA)
-    kept = {**asked(parked)["votes"][0], "digest": parked.handoff["digest"]}
+    suspended = vote(driver, task, driver.start(task), ADA)
+    kept = {**asked(suspended)["votes"][0], "digest": suspended.handoff["digest"]}
     driver.try_number = 2
     driver.supervisor.xcoms["ask", -1, "handoff_votes_after_try_0"] = [kept]
     people["group:ops"] = THREE
@@ -762,20 +762,20 @@ def test_delegations_are_read_on_suspend(driver: Driver) -> None:
         ]
     )
     task = ask(assigned_users=[ADA, BOB], required_approvals=2)
-    parked = driver.start(task)
+    suspended = driver.start(task)
     assert [user.id for user in driver.supervisor.row.assigned_users] == ["1", "2", "dan"]
-    state = {**parked.handoff, "delegations": [["ada", "dan", "2100-01-01T00:00:00+00:00"]]}
+    state = {**suspended.handoff, "delegations": [["ada", "dan", "2100-01-01T00:00:00+00:00"]]}
     answer = event("Approve", user={"id": "dan", "name": "dan"})
-    parked = driver.resume_with(task, {"handoff": state, "event": answer})
+    suspended = driver.resume_with(task, {"handoff": state, "event": answer})
     assert "dan for ada approved" in driver.supervisor.row.body
-    assert asked(parked)["votes"][0]["on_behalf_of"]["name"] == "ada"
+    assert asked(suspended)["votes"][0]["on_behalf_of"]["name"] == "ada"
 
 
 def test_revise_accepts_the_decorator_question(driver: Driver) -> None:
     """Omitted fields are unchanged."""
     task = ask(body="Chairs", revise=lambda context, comment: Question(subject=comment, form={"amount": 300}))
-    parked = driver.answer(task, "Reject", comment="300 are enough?")
-    assert parked.state == PARKED, parked.error
+    suspended = driver.answer(task, "Reject", comment="300 are enough?")
+    assert suspended.state == SUSPENDED, suspended.error
     row = driver.supervisor.row
     assert (row.subject, row.body, row.params["amount"]["value"]) == ("300 are enough?", "Chairs", 300)
     task = ask(revise=lambda context, comment: Question(subject="Less?", assigned_users=["ada"]))

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, Param, task
-from dev.harness import ADA, PARKED, TIMEOUT, WHEN, Driver, Outcome, event
+from dev.harness import ADA, SUSPENDED, TIMEOUT, WHEN, Driver, Outcome, event
 
 from airflow_handoff.decorators import ask, once
 from airflow_handoff.operators import hitl as ours
@@ -23,9 +23,11 @@ def made(function: Any, decorator: Any) -> Any:
         return decorator(task_id="talk", retries=2)(function)().operator
 
 
-def resume(driver: Driver, task: Any, parked: Outcome, event: Any) -> Outcome:
+def resume(driver: Driver, task: Any, suspended: Outcome, event: Any) -> Outcome:
     """Resume either."""
-    return driver.resume_with(task, {**parked.kwargs, "event": event}, method=parked.message.next_method)
+    return driver.resume_with(
+        task, {**suspended.kwargs, "event": event}, method=suspended.message.next_method
+    )
 
 
 def test_request_input_can_be_imported_from_handoff() -> None:
@@ -54,7 +56,7 @@ def test_both_run_again_from_the_top(driver: Driver) -> None:
     for each in (made(talk_theirs, task), made(talk, task.asking)):
         first = driver.start(each)
         second = resume(driver, each, first, event("b", n=2))
-        assert (first.state, second.state) == (PARKED, PARKED)
+        assert (first.state, second.state) == (SUSPENDED, SUSPENDED)
         assert driver.supervisor.row.subject == "Sure?"
         assert resume(driver, each, second, event("yes")).state == "success"
         assert driver.supervisor.xcom("talk") == [["b"], {"n": 2}, ["yes"]]
@@ -67,7 +69,7 @@ def test_a_bad_answer_asks_again(driver: Driver) -> None:
     there = made(lambda: theirs(subject="How many?", options=["OK"], params=form), task)
     here = made(lambda: ask("How many?", form=form).form, task.asking)
     ends = [resume(driver, each, driver.start(each), event("OK", n=1)).state for each in (there, here)]
-    assert ends == ["up_for_retry", PARKED]
+    assert ends == ["up_for_retry", SUSPENDED]
 
 
 def test_a_field_without_a_default_is_asked_for(driver: Driver) -> None:
@@ -87,7 +89,7 @@ def test_a_question_may_be_asked_twice(driver: Driver) -> None:
     there = made(lambda: [theirs(subject="More?", options=["no"]) for _ in range(2)], task)
     here = made(lambda: [ask("More?", options=["no"]).choice for _ in range(2)], task.asking)
     ends = [resume(driver, each, driver.start(each), event("no")).state for each in (there, here)]
-    assert ends == ["up_for_retry", PARKED]
+    assert ends == ["up_for_retry", SUSPENDED]
 
 
 def test_the_function_may_catch_a_timeout(driver: Driver) -> None:
@@ -128,13 +130,13 @@ def test_a_retry_keeps_the_answers(driver: Driver) -> None:
         driver.supervisor.xcoms["talk", -1, "handoff_done_after_try_0"] = [done]
     driver.try_number = 2
     results = [driver.start(each) for each in (there, here)]
-    assert [result.state for result in results] == [PARKED, "success"], results[1].error
+    assert [result.state for result in results] == [SUSPENDED, "success"], results[1].error
     assert charged == ["card"]
 
 
 def test_only_request_input_works_in_any_python_task(driver: Driver) -> None:
     """``ask()`` raises a clear error outside ``@task.asking``."""
     there = made(lambda: theirs(subject="Go on?", options=["yes"]) is not None, task.short_circuit)
-    assert driver.start(there).state == PARKED
+    assert driver.start(there).state == SUSPENDED
     refused = driver.start(made(lambda: ask("Go on?"), task.short_circuit))
     assert "@task.asking" in str(refused.error)

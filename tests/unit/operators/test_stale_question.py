@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from airflow.sdk import DAG
 from airflow.sdk.execution_time import comms
-from dev.harness import PARKED, Driver, event
+from dev.harness import SUSPENDED, Driver, event
 
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.operators.hitl import HITLOperator
@@ -25,7 +25,7 @@ def test_outdated_row_is_logged(driver: Driver, caplog: Any, capsys: Any, kept: 
     driver.supervisor._CreateHITLDetailPayload = row  # type: ignore[attr-defined]
     with DAG("d"):
         task = HITLOperator(task_id="ask", subject="try 2", options=["a", "b"])
-    assert driver.start(task).state == PARKED
+    assert driver.start(task).state == SUSPENDED
     said = caplog.text + capsys.readouterr().out
     assert ("question of an earlier round" in said) is reported
 
@@ -56,7 +56,7 @@ def test_task_checks_assignees_if_the_row_is_outdated(driver: Driver) -> None:
     driver.supervisor.kept_people = [EVE]
     task = _ask()
     again = driver.resume(task, driver.start(task), event("a", user=EVE))
-    assert again.state == PARKED
+    assert again.state == SUSPENDED
     assert "eve is not assigned" in str(again.handoff["refused"])
     reported = {**again.handoff, "admitted": ["9"]}
     assert driver.resume_with(task, {"handoff": reported, "event": event("a", user=EVE)}).state == "success"
@@ -67,6 +67,6 @@ def test_task_checks_assignees_if_the_row_is_outdated(driver: Driver) -> None:
 def test_the_trigger_knows_whether_the_api_server_resumes(driver: Driver, resumes: bool) -> None:
     """It then polls less often. The form is unchanged."""
     driver.supervisor.reported_params = {"handoff:resumes": {"value": True}} if resumes else {}
-    parked = driver.start(_ask())
-    assert parked.message.trigger_kwargs["resumed_by_server"] is resumes
-    assert parked.handoff["question"]["form"] == {}
+    suspended = driver.start(_ask())
+    assert suspended.message.trigger_kwargs["resumed_by_server"] is resumes
+    assert suspended.handoff["question"]["form"] == {}

@@ -22,7 +22,7 @@ class Deferred(Exception):
     """Simulates the end of the process."""
 
 
-@pytest.mark.skipif(HAS_AWAITING_INPUT, reason="this Airflow parks without deferring")
+@pytest.mark.skipif(HAS_AWAITING_INPUT, reason="this Airflow suspends without deferring")
 def test_a_patched_defer_sees_the_trigger(driver: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
     """On 3.1 and 3.2 the operator leaves through ``defer``, with the trigger and the method by name."""
     seen: dict[str, Any] = {}

@@ -28,14 +28,14 @@ from airflow_handoff.server.services import audit
 from airflow_handoff.server.services.recovery import _from_entry
 from airflow_handoff.triggers.hitl import HITLTrigger
 
-PARKED = Path(__file__).parents[2] / "upgrade_fixtures"
+FIXTURES = Path(__file__).parents[2] / "upgrade_fixtures"
 Rows = Mapping[str, list[dict[str, Any]]]
 
 
 @cache
 def tables(name: str) -> Rows:
     """The rows of one database."""
-    return json.loads((PARKED / f"{name}.json").read_text())["tables"]  # type: ignore[no-any-return]
+    return json.loads((FIXTURES / f"{name}.json").read_text())["tables"]  # type: ignore[no-any-return]
 
 
 @pytest.fixture(params=["3.1", "3.2", "3.3", "3.3-postgresql"])

@@ -229,13 +229,13 @@ async def test_clear_discards_delayed_answer(api, dag_id, channel, monkeypatch):
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_case_answer_before_park(api, dag_id, channel):
+async def test_case_answer_before_suspension(api, dag_id, channel):
     """An answer to a running task is accepted once the task is suspended."""
     rows.add_task(dag_id, "run", "gate", state="running", queued_age=90)
     pending = asyncio.create_task(give(api, channel, dag_id, "gate"))
     await asyncio.sleep(0.2)
     assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
-    rows.change_task(dag_id, "run", "gate", state=rows.PARKED)
+    rows.change_task(dag_id, "run", "gate", state=rows.SUSPENDED)
     assert (await pending).status_code == 200
     assert rows.stored(dag_id, "run", "gate")[1].chosen_options == ["Approve"]
 
@@ -250,7 +250,7 @@ async def test_early_answer_to_non_python_task_is_delayed(api, dag_id):
     pending = asyncio.create_task(give(api, "airflow", dag_id, "ask"))
     await asyncio.sleep(0.2)
     assert rows.stored(dag_id, "run", "ask")[1].responded_at is None
-    rows.change_task(dag_id, "run", "ask", state=rows.PARKED)
+    rows.change_task(dag_id, "run", "ask", state=rows.SUSPENDED)
     assert (await pending).status_code == 200
     assert rows.stored(dag_id, "run", "ask")[1].chosen_options == ["Approve"]
     assert (await give(api, "airflow", dag_id, "ask", approved=False)).status_code == 409

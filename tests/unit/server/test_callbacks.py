@@ -49,7 +49,7 @@ def _key(monkeypatch: pytest.MonkeyPatch, api: Api) -> None:
 
 
 def waiting(**rest: Any) -> dict[str, Any]:
-    """What a task that waits for a callback was parked with."""
+    """What a task that waits for a callback was suspended with."""
     asked = Question(
         subject="Paid?", body="A machine.", options=(callback.RECEIVED,), form=callback.form(),
         assigned_users=(callback.SYSTEM,),
@@ -60,7 +60,7 @@ def waiting(**rest: Any) -> dict[str, Any]:
 
 
 def wait_for_callback(dag_id: str, **rest: Any) -> str:
-    """Park a task that waits for a callback."""
+    """Create a task that waits for a callback."""
     return rows.add_task(dag_id, "run", "paid", **waiting(**rest))
 
 
@@ -307,12 +307,12 @@ async def test_early_callback_races_with_suspension(
     rows.add_task(dag_id, "run", "paid", state="queued", row=False, ours=False)
     write = callbacks._write_early
 
-    def parked_meanwhile(posted: Any) -> None:
+    def suspended_meanwhile(posted: Any) -> None:
         write(posted)
         rows.remove_task(dag_id, "run", "paid")
         wait_for_callback(dag_id)
 
-    monkeypatch.setattr(callbacks, "_write_early", parked_meanwhile)
+    monkeypatch.setattr(callbacks, "_write_early", suspended_meanwhile)
     response = await post(api, dag_id, GOOD, once="same")
     assert (response.status_code, response.json()["held"]) == (200, False), response.text
     entries = audit_log.read_audit((keys.Event.CALLBACK,), dag_ids=[dag_id], limit=10)

@@ -186,7 +186,7 @@ async def test_delegates_are_notified(api, dag_id):
     for task_id, notified in (("gate", {"alice": "digest"}), ("silent", {})):
         rows.add_task(dag_id, "run", task_id, asked=rows.question(assigned_users=(ALICE,)), notified=notified)
     assert (await delegate(api, "alice", to="bob")).json()["open_requests"] == 2
-    woken = {name: rows.stored(dag_id, "run", name)[0] != rows.PARKED for name in ("gate", "silent")}
+    woken = {name: rows.stored(dag_id, "run", name)[0] != rows.SUSPENDED for name in ("gate", "silent")}
     assert woken == {"gate": HAS_AWAITING_INPUT, "silent": False}
 
 

@@ -39,7 +39,7 @@ def _secret(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def ask(dag_id: str, name: str, **rest: Any) -> str:
-    """Park a request whose subject is its task's name."""
+    """Create a request whose subject is its task's name."""
     people = tuple(Respondent.of(person) for person in rest.pop("people", ()))
     question = rows.question(
         name, form=rest.pop("form", {}), assigned_users=people, body=rest.pop("body", None)
@@ -317,7 +317,7 @@ async def test_requester_can_track_and_withdraw(api: Api, dag_id: str) -> None:
         values, there = {**form_of(page), "note": "Ordered <twice>"}, path.replace("/answer", "/withdraw")
         other = form_of(await api.call("GET", path, user="alice", cookie=True))
         assert (await send(api, there, other, user="alice")).status_code == 403
-        assert rows.stored(dag_id, "run", name)[0] == rows.PARKED
+        assert rows.stored(dag_id, "run", name)[0] == rows.SUSPENDED
         assert (await send(api, there, values, user="bob")).status_code == 303
         assert rows.stored(dag_id, "run", name)[0] == ended
         assert (await send(api, there, values, user="bob")).status_code == 409

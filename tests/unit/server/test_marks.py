@@ -59,7 +59,7 @@ async def test_case_cancel_is_not_approve(api: Api, dag_id: str) -> None:
     for cookie in (True, False):
         refused = await marked(api, dag_id, "alice", cookie=cookie)
         assert (refused.status_code, "Marking ask" in refused.text) == (403, True), refused.text
-    assert rows.stored(dag_id, "run", "ask")[0] == rows.PARKED
+    assert rows.stored(dag_id, "run", "ask")[0] == rows.SUSPENDED
     assert (await marked(api, dag_id, "admin")).status_code == 200
     assert rows.stored(dag_id, "run", "ask")[0] == "success"
 

@@ -72,7 +72,7 @@ def token_of(ti_id: str, digest: str, **changed: Any) -> str:
 
 
 def linked(dag_id: str, **asked: Any) -> tuple[str, str]:
-    """Park a request that takes links; return its attempt and its digest."""
+    """Create a request that takes links; return its attempt and its digest."""
     question = asked.pop("asked", None) or rows.question()
     ti_id = rows.add_task(dag_id, "run", "ask", asked=question, signed_links=True, **asked)
     return ti_id, question.digest

@@ -105,7 +105,7 @@ async def test_case_auth_manager_decides_where_the_row_names_others(api, dag_id,
     manager(lambda *, assigned_users, user: user.get_id() == "alice" and "bob" in assigned_users)
     asked = rows.question(assigned_users=(BOB,))
     rows.add_task(dag_id, "run", "gate", asked=asked, row_people=({"id": "carol", "name": "Carol"},))
-    parked = records.read_request(dag_id, "run", "gate", -1)
+    suspended = records.read_request(dag_id, "run", "gate", -1)
     assert (await give(api, channel, dag_id, "gate", user="alice")).status_code == 200
     task = records.read_request(dag_id, "run", "gate", -1)
     state = RequestState.from_kwargs(task.next_kwargs)
@@ -113,7 +113,7 @@ async def test_case_auth_manager_decides_where_the_row_names_others(api, dag_id,
     assert was_admitted(state, Respondent.of("alice"))
     assert not was_admitted(state, Respondent.of("carol"))
     if task.state == "deferred":
-        assert task.updated_at == parked.updated_at
+        assert task.updated_at == suspended.updated_at
 
 
 async def test_a_question_that_changes_meanwhile_is_not_answered(api, dag_id, manager, monkeypatch):

@@ -26,7 +26,7 @@ SERVICE = AnswerService(timedelta())
 async def test_rule(api: Any, dag_id: str, monkeypatch: Any, case: dict[str, Any]) -> None:
     """Invalid answers get an error and leave the request open. All others get 200."""
     with supervised() as driver:
-        state = play.parked_with(play.start(driver, case, play.operator(case)))
+        state = play.suspended_with(play.start(driver, case, play.operator(case)))
     for number, turn in enumerate(play.turns(case, state)):
         if turn.answer is None or turn.answer.respondent is None:
             continue

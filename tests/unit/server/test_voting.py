@@ -146,7 +146,7 @@ def before_suspension(dag_id: str, earlier_kwargs: Any) -> Any:
     rows.change_task(dag_id, "run", "gate", state="running", next_kwargs=earlier_kwargs)
 
     async def suspend() -> None:
-        rows.change_task(dag_id, "run", "gate", state=rows.PARKED, next_kwargs=kwargs)
+        rows.change_task(dag_id, "run", "gate", state=rows.SUSPENDED, next_kwargs=kwargs)
 
     return suspend
 
@@ -228,7 +228,7 @@ async def test_page_waits_only_while_a_vote_is_being_stored(api, dag_id, resumed
 
     async def sleep(_):
         waits.append(anyio.to_thread.current_default_thread_limiter().borrowed_tokens)
-        rows.change_task(dag_id, "run", "gate", state=rows.PARKED)
+        rows.change_task(dag_id, "run", "gate", state=rows.SUSPENDED)
 
     monkeypatch.setattr(forms, "asyncio", SimpleNamespace(sleep=sleep), raising=False)
     monkeypatch.setattr(forms, "time", SimpleNamespace(monotonic=time.monotonic))
@@ -339,8 +339,8 @@ async def test_restarted_task_uses_recovered_answer(api, dag_id):
     with DAG("d"):
         gate = HITLOperator(task_id="gate", subject="Go?", options=["a", "b"], params={"n": 3}, comment=True)
     with supervised() as driver:
-        parked = driver.start(gate).handoff
-    rows.add_task(dag_id, "run", "gate", asked=Question.model_validate(parked["question"]), kind="hitl")
+        suspended = driver.start(gate).handoff
+    rows.add_task(dag_id, "run", "gate", asked=Question.model_validate(suspended["question"]), kind="hitl")
     taken = await api.patch(dag_id, "gate", ["b"], {"n": 4, "comment": "fine"}, user="alice")
     assert taken.status_code == 200, taken.text
     found = returned(dag_id)
@@ -462,13 +462,13 @@ async def test_new_resolver_member_can_answer(api, dag_id, grown, locks_in_turn)
         )
     known = known.model_copy(update={"people_at": rows.utcnow()})
     rows.change_task(
-        *(dag_id, "run", "gate"), state=rows.PARKED, next_kwargs=known.to_kwargs(), updated_at=then
+        *(dag_id, "run", "gate"), state=rows.SUSPENDED, next_kwargs=known.to_kwargs(), updated_at=then
     )
     response = await answering
     assert response.status_code == (200 if grown else 403), response.text
     if not grown:
         assert (await api.approve(dag_id, "gate", user="bob")).status_code == 403
-        assert rows.stored(dag_id, "run", "gate")[0] == rows.PARKED
+        assert rows.stored(dag_id, "run", "gate")[0] == rows.SUSPENDED
 
 
 async def test_unnecessary_resolver_calls_are_skipped(api, dag_id):
@@ -486,4 +486,4 @@ async def test_unnecessary_resolver_calls_are_skipped(api, dag_id):
         asked = rows.question(assigned_users=policy.everyone)
         rows.add_task(dag_id, "run", name, policy=policy, asked=asked, **known)
         assert (await api.approve(dag_id, name, user="bob")).status_code == 403, name
-        assert rows.stored(dag_id, "run", name)[0] == rows.PARKED, name
+        assert rows.stored(dag_id, "run", name)[0] == rows.SUSPENDED, name
