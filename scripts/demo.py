@@ -164,7 +164,7 @@ def _suspended(stack: Stack, progress: Progress) -> bool:
     states = progress()
     if "failed" in states.values():
         raise StackError(stack.describe(DEMO.dag_id, progress.run_id))
-    return states.get(DEMO.question) == stack.parked_state
+    return states.get(DEMO.question) == stack.suspended_state
 
 
 def _respondent(stack: Stack, request: Mapping[str, Any]) -> str:
