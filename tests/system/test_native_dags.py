@@ -103,6 +103,43 @@ def test_skipped_tasks_stay_skipped_after_a_clear(run: Any, name: str) -> None:
     assert [states[task] for task in ("books.unlock", "books.pay", "small")] == ["skipped"] * 3
 
 
+BATCH = """
+from decimal import Decimal
+
+from airflow_handoff_sdk import approval, dag, task
+
+@task
+def amounts(): return [Decimal("19.90"), None]
+
+@task
+def pay(amount): return repr(amount)
+
+@dag
+def batch(): pay.expand(amount=approval("approve", subject="Pay these?", value=amounts()))
+
+batch()
+"""
+
+
+@functools.cache
+def build_batch() -> None:
+    """Pack a Dag that expands over an approved list."""
+    (CACHE / "batch.py").write_text(BATCH)
+    packed(sys.executable, "-m", "airflow_handoff_sdk.pack", CACHE / "batch.py", name="batch")
+
+
+@pytest.mark.run("batch", writes=build_batch)
+@pytest.mark.run("batch", writes=build_batch)
+def test_task_expands_over_an_approved_list(runs: list[Run]) -> None:
+    """A rejection skips it."""
+    approved, rejected = runs
+    assert approved.answer("approve", "Approve").status_code == 200
+    assert rejected.answer("approve", "Reject").status_code == 200
+    assert approved.wait_run() == "success", approved.describe()
+    assert [approved.xcom("pay", map_index=index) for index in range(2)] == ["Decimal('19.90')", "None"]
+    assert (rejected.wait_run(), rejected.states()["pay"]) == ("success", "skipped"), rejected.describe()
+
+
 def build_payments() -> None:
     """Pack the examples with an approval policy."""
     for build in (build_rust, build_go, build_python):

@@ -46,8 +46,14 @@ class ProgramTask(BaseOperator):
         raise AirflowFailException(f"Task {self.task_id!r} must be run by its program.")
 
 
-def _placeholder(source: Any, **options: Any) -> Any:
-    return ProgramTask.partial(**options).expand(item=[0]) if source.is_mapped else ProgramTask(**options)
+def _placeholder(source: Any, dag: DAG, **options: Any) -> Any:
+    if not source.is_mapped:
+        return ProgramTask(dag=dag, **options)
+    # An approval records the length of its result only if a task of its Dag expands over it.
+    results = [dag.task_dict[task.task_id].output for task in source.iter_mapped_dependencies()]
+    return ProgramTask.partial(dag=dag, **options).expand(
+        item=results[0].zip(*results[1:]) if results else [0]
+    )
 
 
 def build_dag(
