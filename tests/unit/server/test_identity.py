@@ -108,3 +108,15 @@ async def test_second_vote_reports_that_the_dag_is_paused(api, dag_id):
     assert (await api.approve(dag_id, "ask", user="alice")).status_code == 200
     response = await api.approve(dag_id, "ask", False, user="bob")
     assert (response.status_code, "is paused" in response.text) == (409, True)
+
+
+@pytest.mark.asyncio
+@pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="airflow dags test cannot wait on older versions")
+async def test_second_vote_waits_in_a_test_run_of_a_paused_dag(api, dag_id, monkeypatch):
+    """``airflow dags test`` runs the task that counts the first vote."""
+    monkeypatch.setattr("airflow_handoff.server.services.answer.AnswerService.max_wait", 0)
+    rows.add_task(dag_id, "run", "ask", policy=Rules(required_approvals=2))
+    rows.change_dag(dag_id, is_paused=True)
+    rows.change_run(dag_id, "run", triggered_by="TEST")
+    assert (await api.approve(dag_id, "ask", user="alice")).status_code == 200
+    assert (await api.approve(dag_id, "ask", user="bob")).status_code == 425

@@ -240,7 +240,8 @@ class AnswerService:
 
 def _check_can_wait(request: OpenRequest, given: Submission, give_up: float, why: str) -> None:
     record = request.record
-    if record.dag_paused and record.state == "scheduled":
+    # `airflow dags test` also runs the tasks of a paused Dag.
+    if record.dag_paused and record.state == "scheduled" and record.triggered_by != "test":
         text = f"Dag {record.dag_id} is paused, so your answer cannot be counted and was not saved. "
         raise ApiError(409, f"{text}Answer again when the Dag is unpaused.", code="paused")
     if time.monotonic() >= give_up:
