@@ -372,6 +372,14 @@ def test_stuck_run_is_aborted(human: Human) -> None:
         human.run(flow)
 
 
+def test_run_without_tasks_is_not_a_success(human: Human) -> None:
+    """Airflow creates no task instances before the start date."""
+    with DAG("future", start_date=datetime(2099, 1, 1, tzinfo=timezone.utc)) as future:
+        ApprovalOperator(task_id="approve", subject="Pay?")
+    with pytest.raises(RunStuck, match="future"):
+        human.run(future)
+
+
 @pytest.mark.skipif(not HAS_REGIONS, reason="Airflow has loops from 3.4 on")
 def test_each_loop_iteration_has_its_own_answer(human: Human) -> None:
     """Results default to the latest iteration, whether or not the task is mapped."""

@@ -12,7 +12,7 @@ DAG = """
 from airflow.sdk import dag, task
 from airflow_handoff.operators.hitl import ApprovalOperator
 
-@dag(schedule=None)
+@dag(schedule=None, is_paused_upon_creation=True)
 def expense():
     @task
     def pay(): return "paid"
@@ -27,12 +27,12 @@ expense()
 @pytest.mark.full
 @pytest.mark.since("3.3")
 def test_run_continues_after_a_quorum(airflow_version: str, tmp_path: Path) -> None:
-    """The votes arrive through the REST API."""
+    """The votes arrive through the REST API, while the Dag is paused."""
     (tmp_path / "expense.py").write_text(DAG)
     log = tmp_path / "output.log"
     with Stack(airflow_version, tmp_path) as stack, log.open("w") as output:
         stack.wait_dag("expense")
-        stack.stop("scheduler")  # It could run the tasks in place of the command.
+        stack.stop("scheduler")  # The command must not need it.
         command = [stack.venv / "bin" / "airflow", "dags", "test", "expense"]
         with subprocess.Popen(command, env=stack.env, stdout=output, stderr=output) as process:
             try:

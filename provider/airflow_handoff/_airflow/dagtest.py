@@ -128,11 +128,13 @@ def run_dag(
     loop = _Loop(decide, move_to, now, instead or {}, started_by)
     with loop.installed():
         run = dag.test(run_conf=dict(conf) if conf is not None else None)
+    if not (tasks := loop.ends(run)) and dag.tasks:
+        raise RunStuck(f"Dag {dag.dag_id!r} ran no task, because today is outside its start and end dates.")
     return RunEnd(
         dag_id=dag.dag_id,
         run_id=run.run_id,
         state=str(getattr(run.state, "value", run.state)),
-        tasks=loop.ends(run),
+        tasks=tasks,
     )
 
 
