@@ -51,7 +51,7 @@ test: $(call ready,$(OLDEST) $(NEWEST)) ## Run linters, type checks, unit tests 
 	@$(BUDGET) "make test" 500 $(call TOGETHER,3) unit smoke types compat-$(OLDEST) inprocess lint
 
 test-system: environments $(call ready,$(NEWEST)-fab) tools ## Run system, compatibility and SDK tests
-	@$(BUDGET) "make test-system" 2000 $(call TOGETHER,2) system slow fab model \
+	@$(BUDGET) "make test-system" 2600 $(call TOGETHER,2) system-shared system-separate model slow fab \
 		$(filter-out compat-$(OLDEST),$(COMPAT))
 
 test-full: environments $(FAB) $(MINIMUM) tools ## Run all tests on all versions, databases and executors
@@ -71,7 +71,7 @@ types: $(call ready,$(NEWEST)) ## Type-check the provider and the Python SDK
 	@cd sdks/python && $(CURDIR)/$(BIN)/mypy
 
 unit: $(call ready,$(NEWEST)) ## Run unit tests on the latest Airflow
-	@$(BIN)/python $(TESTS) -n 2 -m "$(QUICK)" tests/unit tests/integration
+	@$(BIN)/python $(TESTS) -n 3 -m "$(QUICK)" tests/unit tests/integration
 
 COMPAT := $(OLDER:%=compat-%)
 compat: $(COMPAT) ## Run compatibility unit tests on older Airflow versions
@@ -86,8 +86,12 @@ inprocess: $(call ready,$(NEWEST)) ## Run in-process Dag tests
 smoke: $(call ready,$(NEWEST)) ## Run one approval on a real Airflow
 	@$(BIN)/python $(TESTS) -m "smoke and not older" tests/system
 
-system: $(ALL)
-	@HANDOFF_DATABASE=postgresql $(BIN)/python $(TESTS) -m "$(DIFFERS)" tests/system
+# The tests on the shared deployment and those with their own are separate jobs, to use both cores.
+system: system-shared system-separate
+system-shared: SELECTED = shared
+system-separate: SELECTED = not shared
+system-shared system-separate: $(ALL)
+	@HANDOFF_DATABASE=postgresql $(BIN)/python $(TESTS) -m "$(SELECTED) and $(DIFFERS)" tests/system
 
 # In-process tests reconfigure Airflow permanently, so they need a separate pytest process.
 slow: $(call ready,$(NEWEST))
@@ -171,5 +175,6 @@ bench-answers: environments ## Benchmark answers; see docs/reference/benchmarks.
 bench-whole-dags: bench-native-dags # The former name.
 
 .PHONY: help venv environments constraints tools clean test test-system test-full test-language lint types unit \
-	compat $(COMPAT) inprocess smoke system slow fab model model-long model-mutations mysql chaos full-unit $(FULL_UNIT) \
-	full-system full-deployments full-history docs release demo features $(BENCHMARKS) bench-answers
+	compat $(COMPAT) inprocess smoke system system-shared system-separate slow fab model model-long model-mutations \
+	mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-history docs release demo features \
+	$(BENCHMARKS) bench-answers

@@ -13,6 +13,8 @@ import pytest
 
 from airflow_handoff.testing.human import Human
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).resolve().parents[2]
 FENCE = re.compile(r"^```(\w+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
@@ -58,7 +60,6 @@ def run(project: Path, *command: str, typed: str = "") -> subprocess.CompletedPr
     )
 
 
-@pytest.mark.slow
 def test_documented_tests_pass(project: Path) -> None:
     """As a user would run them: the plugin is found by its entry point."""
     done = run(project, "pytest", "-q", "-p", "no:cacheprovider")
@@ -67,7 +68,6 @@ def test_documented_tests_pass(project: Path) -> None:
     assert "handoff: Airflow started in" in done.stdout
 
 
-@pytest.mark.slow
 def test_documented_commands(project: Path) -> None:
     """Answers are scripted, missing or interactive. --serve has a system test."""
     page = (ROOT / "docs" / "getting-started/testing.md").read_text()

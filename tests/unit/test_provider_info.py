@@ -60,6 +60,7 @@ def test_every_option_is_documented_and_read_somewhere():
         assert f'"{name}"' in sources, name
 
 
+@pytest.mark.slow
 def test_case_config_shown():
     """Each option has what Airflow's own listing shows of any provider's: default, version, type, example."""
     options = INFO["config"]["handoff"]["options"]

@@ -40,6 +40,7 @@ def test_each_case_becomes_a_test(tmp_path):
     assert re.search(r"\d{3} passed", done.stdout)
 
 
+@pytest.mark.slow
 def test_failure_shows_the_trace(tmp_path):
     """A failure includes the name of the case and the protocol trace."""
     SKIP.write(tmp_path)

@@ -24,6 +24,7 @@ from airflow_handoff.server.services.removal import to_standard
 pytestmark = pytest.mark.asyncio
 
 
+@pytest.mark.slow
 async def test_case_back_to_the_standard_provider(api, dag_id, capfd):
     """Requests with multiple approvers are not migrated."""
     ends = rows.utcnow() + timedelta(days=1)
