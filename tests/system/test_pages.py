@@ -98,7 +98,7 @@ def test_a_stale_tab_of_airflows_page_answers_nothing(run: Any, browser: Browser
     run.stack.until("the refusal", refused)
     assert not run.hitl()[0]["chosen_options"], "the request stays open"
     browser.open(page)
-    browser.until("the reason", lambda: "was asked again" in browser.text())
+    browser.until("the reason", lambda: "asked again" in browser.text())
     browser.switch(new)
     press(browser, "a")
     browser.until("the answer", lambda: run.hitl()[0]["chosen_options"] == ["a"])
