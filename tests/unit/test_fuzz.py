@@ -49,6 +49,8 @@ from airflow_handoff.wire.requests import TERMINAL
 from airflow_handoff.wire.session import RequestReceived, RequestRefused, SupervisorSession
 from airflow_handoff.wire.states import State, Violation
 
+pytestmark = pytest.mark.slow
+
 INPUTS = 2000
 #: The most CPU time that one input may take.
 CPU_SECONDS = 5

@@ -11,6 +11,8 @@ import pytest
 
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 
+pytestmark = pytest.mark.slow
+
 PROBE = """
 import json, sys
 before = set(sys.modules)
