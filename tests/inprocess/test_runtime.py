@@ -18,6 +18,8 @@ from airflow_handoff.testing.human import Human
 pytestmark = pytest.mark.slow
 
 PROGRAM = """
+from decimal import Decimal
+
 from airflow_handoff_sdk import Skip, ask_human, task
 
 
@@ -32,6 +34,11 @@ def price(rows, limit):
 @task("flow", "double")
 def double(number, times):
     return number * times
+
+
+@task("flow", "fees")
+def fees():
+    return [Decimal("19.90"), None]
 """
 
 
@@ -98,6 +105,27 @@ def test_the_decorator_runs_a_program(human: Human, tmp_path: Path) -> None:
     run = human.run(made())
     assert run.states == {"rows": "success", "price": "success"}
     assert run.xcom("price") == [1]
+
+
+def test_python_task_expands_over_decimals(human: Human, tmp_path: Path) -> None:
+    """They keep their digits."""
+    program = tmp_path / "pricing.py"
+    program.write_text(PROGRAM)
+    where, received = {"module": str(program), "python_executable": sys.executable}, []
+
+    @dag(schedule=None, dag_id="flow")
+    def made():
+        @task.runtime("airflow_handoff.coordinators.PythonCoordinator", runtime_kwargs=where)
+        def fees(): ...
+
+        @task
+        def book(fee):
+            received.append(repr(fee))
+
+        book.expand(fee=fees())
+
+    assert human.run(made()).state == "success"
+    assert sorted(received) == ["Decimal('19.90')", "None"]
 
 
 @pytest.mark.skipif(
