@@ -8,6 +8,8 @@ import pytest
 from airflow.sdk import task_group
 from tests.model.payments import Payments, invoices, pay, review, step
 
+from airflow_handoff.operators.hitl import ApprovalSummaryOperator
+
 ITEMS = ["A", "B", "C"]
 
 
@@ -20,6 +22,7 @@ EXPANSIONS = {
     "expand": lambda approved: pay.expand(value=approved),
     "expand_kwargs": lambda approved: pay.expand_kwargs(approved.map(lambda item: {"value": item})),
     "product": lambda approved: pay.expand(value=approved, copy=[1]),
+    "zip": lambda approved: pay.expand(value=approved.zip(approved)),
     "task group": lambda approved: each.expand(item=approved),
 }
 #: The arguments of the approval, and the states of the approval and the payment after a rejection.
@@ -49,6 +52,27 @@ def test_rejection_has_its_usual_effect(airflow, expansion, rejection):
     run.answer("review", "Reject")
     assert (run.state("review"), run.state("pay"), run.paid) == (approval, payment, [])
     assert (run.state("archive") == "success") == (rejection == "branch")
+
+
+@pytest.mark.parametrize(
+    ("between", "arguments", "payment"),
+    [
+        (lambda: ApprovalSummaryOperator(task_id="between"), {}, "skipped"),
+        (lambda: step("between"), {"on_reject": "branch:between"}, "upstream_failed"),
+    ],
+    ids=["summary", "rejection branch"],
+)
+def test_rejection_succeeds_if_it_has_nothing_to_skip(airflow, between, arguments, payment):
+    """The summary decides on the payment. After the branch, it has nothing to expand over."""
+
+    def build():
+        approved = review.override(**arguments)(invoices())
+        approved >> between() >> pay.expand(value=approved)
+
+    run = Payments(airflow, build)
+    run.answer("review", "Reject")
+    assert [run.state(name) for name in ("review", "between", "pay")] == ["success", "success", payment]
+    assert run.paid == []
 
 
 def test_timeout_rejects(airflow):

@@ -128,6 +128,9 @@ def skip(
         index = getattr(context.get("ti"), "map_index", -1)
         index = index if isinstance(index, int) else -1
         raise DownstreamTasksSkipped(tasks=[(one.task_id, index) for one in targets])  # type: ignore[no-untyped-call]
+    if value is None and comms.is_running(context) and comms.is_expanded_over(context["ti"]):
+        # If this returned, Airflow would fail the task for having no result.
+        raise DownstreamTasksSkipped(tasks=[])  # type: ignore[no-untyped-call]
 
 
 def next_tasks(task: BaseOperator, names: Collection[str]) -> list[Operator]:

@@ -96,6 +96,11 @@ def pull_of_all_indexes(
     return [value for value in values if isinstance(value, dict)]
 
 
+def is_expanded_over(ti: Any) -> bool:
+    """Return whether Airflow requires the task to return a list or dictionary for a downstream task."""
+    return not ti.is_mapped and any(ti.task.iter_mapped_dependants())
+
+
 def push_result(ti: RuntimeTaskInstanceProtocol, result: Any, log: Any) -> None:
     """Push the return value of a task that ends with an exception, for which the runner pushes nothing."""
     from airflow.sdk.execution_time import task_runner

@@ -23,7 +23,7 @@ from airflow.sdk import BaseOperator  # noqa: E402
 from airflow_handoff._airflow.supervisor.config import configured  # noqa: E402
 from airflow_handoff._airflow.supervisor.replies import Reply, failure  # noqa: E402
 from airflow_handoff._store.keys import Call  # noqa: E402
-from airflow_handoff.compat import decimals  # noqa: E402
+from airflow_handoff.compat import comms, decimals  # noqa: E402
 from airflow_handoff.compat.errors import (  # noqa: E402
     AirflowException,
     AirflowFailException,
@@ -261,7 +261,7 @@ class _ResultCapture:
         self._where = {name: getattr(ti, name) for name in ("dag_id", "run_id", "task_id")}
         self._where["map_index"] = -1 if index is None else index
         #: Airflow takes the length of a result that other tasks expand over only from a return value.
-        self._is_expanded_over = self._where["map_index"] < 0 and any(self._task.iter_mapped_dependants())
+        self._is_expanded_over = comms.is_expanded_over(ti)
 
     def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
