@@ -1,8 +1,8 @@
-"""Play the cases of this folder: through the pure judge, the operator and the api-server's answer service.
+"""Run the cases of this folder through ``decide``, the operator and the API server's answer service.
 
-Each case asks as a Dag author does; its steps are answers and timers, with what follows from each. The judge
-says it from the state that the task was suspended with, the operator must store the same state, and the
-answer service has to take or refuse each answer alike.
+Each case defines a request as a Dag author does, followed by answers and timers with their expected results.
+``decide`` computes each result from the stored state. The operator must store the same state, and the answer
+service must accept or refuse the same answers.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ OPERATORS = {
     "choice": hitl.HITLOperator,
     "form": hitl.HITLEntryOperator,
 }
-#: What a step is called in a case, by what the judge says.
+#: The name of a step's result in a case, by the type of the decision.
 WORDS = {
     verdict.Accepted: "answered",
     verdict.Refused: "refused",
@@ -69,7 +69,7 @@ class Step:
 
 @dataclass(frozen=True)
 class Turn:
-    """A step with the request before it, what the judge says, and what the request is then."""
+    """A step, its decision, and the request's state before and after it."""
 
     step: Step
     state: RequestState
@@ -154,7 +154,7 @@ def start(driver: Driver, case: Mapping[str, Any], task: Any) -> Outcome:
 
 
 def turns(case: Mapping[str, Any], state: RequestState) -> Iterator[Turn]:
-    """Let the judge alone play a case, from the *state* that its task was suspended with."""
+    """Run a case through ``decide`` alone, starting from the stored *state*."""
     passed = timedelta()
     for step in steps(case):
         state, passed, now = aged(state, step.at - passed), step.at, datetime.now(timezone.utc)
@@ -207,7 +207,7 @@ def aged(state: RequestState, by: timedelta) -> RequestState:
 
 
 def play(case: Mapping[str, Any], driver: Driver) -> None:
-    """Let the operator play a case beside the judge: it must suspend with the request's new state."""
+    """Run a case through the operator, which must store the same states as ``decide`` computes."""
     notified = list[str]()
     task = operator(case, notified)
     suspended = start(driver, case, task)

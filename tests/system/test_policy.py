@@ -145,7 +145,7 @@ def test_an_answer_in_the_second_of_a_reminder_or_before_a_deadline(run: Any) ->
             left.append((deadline - at).total_seconds())
     assert run.wait_run() == "success"
     assert run.xcom("ask")["outcome"] == "approved"
-    assert run.task_log("ask").count("NOTIFIED reminded") == 1, "whoever has answered is reminded no more"
+    assert run.task_log("ask").count("NOTIFIED reminded") == 1, "an answered request sends no more reminders"
     for name, answer in answers.items():
         result = run.xcom(name)
         expected = ("approved", False) if answer.status_code == 200 else ("rejected", True)
