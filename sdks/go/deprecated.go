@@ -36,8 +36,8 @@ func (c *Context) XComInto(taskID string, into any) (bool, error) {
 	return c.pullInto(taskID, XComQuery{}, into, codec.Lenient)
 }
 
-// XCom returns an XCom of a task in this Dag run exactly as Airflow stores it, or nil if it does not exist.
-// Python objects remain in their serialized form.
+// XCom returns an XCom of a task in this Dag run, or nil if it does not exist. Python objects remain in their
+// serialized form, in which the data of a Decimal is a number unless that would round it.
 //
 // Deprecated: Use [Pull], with the type [RawValue] to pass a value on unchanged.
 func (c *Context) XCom(taskID string, query XComQuery) (any, error) {
@@ -45,5 +45,7 @@ func (c *Context) XCom(taskID string, query XComQuery) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return raw.Any()
+	value, err := raw.Any()
+	codec.DecimalsAsNumbers(value)
+	return value, err
 }

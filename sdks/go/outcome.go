@@ -2,6 +2,8 @@ package airflowhandoff
 
 import (
 	"errors"
+	"fmt"
+	"reflect"
 	"strings"
 	"time"
 
@@ -31,8 +33,12 @@ type outcome struct {
 func (o *outcome) Error() string { return o.reason }
 func (o *outcome) Unwrap() error { return o.kind }
 
+// formattedType is the unexported type of a fmt.Errorf result with several %w verbs.
+var formattedType = reflect.TypeOf(fmt.Errorf("%w%w", ErrSkip, ErrFail))
+
 // outcomeOf returns the outcome that an error selects, or nil for an ordinary failure. Among joined errors, Fail
 // takes precedence, then Retry, then an ordinary failure, so that Skip or Defer never hides a failure.
+// An error that fmt.Errorf wraps with an outcome is the cause of that outcome, not another failure.
 func outcomeOf(err error) (selected *outcome) {
 	switch err := err.(type) {
 	case *outcome:
@@ -40,8 +46,13 @@ func outcomeOf(err error) (selected *outcome) {
 	case interface{ Unwrap() error }:
 		return outcomeOf(err.Unwrap())
 	case interface{ Unwrap() []error }:
+		hasCauses := reflect.TypeOf(err) == formattedType
 		for n, each := range err.Unwrap() {
-			if found := outcomeOf(each); n == 0 || found.severity() > selected.severity() {
+			found := outcomeOf(each)
+			if hasCauses && found == nil {
+				continue
+			}
+			if n == 0 || (hasCauses && selected == nil) || found.severity() > selected.severity() {
 				selected = found
 			}
 		}

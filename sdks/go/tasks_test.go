@@ -155,8 +155,15 @@ func TestExpandingOverAMapYieldsPairs(t *testing.T) {
 func TestJoinedErrorsNeverHideAFailure(t *testing.T) {
 	broken := errors.New("the disk is full")
 	for want, errs := range map[string][]error{
-		"skipped": {fmt.Errorf("loading: %w", Skip("empty")), errors.Join(Skip("empty"), nil)},
-		"failed":  {errors.Join(broken, Skip("empty")), errors.Join(Skip("empty"), Fail("no")), errors.Join(Reschedule(now()), broken)},
+		"skipped": {
+			fmt.Errorf("loading: %w", Skip("empty")), errors.Join(Skip("empty"), nil),
+			fmt.Errorf("%w: %w", Skip("empty"), broken), fmt.Errorf("%w: %w", broken, Skip("empty")),
+		},
+		"failed": {
+			errors.Join(broken, Skip("empty")), errors.Join(Skip("empty"), broken), errors.Join(Skip("empty"), Fail("no")),
+			errors.Join(Reschedule(now()), broken), fmt.Errorf("%w: %w", Skip("empty"), Fail("no")),
+			fmt.Errorf("%w: %w", broken, broken), fmt.Errorf("loading: %w", errors.Join(Skip("empty"), broken)),
+		},
 	} {
 		for _, err := range errs {
 			captureLogs(t)

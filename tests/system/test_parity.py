@@ -41,7 +41,7 @@ STUB_DIFFERENCES = {
     "backend": ("failed", "XComObjectStorageBackend"),
     "callback": ("success", "on_success_callback"),
     "outputs": ("success", "multiple_outputs"),
-    "template": ("failed", "@task.runtime"),
+    "template": ("success", "@task.runtime"),
 }
 #: Airflow 3.3 passes no arguments to a stub.
 WITHOUT_ARGUMENTS = {

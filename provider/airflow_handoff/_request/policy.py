@@ -139,7 +139,7 @@ def with_event_notifiers(own: Sequence[Any], called: Mapping[str, Any]) -> tuple
 
 
 def _business_hours(value: Any) -> BusinessHours | None:
-    if isinstance(value, BusinessHours) and (value.start.tzinfo or value.end.tzinfo):
+    if isinstance(value, BusinessHours) and value.has_foreign_offset:
         raise InvalidQuestion('"start" and "end" of business hours are local times. Remove their UTC offset.')
     if value is None or isinstance(value, BusinessHours):
         return value

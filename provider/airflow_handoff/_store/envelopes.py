@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import datetime, timezone
+from decimal import Decimal
 from typing import Any
 
 
 def unwrapped(value: Any) -> Any:
-    """Strip the envelopes of Airflow's two serializers. Datetimes become RFC 3339 strings."""
+    """Strip the envelopes of Airflow's two serializers.
+
+    Datetimes become RFC 3339 strings. Decimals become numbers, unless that would round them.
+    """
     if value is None or isinstance(value, (str, int, float)):  # The check for Mapping is slow.
         return value
     if isinstance(value, (list, tuple)):
@@ -21,8 +27,17 @@ def unwrapped(value: Any) -> Any:
             seconds = inner.get("timestamp") if isinstance(inner, Mapping) else inner
             if str(value[kind]).lower().endswith("datetime") and isinstance(seconds, (int, float)):
                 return datetime.fromtimestamp(seconds, timezone.utc).isoformat()
-            return inner
+            return _number(inner) if value[kind] == "decimal.Decimal" and isinstance(inner, str) else inner
     return {key: unwrapped(item) for key, item in value.items()}
+
+
+def _number(digits: str) -> int | float | str:
+    with suppress(ArithmeticError, ValueError):
+        if digits.removeprefix("-").isdecimal():
+            return int(digits)
+        if math.isfinite(number := float(digits)) and Decimal(repr(number)) == Decimal(digits):
+            return number
+    return digits
 
 
 def content(value: Any) -> dict[str, Any]:

@@ -33,8 +33,8 @@ _MAPPED_STUB = (
     "instead. If the program selects its input by map index, set takes_arguments to false on its coordinator."
 )
 _TEMPLATED_STUB = (
-    "Airflow does not render the templates in the arguments of a @task.stub ({}). Use @task.runtime instead. "
-    "To pass the braces unchanged, return the string from an upstream task."
+    "Airflow does not render the templates in the arguments of a @task.stub ({}). To render them, use "
+    "@task.runtime. If the braces are meant for the program, return the string from an upstream task."
 )
 _IGNORED_OPTIONS = (
     "Airflow applies these options to Python tasks only: {}. "
@@ -139,7 +139,7 @@ def _begin(
         return details
     failure = _option_failure(task) if settings.strict_options else None
     if failure is None and not settings.ignores_arguments:
-        failure = _argument_failure(supervisor, task, details)
+        failure = _argument_failure(supervisor, task, details, strict=settings.strict_options)
     if failure is not None:
         run.stop(failure)
         run.end()
@@ -157,10 +157,13 @@ def _option_failure(task: Mapping[str, Any]) -> str | None:
 
 
 def _argument_failure(
-    supervisor: TaskSupervisor, task: Mapping[str, Any], details: Mapping[str, Any]
+    supervisor: TaskSupervisor, task: Mapping[str, Any], details: Mapping[str, Any], *, strict: bool
 ) -> str | None:
     if templated := _templated_arguments(details):
-        return _TEMPLATED_STUB.format(", ".join(templated))
+        message = _TEMPLATED_STUB.format(", ".join(templated))
+        if strict:
+            return message
+        supervisor.emit(_WARNING, message, {})  # The program may fill in the template itself.
     if _has_mapped_arguments(supervisor, task):
         if supervisor.supports_arguments:
             return _MAPPED_STUB
@@ -191,7 +194,9 @@ def _warn_about_ignored(
     if ignored is None and not supervisor.is_gone:
         with contextlib.suppress(Exception):
             ignored = ask_limit(task["client"], task["what"])[1]
-    ignored = [name for name in ignored or () if name != MAPPED_ARGUMENTS]  # Reported at startup.
+    ignored = [
+        name for name in ignored or () if name not in (MAPPED_ARGUMENTS, TEMPLATES)
+    ]  # Reported at startup.
     if getattr(report, "task_outlets", None):  # The program emitted the asset events itself.
         ignored = [name for name in ignored if name != "outlets"]
     if ignored:

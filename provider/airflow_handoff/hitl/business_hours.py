@@ -16,6 +16,8 @@ from airflow_handoff.exceptions import EnvironmentUnfit
 Weekday = Literal["mon", "tue", "wed", "thu", "fri", "sat", "sun"]
 _WEEKDAYS: tuple[Weekday, ...] = get_args(Weekday)
 _DAY = timedelta(days=1)
+#: Smaller numbers, such as 900 or 1730, are more likely a time of day than seconds since midnight.
+_MIN_SECONDS = 3600
 #: Public holidays are stored with a request for this many years after the current one.
 _YEARS_AHEAD = 2
 
@@ -57,9 +59,11 @@ class BusinessHours(BaseModel):
     @field_validator("start", "end", mode="before")
     @classmethod
     def _read_time(cls, value: object) -> object:
-        """Read a number as an hour. Pydantic would read it as seconds since midnight."""
+        """Read a small number as an hour, and a larger one as seconds since midnight, as Pydantic does."""
         if isinstance(value, time):
             return value
+        if isinstance(value, int | float) and _MIN_SECONDS <= value < _DAY.total_seconds():
+            return (datetime.min + timedelta(seconds=value)).time()
         is_text = type(value) in (int, str)
         found = re.fullmatch(r"([0-9]{1,2})(:[0-9]{2}.*)?", str(value).strip()) if is_text else None
         if found is None or int(found[1]) > 24:
@@ -75,6 +79,13 @@ class BusinessHours(BaseModel):
             raise ValueError(f"unknown time zone {self.timezone!r}") from None
         self._public_holidays(range(0))
         return self
+
+    @property
+    def has_foreign_offset(self) -> bool:
+        """Whether *start* or *end* has a UTC offset that the time zone never has."""
+        zone, year = ZoneInfo(self.timezone), datetime.now(fixed.utc).year
+        offsets = {None, *(datetime(year, month, 1, tzinfo=zone).utcoffset() for month in (1, 7))}
+        return not {self.start.utcoffset(), self.end.utcoffset()} <= offsets
 
     def resolved(self, now: datetime) -> BusinessHours:
         """Replace *country* with its dates, so that workers and API servers use the same calendar."""
@@ -98,11 +109,12 @@ class BusinessHours(BaseModel):
         """Return the time at which *duration* of working time has passed since *at*."""
         zone, days_off = ZoneInfo(self.timezone), set(self.resolved(at).holidays)
         day = at.astimezone(zone).date() - _DAY  # Yesterday's shift may run past midnight.
+        is_overnight = self.end.replace(tzinfo=None) <= self.start.replace(tzinfo=None)
         while True:
             if _WEEKDAYS[day.weekday()] in self.weekdays and day not in days_off:
                 # Convert to UTC, because arithmetic within one zone ignores daylight saving time.
                 opens = max(at, datetime.combine(day, self.start, zone)).astimezone(fixed.utc)
-                closes = datetime.combine(day if self.start < self.end else day + _DAY, self.end, zone)
+                closes = datetime.combine(day + _DAY if is_overnight else day, self.end, zone)
                 if duration <= closes - opens:
                     return opens + duration
                 duration -= max(closes - opens, timedelta())

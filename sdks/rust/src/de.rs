@@ -7,7 +7,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, Visitor};
 use serde::forward_to_deserialize_any;
 
-use crate::envelope::{Envelope, Target};
+use crate::envelope::{Envelope, Target, DIGITS};
 use crate::error::Error;
 use crate::msgpack::{deeper, extension, utf8, Failure, Reader, Result, Token};
 use crate::value::{Value, UNTYPED};
@@ -204,6 +204,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'_> {
             (UNTYPED, Mode::Typed) => {
                 Decoder::new(self.reader.skip()?, Mode::Verbatim).deserialize_any(visitor)
             }
+            (DIGITS, _) => self.deserialize_str(visitor),
             _ => visitor.visit_newtype_struct(self),
         }
     }

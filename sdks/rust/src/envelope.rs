@@ -6,6 +6,9 @@ use crate::msgpack::{Failure, Reader, Result};
 use crate::revive;
 use crate::value::Value;
 
+/// The newtype name with which [`Decimal`](crate::python::Decimal) asks for the stored digits.
+pub(crate) const DIGITS: &str = "$airflow_handoff_sdk::Digits";
+
 /// The kind of Rust type that a value is read into.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Target {
@@ -73,12 +76,27 @@ impl<'a> Envelope<'a> {
                 let integer = text.parse().map(Value::Int).or_else(|_| text.parse().map(Value::UInt));
                 integer.or_else(|_| text.parse().map(Value::Float)).ok()
             },
+            ("decimal.Decimal", Target::Any) => |data| Some(exact_number(data).unwrap_or(data.clone())),
             _ => return Ok(None),
         };
         let data = { self.data }.value(0)?;
         let invalid = || Failure::new(format_args!("this type cannot hold the {} {data}", self.class));
         convert(&data).map(Some).ok_or_else(invalid)
     }
+}
+
+/// Returns the number that a string spells, unless a 64-bit number would round it.
+fn exact_number(data: &Value) -> Option<Value> {
+    let text = data.as_str()?;
+    if let Ok(integer) = text.parse().map(Value::Int).or_else(|_| text.parse().map(Value::UInt)) {
+        return Some(integer);
+    }
+    let significant = |text: &str| {
+        let mantissa = text.split(['e', 'E']).next().unwrap_or_default().replace('.', "");
+        mantissa.trim_matches(['+', '-', '0']).to_owned()
+    };
+    let number = text.parse::<f64>().ok().filter(|number| number.is_finite())?;
+    (significant(&format!("{number:e}")) == significant(text)).then_some(Value::Float(number))
 }
 
 /// Returns a number, or a string that contains one, in decimal notation.

@@ -124,8 +124,9 @@ impl Serialize for Decimal {
 
 impl<'de> Deserialize<'de> for Decimal {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let decimal =
-            Decimal(crate::envelope::digits(&deserializer.deserialize_any(crate::value::AnyValue)?));
+        let data =
+            deserializer.deserialize_newtype_struct(crate::envelope::DIGITS, crate::value::AnyValue)?;
+        let decimal = Decimal(crate::envelope::digits(&data));
         decimal.validate().map(|()| decimal).map_err(de::Error::custom)
     }
 }

@@ -136,5 +136,16 @@ fn a_decimal_is_read_inside_a_flattened_struct() {
     }
     let stored = json!({"__classname__": "decimal.Decimal", "__version__": 1, "__data__": 19.99});
     let line: Line = read(json!({"net": stored, "gross": Decimal("23.70".into())})).unwrap();
-    assert_eq!([&line.prices["net"].0, &line.prices["gross"].0], ["19.99", "23.70"]);
+    assert_eq!([&line.prices["net"].0, &line.prices["gross"].0], ["19.99", "23.7"]);
+}
+
+#[test]
+fn an_untyped_decimal_is_a_number_unless_that_would_round_it() {
+    let long = "0.12345678901234567890";
+    for (digits, expected) in
+        [("1250.50", json!(1250.5)), ("42", json!(42)), ("0.00", json!(0.0)), (long, json!(long))]
+    {
+        assert_eq!(read(Decimal(digits.into())), Ok(expected));
+        assert_eq!(read(Decimal(digits.into())), Ok(Decimal(digits.into())));
+    }
 }

@@ -91,6 +91,25 @@ def test_strict_options(stage: Any, strict: bool, options: Any, state: str, logg
     assert logged in "".join(result.lines("error" if state == "failed" else "warning"))
 
 
+@pytest.mark.parametrize(
+    ("strict", "state", "level"), [(False, "success", "warning"), (True, "failed", "error")]
+)
+def test_template_in_an_argument_fails_only_with_strict_options(stage, strict, state, level):
+    """Earlier releases passed it unchanged, and a program may fill it in."""
+    from airflow_handoff._airflow.supervisor import config, limits
+
+    if config.SCHEMA_WITH_ARGUMENTS not in config.known_schema_versions():
+        pytest.skip("stub tasks receive arguments from Airflow 3.4 on")
+    stage.api.limit = [None, limits.TEMPLATES]
+    stage.api.arg_bindings = [{"name": "greeting", "kind": "literal", "value": "Hello {{ name }}"}]
+    result = stage.script(
+        "set_xcom(True); succeed()", strict_options=strict, schema=config.SCHEMA_WITH_ARGUMENTS
+    )
+    assert (result.state, bool(result.api.xcoms)) == (state, not strict)
+    (line,) = [line for line in result.lines(level) if "templates" in line]
+    assert "(greeting)" in line
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(("language", "form"), [("go", "go"), ("rust", "rust"), ("python", "sdk")])
 def test_param_without_the_plugin(stage: Any, tmp_path: Path, language: str, form: str) -> None:

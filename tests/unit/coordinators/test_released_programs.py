@@ -125,6 +125,17 @@ def test_same_values_with_the_current_sdk(stage: Any, tmp_path: Path, language: 
     assert [quote for _, _, quote in CHANGES[language] if quote not in notes] == []
 
 
+@pytest.mark.parametrize(("language", "form"), [("go", "XCom"), ("rust", "json")])
+def test_an_untyped_decimal_with_trailing_zeros_is_still_a_number(
+    stage, tmp_path, monkeypatch, language, form
+):
+    """``@task.approval`` stores the digits as a string, where 71488e8 stored a float."""
+    monkeypatch.setitem(XCOMS, "python_decimal", stored("decimal.Decimal", 1, "19.990"))
+    now = report(stage, programs.build(language, "released", tmp_path), "read")
+    name = f"read python_decimal as {form}"
+    assert now[name] == recorded("71488e8", language)[name]
+
+
 def test_python_can_read_undecoded_values(stage: Any, tmp_path: Path) -> None:
     """With ``decode=False``, the result is the stored JSON."""
     now = report(stage, programs.build("python", "released", tmp_path), "read_undecoded")
