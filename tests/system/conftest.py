@@ -160,7 +160,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         shared = item.get_closest_marker("shared") is not None
         version = (version_of(item) or "") if shared else ""
         # Tests in a module consume its requests in source order.
-        turn = () if shared else (item.path.name, item.location[1])
+        turn = () if shared else (item.path.name, version_of(item) or "", item.location[1])
         return shared, version, not takes_part(item), item.get_closest_marker("alone") is not None, turn
 
     items.sort(key=place)

@@ -13,9 +13,9 @@ from pathlib import Path
 SEEDED = {"alembic_version", "slot_pool", "log_template", "sqlite_sequence"}
 
 
-def dump(file: Path, commit: str, url: str, folders: Iterable[Path]) -> str:
+def dump(file: Path, commit: str, url: str, folders: Iterable[Path], airflow: str = "3.4.0") -> str:
     """Return the fixture, with placeholders for the server's URL, local folders and host names."""
-    text = _as_json(file, commit).replace(url, "http://airflow.example.org")
+    text = _as_json(file, commit, airflow).replace(url, "http://airflow.example.org")
     for folder in folders:
         text = text.replace(str(folder), "/opt/airflow")
     for host in (socket.getfqdn(), socket.gethostname()):
@@ -24,7 +24,7 @@ def dump(file: Path, commit: str, url: str, folders: Iterable[Path]) -> str:
     return text
 
 
-def _as_json(file: Path, commit: str) -> str:
+def _as_json(file: Path, commit: str, airflow: str) -> str:
     """Return the database as JSON with one row per line, omitting null columns."""
     database = sqlite3.connect(file)
     database.row_factory = sqlite3.Row
@@ -40,5 +40,5 @@ def _as_json(file: Path, commit: str) -> str:
         if rows and name not in SEEDED:
             tables.append(f'"{name}": [\n' + ",\n".join(rows) + "\n]")
     (revision,) = database.execute("SELECT version_num FROM alembic_version").fetchone()
-    head = json.dumps({"airflow": "3.4.0", "database": "sqlite", "revision": revision, "handoff": commit})
+    head = json.dumps({"airflow": airflow, "database": "sqlite", "revision": revision, "handoff": commit})
     return head[:-1] + ', "tables": {\n' + ",\n".join(tables) + "\n}}\n"
