@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+from airflow_handoff._scaffold.template import render_folder
 from airflow_handoff.capabilities.config import read_config
 from airflow_handoff.capabilities.dimensions import known_dimensions
 from airflow_handoff.capabilities.project import Project
@@ -118,7 +118,7 @@ def pieces(name: str, title: str | None = None) -> tuple[ScaffoldFile, ...]:
             f"The language name must consist of lowercase letters and digits, got {name!r}{hint}"
         )
     shown = escape(title or name.capitalize())
-    made: Callable[[str], str] = lambda text: text.replace("@name@", name).replace("@Title@", shown)  # noqa: E731
+    texts = render_folder("new-language", {"name": name, "title": shown})
     return (
         ScaffoldFile(
             f"sdks/{name}/capabilities.yaml", "the manifest", _manifest(name),
@@ -126,11 +126,11 @@ def pieces(name: str, title: str | None = None) -> tuple[ScaffoldFile, ...]:
         ),
         ScaffoldFile(f"sdks/{name}/conformance/TARGET.md", "the conformance target", _target(shown)),
         ScaffoldFile(
-            f"docs/language-sdks/sdk-{name}.md", "the user guide", made(_PAGE),
-            start=_PLACEHOLDER, left="how to write and build a task",
+            f"docs/language-sdks/sdk-{name}.md", "the user guide", texts["guide.md"],
+            start="*To be written: ", left="how to write and build a task",
         ),
         ScaffoldFile(
-            f"tests/system/test_sdk_{name}.py", "the system test", made(_SYSTEM_TEST),
+            f"tests/system/test_sdk_{name}.py", "the system test", texts["system_test.py"],
             start='\nBUILD = ""\n', left="BUILD, the command that builds the `double` task",
         ),
     )  # fmt: skip
@@ -167,79 +167,6 @@ def _target(title: str) -> str:
             parts.append(f"- [ ] `{task}`: {TASKS[task]}{shown}\n")
     parts.append(f"\n## Native Dags (`native-dag-authoring`)\n\n{DAGS}")
     return "".join(parts)
-
-
-_PLACEHOLDER = "*To be written: a task in this language, and the command that builds it.*"
-_PAGE = f"""# Tasks in @Title@
-
-The SDK is in `sdks/@name@`. The [compatibility matrix](compatibility-matrix.md) lists its capabilities.
-
-{_PLACEHOLDER}
-
-Run `handoff bundle pack PROGRAM --metadata METADATA.yaml -o /opt/airflow/bundles/NAME` to package the program as a
-[bundle](bundles.md). Then configure a coordinator, which looks up the bundle by Dag ID:
-
-```ini
-[sdk]
-coordinators = {{"programs": {{"classpath": "airflow_handoff.coordinators.ExecutableCoordinator", "kwargs": {{"executables_root": ["/opt/airflow/bundles"], "takes_arguments": false}}}}}}
-queue_to_coordinator = {{"@name@": "programs"}}
-```
-
-In the Dag, declare a stub task that uses this queue:
-
-```python
-@task.stub(queue="@name@")
-def double(): ...
-```
-
-See [Coordinators](coordinators.md) for more settings. Before Airflow 3.3, use [`@task.runtime`](task-runtime.md) instead.
-"""
-_SYSTEM_TEST = '''"""Run a task built with `sdks/@name@` on a real Airflow, and check its state, XCom and log.
-
-The program implements the task `double` of the Dag `sdks_@name@`. It logs `doubling in @name@` at info level
-and doubles each number that the task `numbers` returns.
-"""
-
-from __future__ import annotations
-
-import shutil
-
-import pytest
-from dev.stack import ROOT
-
-from airflow_handoff.bundles.metadata import BundleMetadata, DagEntry, Sdk
-from airflow_handoff.bundles.readers import pack_executable
-from tests.system.coordinator_settings import CACHE
-from tests.system.languages import SCHEMA, available, run
-
-pytestmark = pytest.mark.since("3.3")
-
-#: The build command, run in `sdks/@name@`. {program} is replaced with the output path.
-BUILD = ""
-
-
-def build() -> None:
-    """Put the bundle of the Dag `sdks_@name@` where the coordinator looks for it."""
-    assert BUILD, "Set BUILD to the command that builds the program with the task `double`"
-    root, program = CACHE / "@name@" / "root", CACHE / "@name@" / "program"
-    shutil.rmtree(root, ignore_errors=True)
-    root.mkdir(parents=True)
-    run([word.format(program=program) for word in BUILD.split()], ROOT / "sdks" / "@name@")
-    sdk = Sdk(language="@name@", version="0.1.0", supervisor_schema_version=SCHEMA)
-    metadata = BundleMetadata(sdk=sdk, dags={"sdks_@name@": DagEntry(tasks=("double",))})
-    pack_executable(program, root / "sdks_@name@", metadata)
-
-
-def test_a_task_in_@name@(stack):
-    """The run succeeds, its XCom is doubled, and the program's own record is in the task log."""
-    available(build)
-    stack.wait_dag("sdks_@name@")
-    run_id = stack.trigger("sdks_@name@")
-    state = stack.wait_run("sdks_@name@", run_id, timeout=300)
-    assert state == "success", stack.describe("sdks_@name@", run_id)
-    assert stack.xcom("sdks_@name@", run_id, "double") == [2, 4, 6]
-    assert "doubling in @name@" in stack.task_log("sdks_@name@", run_id, "double")
-'''
 
 
 def _entry(name: str) -> str:
