@@ -19,6 +19,7 @@ from typing import Any
 import yaml
 from msgspec import inspect
 
+from airflow_handoff.capabilities.manifest import SCHEMA_FILE, json_schema
 from airflow_handoff.get_provider_info import get_provider_info
 from airflow_handoff.hitl.policy import APPROVAL_ONLY, ApprovalPolicy
 from airflow_handoff.wire.limits import OLDEST_SCHEMA_VERSION, SCHEMA_VERSION
@@ -640,6 +641,7 @@ def outputs() -> dict[Path, str]:
     pages |= {docs / name: filled(docs / name, **texts) for name, texts in tables.items()}
     return {
         **{page: with_examples(text) for page, text in pages.items()},
+        SCHEMA_FILE: json.dumps(json_schema(), indent=2) + "\n",
         python / "requests.py": python_requests(),
         python / "replies.py": python_replies(),
         python / "options.py": python_options(),

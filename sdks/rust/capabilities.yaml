@@ -89,15 +89,12 @@ capabilities:
     supported: true
     since: '3.3'
     sdk_version: 0.1.0
-  native-dag-authoring: {supported: true, since: '3.4', sdk_version: 0.1.0}
+  dag-definition-authoring: {supported: true, since: '3.4', sdk_version: 0.1.0}
   task-args: {supported: true, since: '3.4', sdk_version: 0.1.0}
   dag-params: {supported: true, since: '3.4', sdk_version: 0.1.0}
   taskflow-dependencies: {supported: true, since: '3.4', sdk_version: 0.1.0}
-  branching: {supported: true, since: '3.4', sdk_version: 0.1.0}
   dag-test: {supported: true, since: '3.4', sdk_version: 0.1.0, note: handoff test}
   task-group: {supported: true, since: '3.4', sdk_version: 0.1.0}
-  dynamic-task-mapping: {supported: true, since: '3.4', sdk_version: 0.1.0}
-  asset-inlets-outlets: {supported: true, since: '3.4', sdk_version: 0.1.0}
   asset-scheduling: {supported: true, since: '3.4', sdk_version: 0.1.0}
   object-store: {supported: false}
   dag-args: {supported: true, since: '3.4', sdk_version: 0.2.0}
@@ -107,3 +104,17 @@ capabilities:
   dynamic-dag-generation: {supported: true, since: '3.4', sdk_version: 0.2.0}
   human-in-the-loop: {supported: true, since: '3.4', sdk_version: 0.2.0}
   trigger-dag-run: {supported: false}
+  listeners: {supported: false}
+  dag-callbacks: {supported: false}
+  edge-labels: {supported: false}
+  task-loops: {supported: false}
+  asset-definition: {supported: false}
+  mapped-tasks:
+    dag-definition: {supported: true, since: '3.4', sdk_version: 0.1.0}
+    stub-task-handler: {supported: false, note: not claimed because no conformance case covers it}
+  asset-inlets-outlets:
+    dag-definition: {supported: true, since: '3.4', sdk_version: 0.1.0}
+    stub-task-handler: {supported: false, note: not claimed because no conformance case covers it}
+  task-callbacks:
+    dag-definition: {supported: false}
+    stub-task-handler: {supported: false}

@@ -9,6 +9,7 @@ from pathlib import Path
 from airflow_handoff._scaffold.template import render_folder
 from airflow_handoff.capabilities.config import read_config
 from airflow_handoff.capabilities.dimensions import known_dimensions
+from airflow_handoff.capabilities.modes import nest
 from airflow_handoff.capabilities.project import Project
 from airflow_handoff.capabilities.render.markdown import escape
 from airflow_handoff.conformance.case import load_cases, needed_tasks
@@ -141,14 +142,15 @@ def _manifest(name: str) -> str:
         f"sdk: {name}",
         "min_airflow_version: '3.3'",
         f"supervisor_schema_version: '{SCHEMA}'",
-        "states:",
     ]
-    dimensions = known_dimensions()
+    dimensions = known_dimensions().newest
     for section in ("states", "capabilities"):
-        if section == "capabilities":
-            lines.append("capabilities:")
-        found = (d for d in dimensions.dimensions if d.section == section and not (d.conditional or d.opt_in))
-        lines += [f"  {dimension.name}: {{supported: false}}" for dimension in found]
+        lines.append(f"{section}:")
+        for entry, modes in nest(dimensions.in_section(section)).items():
+            if "" in modes:
+                lines.append(f"  {entry}: {{supported: false}}")
+            else:
+                lines += [f"  {entry}:", *(f"    {mode}: {{supported: false}}" for mode in sorted(modes))]
     return "\n".join(lines) + "\n"
 
 
@@ -159,18 +161,19 @@ def _target(title: str) -> str:
         "`handoff conformance run --only handshake/succeeds -- COMMAND`, and then add one task at a time.\n\n"
         "Before it connects, the program must log `loading` at info level to the logger `conformance.load`.\n"
     ]
-    for tier, needed in needed_tasks(load_cases(), SCHEMA).items():
+    newest = known_dimensions().newest
+    for tier, needed in needed_tasks((case.in_format(newest) for case in load_cases()), SCHEMA).items():
         heading = _TIERS.get(tier, f"Tasks that require supervisor schema {tier}")
         parts.append(f"\n## {heading}\n\n")
         for task, dimensions in needed.items():
             shown = "" if tier == "MUST" else "".join(f" (`{name}`)" for name in dimensions)
             parts.append(f"- [ ] `{task}`: {TASKS[task]}{shown}\n")
-    parts.append(f"\n## Native Dags (`native-dag-authoring`)\n\n{DAGS}")
+    parts.append(f"\n## Native Dags (`{newest.gate.name}`)\n\n{DAGS}")
     return "".join(parts)
 
 
 def _entry(name: str) -> str:
-    known = known_dimensions().dimensions
+    known = known_dimensions().newest.dimensions
     musts = "".join(f'  "{one.name}",\n' for one in known if one.tier == "MUST" and not one.conditional)
     return (
         f'\n[[sdks]]\nmanifest = "sdks/{name}/capabilities.yaml"\n'

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Any
 
-from airflow_handoff.capabilities.dimensions import Dimension, DimensionList
+from airflow_handoff.capabilities.dimensions import UNKNOWN, Dimension, DimensionList
 from airflow_handoff.capabilities.evidence import Evidence, Proof
 from airflow_handoff.capabilities.locate import BuildFile, LocatorError, locate_sdk_version
 from airflow_handoff.capabilities.versions import is_older, newest
@@ -56,6 +56,7 @@ class Claims:
     :param min_airflow_version: The oldest supported Airflow version.
     :param supervisor_schema_version: The supported schema.
     :param claims: One claim per dimension, in display order.
+    :param revision: The revision that introduced the manifest's format.
     :param evidence: The recorded conformance results, if any.
     :param outdated: Whether the evidence is ignored because it is for another SDK, schema or older release.
     """
@@ -64,6 +65,7 @@ class Claims:
     min_airflow_version: str
     supervisor_schema_version: str
     claims: tuple[Claim, ...]
+    revision: str
     evidence: Evidence | None = None
     outdated: bool = False
 
@@ -96,10 +98,42 @@ def join_claims(
     gate_open = entries.get(dimensions.gate.name, {}).get("supported", False)
     claims = []
     for dimension in dimensions.dimensions:
-        proof = evidence.dimensions.get(dimension.name, NO_PROOF) if evidence and fits else NO_PROOF
+        proof = evidence.proof(*dimension.names, *dimension.replaces) if evidence and fits else NO_PROOF
         claims.append(_claim(dimension, entries.get(dimension.name), proof, gate_open))
     outdated = evidence is not None and not fits
-    return Claims(data["sdk"], data["min_airflow_version"], schema, tuple(claims), evidence, outdated)
+    return Claims(
+        data["sdk"],
+        data["min_airflow_version"],
+        schema,
+        tuple(claims),
+        dimensions.revision,
+        evidence,
+        outdated,
+    )
+
+
+def align(sdks: Sequence[Claims], known: DimensionList) -> tuple[tuple[Claims, ...], DimensionList]:
+    """
+    Give all SDKs the same dimensions, named as in the newest of their formats, and return both.
+
+    An opt-in or unknown dimension is included only if an SDK declares it.
+    """
+    revision = max((sdk.revision for sdk in sdks), key=known.revisions.index, default=known.revision)
+    listed = known.in_format(revision)
+    declared = {c.dimension.key: c.dimension for sdk in sdks for c in sdk.claims if c.declared}
+    shown = [one for one in listed.dimensions if one.key in declared or not one.opt_in]
+    shown += [one for one in declared.values() if one.group == UNKNOWN]
+    aligned = []
+    for sdk in sdks:
+        own = {claim.dimension.key: claim for claim in sdk.claims}
+        claims = []
+        for one in shown:
+            claim = own.get(one.key) or Claim(one, Status.UNDECLARED, declared=False)
+            conditional = claim.dimension.conditional if sdk.revision == revision else one.conditional
+            claims.append(replace(claim, dimension=replace(one, conditional=conditional)))
+        aligned.append(replace(sdk, claims=tuple(claims)))
+    groups = {**listed.groups, UNKNOWN: "Unknown to this version of Handoff"}
+    return tuple(aligned), replace(listed, dimensions=tuple(shown), groups=groups)
 
 
 def _claim(dimension: Dimension, entry: Mapping[str, Any] | None, proof: Proof, gate_open: bool) -> Claim:

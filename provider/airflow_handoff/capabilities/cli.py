@@ -82,7 +82,8 @@ def check(
 
     Without FILES, all configured SDKs are checked.
 
-    Exit codes: 0 if the manifests are valid, 1 if there are errors, 2 if nothing could be checked.
+    Exit codes: 0 if the manifests are valid or have only warnings, 1 if there are errors, 2 if nothing could
+    be checked.
 
     \b
     Examples:
@@ -119,19 +120,28 @@ def check(
         finding for source in sources for finding in check_sdk(source, require_evidence=require_evidence)
     ]
     _print_findings(findings, len(sources), as_json)
-    raise SystemExit(1 if findings else 0)
+    raise SystemExit(0 if all(finding.warning for finding in findings) else 1)
 
 
 def _print_findings(findings: list[Any], manifests: int, as_json: bool) -> None:
-    from dataclasses import asdict
-
+    errors = [finding for finding in findings if not finding.warning]
+    warnings = [finding for finding in findings if finding.warning]
     if as_json:
-        click.echo(json.dumps({"findings": [asdict(finding) for finding in findings]}, indent=2))
-    else:
-        for finding in findings:
-            click.echo(str(finding))
-        errors = f"{len(findings)} error{'' if len(findings) == 1 else 's'}"
-        click.echo(f"{manifests} manifest{'' if manifests == 1 else 's'} checked: {errors}.")
+        keys = ("path", "line", "rule", "message", "write")
+        shown = {
+            name: [{key: getattr(finding, key) for key in keys} for finding in found]
+            for name, found in (("findings", errors), ("warnings", warnings))
+        }
+        click.echo(json.dumps(shown, indent=2))
+        return
+    for finding in findings:
+        click.echo(str(finding))
+    also = f", {_count(len(warnings), 'warning')}" if warnings else ""
+    click.echo(f"{_count(manifests, 'manifest')} checked: {_count(len(errors), 'error')}{also}.")
+
+
+def _count(number: int, thing: str) -> str:
+    return f"{number} {thing}{'' if number == 1 else 's'}"
 
 
 @capabilities.command("matrix")
@@ -268,4 +278,4 @@ def _report(
         command = " ".join(map(str, ("handoff capabilities matrix", *arguments)))
         click.echo(f"Run `{command}` and commit the result.")
     else:
-        click.echo(f"{count} target{'' if count == 1 else 's'} up to date.")
+        click.echo(f"{_count(count, 'target')} up to date.")

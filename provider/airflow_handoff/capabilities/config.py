@@ -28,11 +28,15 @@ class SdkSource:
     :param manifest: The capability manifest.
     :param build_file: The build file, if configured.
     :param unmet: The MUST dimensions that are acknowledged as unsupported.
+    :param name: The name in tables and markers. Defaults to ``sdk`` in the manifest.
+    :param require_evidence: False for an SDK whose claims are shown without being verified.
     """
 
     manifest: Path
     build_file: BuildFile | None = None
     unmet: tuple[str, ...] = ()
+    name: str | None = None
+    require_evidence: bool = True
 
 
 @dataclass(frozen=True)
@@ -149,7 +153,8 @@ def target(path: Path, form: str | None = None) -> Target:
 
 def _sdks(path: Path, folder: Path, item: Any) -> Iterator[SdkSource]:
     table = {"manifest": item} if isinstance(item, str) else item
-    _known(path, "an item of `sdks`", table, ("manifest", "build_file", "key", "release_file", "unmet"))
+    keys = ("manifest", "build_file", "key", "release_file", "unmet", "name", "require_evidence")
+    _known(path, "an item of `sdks`", table, keys)
     name = _string(path, "manifest", table.get("manifest"))
     build = table.get("build_file")
     build_file = None
@@ -161,7 +166,14 @@ def _sdks(path: Path, folder: Path, item: Any) -> Iterator[SdkSource]:
             None if release is None else folder / _string(path, "release_file", release),
         )
     unmet = tuple(_string(path, "unmet", dimension) for dimension in _list(path, table, "unmet"))
-    yield from (SdkSource(manifest, build_file, unmet) for manifest in _matching(path, folder, name))
+    shown = _string(path, "name", table["name"]) if "name" in table else None
+    require_evidence = table.get("require_evidence", True)
+    if not isinstance(require_evidence, bool):
+        raise CapabilitiesError(
+            str(path), f"expected true or false for `require_evidence`, got {require_evidence!r}"
+        )
+    for manifest in _matching(path, folder, name):
+        yield SdkSource(manifest, build_file, unmet, shown, require_evidence)
 
 
 def _matching(path: Path, folder: Path, name: str) -> list[Path]:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from airflow_handoff.capabilities.claims import Claim, Claims, Status
+from airflow_handoff.capabilities.claims import Claim, Claims, Status, align
+from airflow_handoff.capabilities.dimensions import known_dimensions
 
 _CLAIMED = (Status.PROVEN, Status.UNPROVEN, Status.FAILING)
 
@@ -26,7 +27,8 @@ class Change:
 
 def difference(old: Claims, new: Claims) -> tuple[Change, ...]:
     """Return the changes from ``old`` to ``new``, with new capabilities first."""
-    changes = [change for name in new.by_name for change in _claim(old.by_name[name], new.by_name[name])]
+    (old, new), _ = align((old, new), known_dimensions())
+    changes = [change for pair in zip(old.claims, new.claims, strict=True) for change in _claim(*pair)]
     facts = (
         ("oldest Airflow", old.min_airflow_version, new.min_airflow_version),
         ("supervisor schema", old.supervisor_schema_version, new.supervisor_schema_version),
@@ -62,7 +64,7 @@ def release_notes(old: Claims, new: Claims) -> str:
 
 def _claim(old: Claim, new: Claim) -> list[Change]:
     name = new.dimension.name
-    if new.dimension.opt_in and not (old.declared or new.declared):
+    if new.dimension.replaced_by and not new.declared:
         return []
     was, is_now = old.status in _CLAIMED, new.status in _CLAIMED
     if is_now and not was:

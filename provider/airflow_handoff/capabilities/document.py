@@ -14,6 +14,8 @@ from airflow_handoff.exceptions import CapabilitiesError
 from airflow_handoff.textfile import load_json, load_yaml, read_written, safe_loader, yaml_error
 
 Keys = tuple[str, ...]
+#: The limits of a manifest. A complete one has about 5,000 characters and 200 keys.
+MAX_MANIFEST_SIZE, MAX_MANIFEST_KEYS = 1024 * 1024, 5000
 
 
 @dataclass(frozen=True)
@@ -76,6 +78,25 @@ def read_document(path: Path) -> Document:
     return parse_document(read_text(path), str(path))
 
 
+def read_manifest(path: Path) -> Document:
+    """
+    Read a capability manifest, within limits that keep its validation quick.
+
+    :raises CapabilitiesError: If the file cannot be read or parsed, or exceeds a limit.
+    """
+    text = read_text(path)
+    if len(text) > MAX_MANIFEST_SIZE:
+        raise CapabilitiesError(str(path), f"a manifest may have at most {MAX_MANIFEST_SIZE:,} characters")
+    document = parse_document(text, str(path))
+    if _count_keys(document.data) + len(document.repeated) > MAX_MANIFEST_KEYS:
+        raise CapabilitiesError(str(path), f"a manifest may have at most {MAX_MANIFEST_KEYS:,} keys")
+    return document
+
+
+def _count_keys(data: object) -> int:
+    return sum(1 + _count_keys(value) for value in data.values()) if isinstance(data, dict) else 0
+
+
 def read_text(path: Path) -> str:
     """
     Read a text file.
@@ -120,9 +141,11 @@ def _with_marks(path: str, data: Any, marks: tuple[tuple[Keys, int, str | None],
     lines: dict[Keys, int] = {}
     written: dict[Keys, str] = {}
     repeated: list[tuple[Keys, int]] = []
+    seen_twice: set[Keys] = set()
     for keys, line, text in marks:
         # Report a duplicate key once, without also reporting its children.
-        if keys in lines and keys[:-1] not in {earlier for earlier, _ in repeated}:
+        if keys in lines and keys[:-1] not in seen_twice:
+            seen_twice.add(keys)
             repeated.append((keys, line))
         lines[keys] = line
         if text is not None:

@@ -52,6 +52,12 @@ class Evidence:
     dimensions: Mapping[str, Proof]
     date: str = ""
 
+    def proof(self, *names: str) -> Proof:
+        """Return the combined results that are recorded under any of the names."""
+        found = [self.dimensions[name] for name in dict.fromkeys(names) if name in self.dimensions]
+        passed = sorted(case for proof in found for case in proof.passed)
+        return Proof(tuple(passed), tuple(sorted(case for proof in found for case in proof.failed)))
+
 
 def evidence_path(manifest: Path) -> Path:
     """Return the path of ``<stem>.evidence.json`` next to a manifest."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from airflow_handoff.capabilities.dimensions import Dimension, DimensionList, known_dimensions
-from airflow_handoff.capabilities.modes import STUB
+from airflow_handoff.capabilities.modes import modes_by_name
 from airflow_handoff.capabilities.patterns import AIRFLOW_VERSION, SCHEMA_VERSION, VISIBLE_TEXT
 
 SCHEMA_FILE = Path(__file__).with_name("capabilities.schema.json")
@@ -27,6 +27,15 @@ class Entry(BaseModel):
     )
     sdk_version: str | None = Field(default=None, description="The SDK version that added support.")
     note: str | None = Field(default=None, description="A note in plain text.")
+
+
+def is_entry(data: object) -> bool:
+    """Return whether the data is a valid entry."""
+    try:
+        Entry.model_validate(data)
+    except ValidationError:
+        return False
+    return True
 
 
 class Manifest(BaseModel):
@@ -60,6 +69,7 @@ def json_schema(dimensions: DimensionList | None = None) -> dict[str, Any]:
     :param dimensions: The dimensions to include as properties. Defaults to the built-in list.
     """
     listed = dimensions or known_dimensions()
+    newest = listed.in_format(listed.newest.revision)
     schema = Manifest.model_json_schema(by_alias=True)
     schema["$schema"] = "https://json-schema.org/draft/2020-12/schema"
     schema["title"] = "Capability manifest of an Airflow language SDK"
@@ -71,21 +81,27 @@ def json_schema(dimensions: DimensionList | None = None) -> dict[str, Any]:
         described = schema["properties"][section]
         described["additionalProperties"] = False
         described["properties"] = {
-            dimension.name: {**_entry_schema(dimension, listed), "description": _describe(dimension)}
-            for dimension in listed.dimensions
+            name: {"$ref": "#/$defs/Entry", "description": _describe(dimension, newest)}
+            for name, dimension in newest.by_any_name.items()
             if dimension.section == section
+        }
+    entries = schema["properties"]["capabilities"]["properties"]
+    for name, modes in modes_by_name(listed).items():
+        properties = {mode: entries[flat] for mode, flat in modes.items()}
+        by_mode = {
+            "type": "object",
+            "properties": properties,
+            "additionalProperties": False,
+            "minProperties": 1,
+        }
+        description = next(iter(properties.values()))["description"]
+        entries[name] = {
+            "anyOf": [by_mode, *([entries[name]] if name in entries else [])],
+            "description": description,
         }
     return schema
 
 
-def _entry_schema(dimension: Dimension, dimensions: DimensionList) -> dict[str, Any]:
-    entry = {"$ref": "#/$defs/Entry"}
-    if dimension.name + STUB not in dimensions.by_name:
-        return entry
-    modes = {"type": "object", "properties": {"native": entry, "stub": entry}}
-    return {"anyOf": [entry, {**modes, "additionalProperties": False, "minProperties": 1}]}
-
-
-def _describe(dimension: Dimension) -> str:
-    condition = " if native-dag-authoring is supported" if dimension.conditional else ""
+def _describe(dimension: Dimension, dimensions: DimensionList) -> str:
+    condition = f" if {dimensions.gate.name} is supported" if dimension.conditional else ""
     return f"{dimension.tier}{condition}: {dimension.description}"

@@ -9,14 +9,22 @@ from functools import cached_property
 from pathlib import Path
 
 from airflow_handoff.capabilities.checks import Finding, Subject, check
+from airflow_handoff.capabilities.checks.finding import SECTIONS
 from airflow_handoff.capabilities.checks.shape import SHAPE_RULES
 from airflow_handoff.capabilities.checks.tiers import unmet_musts
-from airflow_handoff.capabilities.claims import Claims, current_version, join_claims
+from airflow_handoff.capabilities.claims import Claims, align, current_version, join_claims
 from airflow_handoff.capabilities.config import DEFAULT_STYLE, Config, SdkSource, Target, remove_unmet
-from airflow_handoff.capabilities.dimensions import DimensionList, known_dimensions, known_schemas
-from airflow_handoff.capabilities.document import read_document
+from airflow_handoff.capabilities.dimensions import (
+    DimensionList,
+    known_dimensions,
+    known_schemas,
+    placeholder,
+)
+from airflow_handoff.capabilities.document import read_manifest
 from airflow_handoff.capabilities.evidence import evidence_path, manifest_of, read_evidence_beside
+from airflow_handoff.capabilities.manifest import is_entry
 from airflow_handoff.capabilities.modes import flatten_modes
+from airflow_handoff.capabilities.names import mistake
 from airflow_handoff.exceptions import CapabilitiesError
 
 _MANIFEST_NAME = re.compile(r"capabilities\.(ya?ml|json)")
@@ -26,10 +34,10 @@ def check_sdk(source: SdkSource, *, require_evidence: bool = False) -> tuple[Fin
     """
     Validate an SDK's files and return all findings, including those for unreadable files.
 
-    :param require_evidence: Also require passing evidence for each claim.
+    :param require_evidence: Also require passing evidence for each claim, unless the SDK is exempt.
     """
     try:
-        return check(read_subject(source), require_evidence=require_evidence)
+        return check(read_subject(source), require_evidence=require_evidence and source.require_evidence)
     except CapabilitiesError as error:
         what = "evidence" if error.path == str(evidence_path(source.manifest)) else "manifest"
         write = "Fix this file so that the remaining checks can run."
@@ -43,14 +51,14 @@ def read_subject(source: SdkSource) -> Subject:
     :raises CapabilitiesError: If either cannot be read.
     """
     subject = Subject(
-        flatten_modes(read_document(source.manifest)),
+        flatten_modes(read_manifest(source.manifest)),
         known_dimensions(),
         known_schemas(),
         read_evidence_beside(source.manifest),
         source.build_file,
         source.unmet,
     )
-    return replace(subject, dimensions=subject.dimensions.for_manifest(subject.section("capabilities")))
+    return replace(subject, dimensions=subject.dimensions.for_manifest(subject.declared))
 
 
 def close_gaps(config: Config, files: Iterable[Path]) -> tuple[Config, list[str]]:
@@ -79,15 +87,21 @@ def read_claims(source: SdkSource) -> Claims:
     :raises CapabilitiesError: If either is unreadable or the manifest's structure is invalid.
     """
     subject = read_subject(source)
-    for section in (subject.top.get("states"), subject.top.get("capabilities")):
-        if isinstance(section, dict):  # Future dimensions can have any structure. `check` reports them.
-            for name in section.keys() - subject.dimensions.by_name.keys():
-                del section[name]
+    listed, declared, unknown = subject.dimensions, subject.declared, []
+    for section in SECTIONS:
+        for name, entry in list(subject.section(section).items()):
+            if name in listed.by_name:
+                continue
+            if isinstance(name, str) and is_entry(entry) and not mistake(name, declared, listed):
+                unknown.append(placeholder(name, section))
+            else:  # Only `check` reports it, so that a dimension with a new structure does not stop a table.
+                del subject.top[section][name]
+    listed = replace(listed, dimensions=(*listed.dimensions, *unknown))
     for rule in SHAPE_RULES:
         for finding in rule(subject):
             raise CapabilitiesError(finding.path, f"{finding.message}. {finding.write}", finding.line)
     data = subject.document.data
-    return join_claims(data, subject.dimensions, subject.evidence, current_version(data, source.build_file))
+    return join_claims(data, listed, subject.evidence, current_version(data, source.build_file))
 
 
 @dataclass(frozen=True)
@@ -104,37 +118,36 @@ class Project:
     features: Path | None = None
     style: str = DEFAULT_STYLE
 
-    @cached_property
+    @property
     def sdks(self) -> tuple[Claims, ...]:
         """
         The claims of each SDK.
 
         :raises CapabilitiesError: If a manifest cannot be read or two SDKs have the same name.
         """
+        return self._aligned[0]
+
+    @property
+    def dimensions(self) -> DimensionList:
+        """The dimensions to display."""
+        return self._aligned[1]
+
+    @cached_property
+    def _aligned(self) -> tuple[tuple[Claims, ...], DimensionList]:
         found: dict[str, Path] = {}
         sdks = []
         for source in self.sources:
             claims = read_claims(source)
+            claims = replace(claims, sdk=source.name or claims.sdk)
             if claims.sdk in found:
                 raise CapabilitiesError(
                     str(source.manifest),
-                    f"`sdk: {claims.sdk}` is also the name in {found[claims.sdk]}; rename one",
+                    f"`sdk: {claims.sdk}` is also the name in {found[claims.sdk]}; "
+                    "set `name` for one of the two under `sdks` in handoff.toml",
                 )
             found[claims.sdk] = source.manifest
             sdks.append(claims)
-        claimed = (claim for sdk in sdks for claim in sdk.claims)
-        shown = {claim.dimension.name for claim in claimed if claim.declared or not claim.dimension.opt_in}
-        return tuple(
-            replace(sdk, claims=tuple(c for c in sdk.claims if c.dimension.name in shown)) for sdk in sdks
-        )
-
-    @cached_property
-    def dimensions(self) -> DimensionList:
-        """The dimensions to display."""
-        known, shown = known_dimensions(), self.sdks[0].by_name if self.sdks else {}
-        return replace(
-            known, dimensions=tuple(d for d in known.dimensions if d.name in shown or not d.opt_in)
-        )
+        return align(sdks, known_dimensions())
 
     def render(self, targets: Iterable[Target], *, write: bool = True) -> list[Path]:
         """
@@ -181,7 +194,7 @@ class Project:
             if what == "matrix" and not name:
                 blocks = matrix_blocks(self.sdks, self.dimensions, style)
             elif what == "sdk" and name:
-                blocks = sdk_blocks(named(name), style)
+                blocks = sdk_blocks(named(name), self.dimensions, style)
             elif what == "dimensions" and not name:
                 blocks = dimension_blocks(self.dimensions, style)
             elif what == "features" and not name and self.features:

@@ -9,7 +9,7 @@ from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from airflow_handoff.capabilities.dimensions import TIERS, known_dimensions
+from airflow_handoff.capabilities.dimensions import TIERS, DimensionList, known_dimensions
 from airflow_handoff.conformance.target import TASKS
 from airflow_handoff.exceptions import ConformanceError
 from airflow_handoff.textfile import load_yaml
@@ -157,6 +157,10 @@ class Case(_Strict):
         """The file, for ``explain``."""
         return (CASES / f"{self.name}.yaml").read_text(encoding="utf-8")
 
+    def in_format(self, dimensions: DimensionList) -> Case:
+        """Return a copy that names its dimension as a manifest format does."""
+        return self.model_copy(update={"proves": dimensions.by_any_name[self.proves].name})
+
     def with_timeout_factor(self, times: float) -> Case:
         """Return a copy with all timeouts multiplied by ``times``."""
 
@@ -232,8 +236,16 @@ def choose(cases: Iterable[Case], only: Iterable[str]) -> tuple[Case, ...]:
     return tuple(case for case in cases if not only or any(_is(case, choice) for choice in only))
 
 
+@lru_cache(maxsize=1)
+def _newest_names() -> dict[str, str]:
+    return {name: dimension.name for name, dimension in known_dimensions().newest.by_any_name.items()}
+
+
 def _is(case: Case, choice: str) -> bool:
-    return choice in (case.name, case.area, case.proves, case.tier)
+    names = known_dimensions().by_any_name[case.proves].names
+    names += (_newest_names()[case.proves],)
+    entries = (name.partition(".")[0] for name in names)  # Without the mode.
+    return choice in (case.name, case.area, case.tier, *names, *entries)
 
 
 def needed_tasks(cases: Iterable[Case], schema: str) -> dict[str, dict[str, tuple[str, ...]]]:

@@ -136,6 +136,7 @@ def list_(only: tuple[str, ...], as_json: bool) -> None:
       handoff conformance list
       handoff conformance list --only variable-read-write --json
     """
+    from airflow_handoff.capabilities.dimensions import known_dimensions
     from airflow_handoff.conformance.case import choose, load_cases
 
     cases = choose(load_cases(), only)
@@ -150,9 +151,10 @@ def list_(only: tuple[str, ...], as_json: bool) -> None:
         click.echo(json.dumps({"cases": shown}, indent=2, ensure_ascii=False))
         return
     width = max(len(case.name) for case in cases)
+    newest = known_dimensions().newest
     for case in cases:
         sign = "-" if case.negative else " "
-        click.echo(f"{case.name:{width}}  {sign} {case.tier:6}  {case.proves}")
+        click.echo(f"{case.name:{width}}  {sign} {case.tier:6}  {case.in_format(newest).proves}")
     click.echo(f"{len(cases)} cases")
 
 
@@ -166,6 +168,7 @@ def explain(case: str, as_json: bool) -> None:
     Example:
       handoff conformance explain xcom/text
     """
+    from airflow_handoff.capabilities.dimensions import known_dimensions
     from airflow_handoff.conformance.case import choose, load_cases
     from airflow_handoff.conformance.target import TASKS
 
@@ -178,7 +181,8 @@ def explain(case: str, as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps({**one.model_dump(mode="json"), "task_does": task or None}, indent=2))
         return
-    click.echo(f"{one.name} tests {one.proves} ({one.tier}). Documentation: {one.spec}\n")
+    proves = one.in_format(known_dimensions().newest).proves
+    click.echo(f"{one.name} tests {proves} ({one.tier}). Documentation: {one.spec}\n")
     if task:
         click.echo(f"Target task `{one.task}`: {' '.join(task.split())}\n")
     click.echo(one.text, nl=False)

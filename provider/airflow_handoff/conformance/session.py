@@ -11,7 +11,7 @@ from pathlib import Path
 from airflow_handoff import __version__
 from airflow_handoff.capabilities.claims import current_version
 from airflow_handoff.capabilities.config import find_config
-from airflow_handoff.capabilities.dimensions import known_dimensions
+from airflow_handoff.capabilities.dimensions import DimensionList
 from airflow_handoff.capabilities.evidence import write_evidence_beside
 from airflow_handoff.capabilities.project import read_subject, sources_of
 from airflow_handoff.conformance.artifact import described
@@ -35,6 +35,7 @@ class Claimed:
     version: str
     schema: str
     claims: Mapping[str, bool]
+    dimensions: DimensionList
 
 
 def read_manifest(path: Path) -> Claimed:
@@ -47,12 +48,16 @@ def read_manifest(path: Path) -> Claimed:
     subject = read_subject(source)
     claims = {
         dimension.name: bool(subject.supported(dimension.name))
-        for dimension in known_dimensions().dimensions
+        for dimension in subject.dimensions.dimensions
         if not dimension.opt_in or subject.supported(dimension.name) is not None
     }
     version = current_version(subject.document.data, source.build_file) or ""
     return Claimed(
-        subject.text("sdk") or path.stem, version, subject.text("supervisor_schema_version") or SCHEMA, claims
+        subject.text("sdk") or path.stem,
+        version,
+        subject.text("supervisor_schema_version") or SCHEMA,
+        claims,
+        subject.dimensions,
     )
 
 
@@ -96,6 +101,8 @@ def conform(
     cases = load_cases()
     chosen = choose(cases, only)
     claimed = read_manifest(manifest) if manifest else None
+    if claimed:  # The report and the evidence use the manifest's names.
+        chosen = tuple(case.in_format(claimed.dimensions) for case in chosen)
     listed: tuple[Known, ...] = ()
     where = known or find_known(manifest)
     if where is not None:

@@ -180,7 +180,7 @@ def build_report(
 
 def _stale(results: Sequence[CaseResult], claims: Mapping[str, bool]) -> frozenset[str]:
     """Return what passes but is not claimed. A manifest does not have to mention opt-in dimensions."""
-    shown, dimensions = proofs(results), known_dimensions().by_name
+    shown, dimensions = proofs(results), known_dimensions().by_any_name
     positive = {r.case.proves for r in results if r.outcome == "passed" and not r.case.negative}
     return frozenset(
         name
@@ -208,7 +208,7 @@ def _case_verdict(
         claimed = claims is None or claims.get(name, False)
         return CaseVerdict(result, Verdict.FAIL if claimed else Verdict.UNCLAIMED, result.problems)
     if name in stale:
-        dimension = known_dimensions().by_name[name]
+        dimension = known_dimensions().by_any_name[name]
         reason = (
             f"`{name}` is not claimed, but all its cases pass: set `supported: true` in {dimension.section}"
         )

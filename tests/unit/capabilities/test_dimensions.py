@@ -41,7 +41,7 @@ def test_tiers_are_those_of_airflows_specification() -> None:
     ]
     assert found.gate.name == "native-dag-authoring"
     assert len(found.in_group("states")) == 8
-    assert len(found.in_group("runtime")) == 14
+    assert len(found.in_group("runtime")) == 16
     assert [d.name for d in found.in_group("native") if not d.conditional] == ["native-dag-authoring"]
     assert [d.name for d in found.dimensions if d.since == "main"] == ["taskflow-binding", "retry-policy"]
     assert all(dimension.description for dimension in found.dimensions)

@@ -71,12 +71,13 @@ def test_every_rule_is_listed() -> None:
         path.read_text() for path in sources if "checks" in path.parts or path.name == "project.py"
     )
     reported = set(re.findall(r'^\s+(?:f?)"([a-z]+(?:-[a-z]+)+)",$', code, re.MULTILINE))
+    reported |= set(re.findall(r'finding\("([a-z]+(?:-[a-z]+)+)", ', code))
     reported |= set(re.findall(r'return "([a-z]+(?:-[a-z]+)+)", ', code))
     reported |= set(re.findall(r'\(\s*"([a-z]+(?:-[a-z]+)+)", \(', code)) | {
         "unreadable-manifest",
         "unreadable-evidence",
     }
-    table = PAGE[PAGE.index("| Check |") : PAGE.index("A manifest that is older")]
+    table = PAGE[PAGE.index("| Check |") : PAGE.index("### Formats")]
     assert set(re.findall("`([a-z]+(?:-[a-z]+)+)`", table)) == reported
     assert len(reported) >= len((*RULES, *PROOF_RULES))
 

@@ -71,7 +71,7 @@ def test_none_of_the_three_meets_its_own_must_tier() -> None:
 
 
 def test_the_published_schema_is_the_generated_one() -> None:
-    """If this fails, write ``json_schema()`` to ``SCHEMA_FILE``."""
+    """If this fails, run ``scripts/generate.py``."""
     assert json.loads(SCHEMA_FILE.read_bytes()) == json_schema()
 
 
@@ -82,7 +82,7 @@ def test_published_schema_completes_dimensions() -> None:
         **schema["properties"]["states"]["properties"],
         **schema["properties"]["capabilities"]["properties"],
     }
-    assert set(offered) == set(known_dimensions().by_name)
+    assert set(offered) == {*known_dimensions().by_any_name, "mapped-tasks", "task-callbacks"}
     assert offered["task-logging"]["description"].startswith("MUST: ")
     jsonschema.validate({**sound(), "$schema": "x.json"}, schema)
     for wrong in ({"task-loging": {"supported": True}}, {"task-logging": {"supported": "yes"}}):

@@ -39,7 +39,10 @@ def test_dimension_coverage():
     assert {name: proven[name] for name in shown if proven[name] < 3} == {}
     assert [name for name in shown if not negative[name]] == []
     native = {d.name for d in known_dimensions().dimensions if d.group == "native"}
-    assert set(proven) == {*shown, *native} - {"object-store", "trigger-dag-run"}
+    assert {*shown, *native} ^ set(proven) == {
+        *("object-store", "trigger-dag-run", "dag-callbacks", "edge-labels", "task-loops"),
+        *("asset-definition", "task-callbacks.dag-definition"),
+    }
 
 
 def test_target_tasks_match_cases():

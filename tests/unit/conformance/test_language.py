@@ -89,7 +89,7 @@ def test_target_lists_tasks_by_tier(checkout):
     assert "- [ ] `skip`: Skips itself. (`skipped`)\n" in should
     assert "`retry_policy`" in may
     assert later.startswith("Tasks that require supervisor schema 2026-10-30\n\n- [ ] `arguments`: ")
-    assert dags.startswith("Native Dags (`native-dag-authoring`)\n\n`conformance_dag` runs daily")
+    assert dags.startswith("Native Dags (`dag-definition-authoring`)\n\n`conformance_dag` runs daily")
     assert sorted(re.findall(r"^- \[ \] `(\w+)`", listed, re.M)) == sorted(TASKS)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any
 
 from airflow_handoff.capabilities.dimensions import DimensionList
@@ -18,13 +19,14 @@ SECTIONS = ("states", "capabilities")
 @dataclass(frozen=True, order=True)
 class Finding:
     """
-    An error in a capability manifest.
+    An error or a warning in a capability manifest.
 
     :param path: The file.
     :param line: The line number, starting at 1.
     :param rule: The name of the rule.
     :param message: A description of the problem.
     :param write: The suggested fix.
+    :param warning: Whether the manifest is valid nevertheless.
     """
 
     path: str
@@ -32,9 +34,11 @@ class Finding:
     rule: str
     message: str
     write: str
+    warning: bool = False
 
     def __str__(self) -> str:
-        return f"{self.path}:{self.line}: [{self.rule}] {self.message}\n    {self.write}"
+        severity = "warning: " if self.warning else ""
+        return f"{self.path}:{self.line}: {severity}[{self.rule}] {self.message}\n    {self.write}"
 
 
 @dataclass(frozen=True)
@@ -68,6 +72,11 @@ class Subject:
         found = self.top.get(name)
         return found if isinstance(found, dict) else {}
 
+    @cached_property
+    def declared(self) -> frozenset[str]:
+        """The names in both sections."""
+        return frozenset(str(name) for section in SECTIONS for name in self.section(section))
+
     def entries(self) -> Iterator[tuple[str, str, Mapping[Any, Any]]]:
         """Yield section, name and fields of each entry that is a mapping."""
         for section in SECTIONS:
@@ -86,9 +95,11 @@ class Subject:
         found = self.top.get(key)
         return found if isinstance(found, str) else None
 
-    def finding(self, rule: str, keys: tuple[str, ...], message: str, write: str) -> Finding:
+    def finding(
+        self, rule: str, keys: tuple[str, ...], message: str, write: str, *, warning: bool = False
+    ) -> Finding:
         """Create a finding on the line of the key with the path ``keys``."""
-        return Finding(self.document.path, self.document.line(*keys), rule, message, write)
+        return Finding(self.document.path, self.document.line(*keys), rule, message, write, warning)
 
 
 Rule = Callable[[Subject], Iterator[Finding]]

@@ -39,11 +39,11 @@ def claim_failing(subject: Subject) -> Iterator[Finding]:
 
 def stale_claim(subject: Subject) -> Iterator[Finding]:
     """Report dimensions that pass all their cases but are not claimed."""
-    for name, proof in subject.evidence.dimensions.items() if subject.evidence else ():
-        dimension = subject.dimensions.by_name.get(name)
-        if dimension and dimension.opt_in and subject.supported(name) is None:
+    for name, dimension in subject.dimensions.by_name.items():
+        if dimension.opt_in and subject.supported(name) is None:
             continue
-        if dimension and proof.passed and not proof.failed and not subject.supported(name):
+        proof = _proof(subject, name)
+        if proof.passed and not proof.failed and not subject.supported(name):
             yield subject.finding(
                 "stale-claim",
                 (dimension.section, name),
@@ -79,7 +79,8 @@ def _claimed(subject: Subject) -> Iterator[tuple[str, str]]:
 
 
 def _proof(subject: Subject, name: str) -> Proof:
-    return subject.evidence.dimensions.get(name, Proof()) if subject.evidence else Proof()
+    dimension = subject.dimensions.by_name[name]
+    return subject.evidence.proof(*dimension.names, *dimension.replaces) if subject.evidence else Proof()
 
 
 PROOF_RULES: tuple[Rule, ...] = (

@@ -4,34 +4,43 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from airflow_handoff.capabilities.checks.finding import SECTIONS, Finding, Rule, Subject, nearest
+from airflow_handoff.capabilities.checks.finding import SECTIONS, Finding, Rule, Subject
+from airflow_handoff.capabilities.dimensions import known_dimensions
+from airflow_handoff.capabilities.names import mistake
 
 
 def unknown_dimension(subject: Subject) -> Iterator[Finding]:
-    """Report dimensions that are unknown or in the wrong section."""
+    """Report misspelled and misplaced dimensions, and warn about those that Airflow may have added."""
     for section in SECTIONS:
         for name in map(str, subject.section(section)):
-            dimension = subject.dimensions.by_name.get(name)
-            if dimension is not None and dimension.section == section:
-                continue
+            keys, dimension = (section, name), subject.dimensions.by_name.get(name)
             if dimension is not None:
-                message, write = (
-                    f"`{name}` is not one of the {section}",
-                    f"Move it below `{dimension.section}:`.",
-                )
+                if dimension.section != section:
+                    message = f"`{name}` is not one of the {section}"
+                    write = f"Move it below `{dimension.section}:`."
+                    yield subject.finding("unknown-dimension", keys, message, write)
+            elif problem := mistake(name, subject.declared, subject.dimensions):
+                yield subject.finding("unknown-dimension", keys, *problem)
             else:
-                known = (*subject.dimensions.in_section(section), *subject.dimensions.by_name)
-                close = nearest(name, known)
-                message = f"`{name}` is not a known dimension"
-                write = (
-                    f"Write `{close}:`."
-                    if close
-                    else (
-                        "Remove it, or upgrade Handoff from its repository if Airflow has added this "
-                        "dimension."
-                    )
-                )
-            yield subject.finding("unknown-dimension", (section, name), message, write)
+                message = f"`{name}` is not a known dimension, so its tier and evidence are not checked"
+                write = "If Airflow has added it, upgrade Handoff from its repository. Otherwise remove it."
+                yield subject.finding("unknown-dimension", keys, message, write, warning=True)
+
+
+def outdated_name(subject: Subject) -> Iterator[Finding]:
+    """Warn about names from an earlier format than the rest of the manifest."""
+    listed = known_dimensions().in_format(subject.dimensions.revision)
+    for name, known in listed.by_any_name.items():
+        current = [listed.by_any_name[key].name for key in known.replaced_by or (known.key,)]
+        if name in subject.declared and name in subject.dimensions.by_name and current != [name]:
+            written = (f"`{one.replace('.', ': {')}: ...{'}' * one.count('.')}`" for one in current)
+            yield subject.finding(
+                "outdated-name",
+                (known.section, name),
+                f"`{name}` is outdated in this manifest's format (Airflow {listed.revision})",
+                f"Write {' and '.join(written)} instead.",
+                warning=True,
+            )
 
 
 def since_on_unsupported(subject: Subject) -> Iterator[Finding]:
@@ -65,7 +74,7 @@ def must_not_met(subject: Subject) -> Iterator[Finding]:
     """
     Report MUST dimensions that are neither supported nor listed in ``unmet``.
 
-    Dimensions added after the first revision can be omitted, because the manifest may predate them.
+    Dimensions that are newer than the manifest's format can be omitted.
     """
     for name in unmet_musts(subject):
         if name not in subject.unmet:
@@ -101,12 +110,13 @@ def unmet_musts(subject: Subject) -> tuple[str, ...]:
         if dimension.tier == "MUST"
         and (gate_open or not dimension.conditional)
         and not subject.supported(dimension.name)
-        and (dimension.since == listed.revisions[0] or dimension.name in subject.section(dimension.section))
+        and (listed.includes(dimension) or dimension.name in subject.section(dimension.section))
     )
 
 
 TIER_RULES: tuple[Rule, ...] = (
     unknown_dimension,
+    outdated_name,
     since_on_unsupported,
     gate_contradiction,
     must_not_met,

@@ -15,6 +15,7 @@ class Style:
     A table style.
 
     :param inline_evidence: Whether to show the evidence in each cell instead of in footnotes.
+    :param legend: The explanation of the marks, in which ``{gate}`` is the name of the gate dimension.
     :param describe: Returns the tooltip for a dimension.
     :param explain: Returns the reference paragraph for a dimension, given the name of the gate dimension.
     """
@@ -94,7 +95,7 @@ _DETAILED_DESCRIPTIONS = {
 
 
 def _describe_detailed(dimension: Dimension) -> str:
-    return _DETAILED_DESCRIPTIONS.get(dimension.name, dimension.description)
+    return _DETAILED_DESCRIPTIONS.get(dimension.key, dimension.description)
 
 
 def _explain_detailed(dimension: Dimension, gate: str) -> str:
@@ -118,7 +119,7 @@ DETAILED = Style(
     legend=(
         "✓ is shown only with its evidence: the cases that passed, the SDK version that ran them, and the "
         "supervisor schema. “unproven” is claimed, and no case of that version and schema shows it. "
-        "“undeclared” is not mentioned by the SDK. “n/a” needs native-dag-authoring, which the SDK does not "
+        "“undeclared” is not mentioned by the SDK. “n/a” needs {gate}, which the SDK does not "
         "support; a tier with † applies only with it."
     ),
     feature_legend=(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from airflow_handoff.capabilities.claims import Claim, Claims, Status
-from airflow_handoff.capabilities.dimensions import GROUPS, Dimension, DimensionList
+from airflow_handoff.capabilities.dimensions import UNKNOWN, Dimension, DimensionList
 from airflow_handoff.capabilities.features import Features, FeatureStatus
 from airflow_handoff.capabilities.render.blocks import Block, Cell, Heading, Paragraph, Row, Table
 from airflow_handoff.capabilities.render.styles import DETAILED, Style
@@ -37,24 +37,24 @@ def matrix_blocks(
     ]
     if style.inline_evidence:
         rows.append(Row((Cell("Evidence"), Cell(""), *(Cell(_run(claims)) for claims in sdks))))
-    for group in GROUPS:
-        rows.append(_group_row(style.group_titles[group], len(header)))
+    for group, title in _groups(dimensions, style):
+        rows.append(_group_row(title, len(header)))
         for dimension in dimensions.in_group(group):
             cells = (support_cell(claims, claims.by_name[dimension.name], style) for claims in sdks)
             rows.append(Row((_name(dimension, style), Cell(_tier(dimension)), *cells)))
-    return Table(header, tuple(rows)), Paragraph(style.legend), *_footnotes(sdks, style)
+    return Table(header, tuple(rows)), _legend(dimensions, style), *_footnotes(sdks, style)
 
 
-def sdk_blocks(claims: Claims, style: Style = DETAILED) -> tuple[Block, ...]:
+def sdk_blocks(claims: Claims, dimensions: DimensionList, style: Style = DETAILED) -> tuple[Block, ...]:
     """Return the table for one SDK, with its legend."""
-    return *_sdk_table(claims, style), Paragraph(style.legend), *_footnotes((claims,), style)
+    return *_sdk_table(claims, dimensions, style), _legend(dimensions, style), *_footnotes((claims,), style)
 
 
-def _sdk_table(claims: Claims, style: Style) -> tuple[Block, ...]:
+def _sdk_table(claims: Claims, dimensions: DimensionList, style: Style) -> tuple[Block, ...]:
     header = tuple(map(Cell, ("Dimension", "Tier", "Support", "Since Airflow", "Since SDK", "Note")))
     rows: list[Row] = []
-    for group in GROUPS:
-        rows.append(_group_row(style.group_titles[group], len(header)))
+    for group, title in _groups(dimensions, style):
+        rows.append(_group_row(title, len(header)))
         for claim in claims.claims:
             if claim.dimension.group == group:
                 support = replace(support_cell(claims, claim, style), title="")
@@ -76,17 +76,19 @@ def page_blocks(
     """Return the matrix followed by the table for each SDK."""
     blocks: tuple[Block, ...] = matrix_blocks(sdks, dimensions, style)
     for claims in sdks:
-        blocks += (Heading(claims.sdk), *_sdk_table(claims, style))
+        blocks += (Heading(claims.sdk), *_sdk_table(claims, dimensions, style))
     return blocks
 
 
 def dimension_blocks(dimensions: DimensionList, style: Style = DETAILED) -> tuple[Block, ...]:
     """Return a heading and a description for each dimension."""
     blocks: list[Block] = []
-    for group in GROUPS:
-        blocks.append(Heading(style.group_titles[group]))
+    for group, title in _groups(dimensions, style):
+        blocks.append(Heading(title))
         for dimension in dimensions.in_group(group):
             text = style.explain(dimension, dimensions.gate.name)
+            if group == UNKNOWN:
+                text = "A manifest declares it, but its meaning and tier are not known."
             blocks += [Heading(dimension.name, 3, code=True), Paragraph(text)]
     return tuple(blocks)
 
@@ -149,6 +151,21 @@ def _run(claims: Claims) -> str:
         return "none"
     outdated = "outdated: " if claims.outdated else ""
     return f"{outdated}{claims.evidence.sdk_version or 'no release'} under {claims.evidence.supervisor}"
+
+
+def _legend(dimensions: DimensionList, style: Style) -> Paragraph:
+    replaced = (
+        f" {one.name} is from an earlier format, and was replaced by {' and '.join(one.replaced_by)}."
+        for one in dimensions.dimensions
+        if one.replaced_by
+    )
+    return Paragraph(style.legend.format(gate=dimensions.gate.name) + "".join(replaced))
+
+
+def _groups(dimensions: DimensionList, style: Style) -> list[tuple[str, str]]:
+    """Return the name and title of each group that has dimensions."""
+    used = (group for group in dimensions.groups if dimensions.in_group(group))
+    return [(group, dimensions.groups[group] or style.group_titles[group]) for group in used]
 
 
 def _group_row(title: str, width: int) -> Row:

@@ -27,11 +27,6 @@ def test_valid_manifest_passes() -> None:
         ("capabilities", "xcom-readwrite", "Write `xcom-read-write:`."),
         ("capabilities", "Task_Logging", "Write `task-logging:`."),
         ("capabilities", "skipped", "Move it below `states:`."),
-        (
-            "capabilities",
-            "qqqq",
-            "Remove it, or upgrade Handoff from its repository if Airflow has added this dimension.",
-        ),
     ],
 )
 def test_unknown_dimension(section: str, name: str, write: str) -> None:

@@ -67,7 +67,10 @@ def test_evidence_without_sdk_version() -> None:
 def test_check_marks_require_evidence(form: str) -> None:
     """Airflow's manifests have no evidence, so no format shows a check mark."""
     sdks = tuple(read_claims(SdkSource(DATA / name)) for name in MANIFESTS[:3])
-    blocks = (*matrix_blocks(sdks, known_dimensions()), *(block for one in sdks for block in sdk_blocks(one)))
+    blocks = (
+        *matrix_blocks(sdks, known_dimensions()),
+        *(block for one in sdks for block in sdk_blocks(one, known_dimensions())),
+    )
     text = render(blocks, form)
     quoted = render(matrix_blocks(sdks, known_dimensions())[1:], form)
     assert "✓" not in text.replace(quoted, "")
@@ -87,7 +90,11 @@ def test_matrix_has_a_column_for_each_sdk() -> None:
 
 def test_first_generation_manifest() -> None:
     """Dimensions that were added later are undeclared."""
-    found = rows(render(sdk_blocks(read_claims(SdkSource(DATA / "java-first-generation.json"))), "md"))
+    found = rows(
+        render(
+            sdk_blocks(read_claims(SdkSource(DATA / "java-first-generation.json")), known_dimensions()), "md"
+        )
+    )
     assert found["taskflow-binding"][:2] == ["MUST", "undeclared"]
     assert found["retry-policy"][:2] == ["MAY", "undeclared"]
     assert found["failed"] == ["MUST", "unproven", "3.3", "", ""]
@@ -98,7 +105,7 @@ def test_table_of_one_sdk_carries_its_notes() -> None:
     data = changed(
         skipped={"supported": True, "since": "3.3.1", "sdk_version": "1.1", "note": "by | \n hand"}
     )
-    text = render(sdk_blocks(claims(data)), "md")
+    text = render(sdk_blocks(claims(data), known_dimensions()), "md")
     assert "| `skipped` | SHOULD | unproven | 3.3.1 | 1.1 | by \\| hand |" in text
     assert text.startswith("zig: Airflow 3.3 or later, supervisor schema 2026-06-16, evidence: none.")
     assert "with its evidence" in text
