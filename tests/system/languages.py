@@ -155,7 +155,7 @@ def build_published_java() -> None:
         '<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>'
         "<groupId>org.example</groupId><artifactId>tasks</artifactId><version>1</version>"
         "<dependencies><dependency><groupId>org.apache.airflow</groupId><artifactId>airflow-sdk</artifactId>"
-        "<version>1.0.0-beta1</version></dependency></dependencies></project>"
+        "<version>1.0.0</version></dependency></dependencies></project>"
     )
     repository = f"-Dmaven.repo.local={CACHE / 'java_published' / 'm2'}"
     command = [

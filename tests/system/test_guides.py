@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import configparser
+import json
 import os
 import re
 import sys
@@ -12,6 +13,8 @@ import pytest
 from dev.node import NODE
 from dev.stack import NEWEST, ROOT, Stack
 
+from airflow_handoff.coordinators import JavaCoordinator
+from tests.system.coordinator_settings import CACHE, SOURCES
 from tests.system.languages import available, run, tool
 
 pytestmark = pytest.mark.full
@@ -49,8 +52,34 @@ def test_first_non_python_task(tmp_path: Path) -> None:
     assert "doubling" in run_numbers(Path(settings["AIRFLOW__CORE__DAGS_FOLDER"]), settings)
 
 
+def test_java_guide(tmp_path: Path) -> None:
+    """The project builds against a stand-in for the SDK, in a Maven repository that only this test uses."""
+    available(lambda: tool("mvn"))
+    page, jars = "language-sdks/sdk-java.md", str(tmp_path / "jars")
+    maven = f"mvn -q -B -Dmaven.repo.local={CACHE / 'java_stand_in' / 'm2'}"
+    (tmp_path / "manifest").write_text("Airflow-Supervisor-Schema-Version: 2026-10-30\n")
+    shell(
+        f"javac --release 11 -d sdk {SOURCES}/java_stand_in/*.java\n"
+        "jar --create --file sdk.jar --manifest manifest -C sdk .\n"
+        f"{maven} install:install-file -Dfile=sdk.jar -DgroupId=org.apache.airflow -DartifactId=airflow-sdk "
+        "-Dversion=1.0.0 -Dpackaging=jar",
+        tmp_path,
+    )
+    (tmp_path / "pom.xml").write_text(blocks(page, "xml")[0])
+    (tmp_path / "src/main/java").mkdir(parents=True)
+    (tmp_path / "src/main/java/Tasks.java").write_text(blocks(page, "java")[0])
+    shell(blocks(page, "shell")[0].replace("mvn", maven).replace("/opt/airflow/jars", jars), tmp_path)
+    config = configparser.ConfigParser()
+    config.read_string(blocks(page, "ini")[0].replace("/opt/airflow/jars", jars))
+    launch = JavaCoordinator(**json.loads(config["sdk"]["coordinators"])["java"]["kwargs"]).find(
+        "numbers", "double"
+    )
+    assert launch.schema_version == "2026-10-30"
+    assert run(launch.command, tmp_path) == "numbers.double: [2, 4, 6]\n"
+
+
 def test_typescript_guide(tmp_path: Path) -> None:
-    """It installs the version of Airflow's SDK that the page names."""
+    """It installs the beta release of Airflow's SDK, from the end of the page."""
     page = "language-sdks/sdk-typescript.md"
     tools, dags = tmp_path / "bin", tmp_path / "dags"
     tools.mkdir()
@@ -60,9 +89,9 @@ def test_typescript_guide(tmp_path: Path) -> None:
         script = NODE.parents[1] / "lib" / "node_modules" / "npm" / "bin" / f"{name}-cli.js"
         (tools / name).write_text(f'#!/bin/sh\nexec "{NODE}" "{script}" "$@"\n')
         (tools / name).chmod(0o755)
-    (tmp_path / "main.ts").write_text(blocks(page, "typescript")[0])
+    (tmp_path / "main.ts").write_text(blocks(page, "typescript")[1])
     (dags / "numbers_dag.py").write_text(blocks(page, "python")[0])
-    shell(blocks(page, "shell")[0], tmp_path, tools)
+    shell(blocks(page, "shell")[1], tmp_path, tools)
     config = configparser.ConfigParser()
     config.read_string(blocks(page, "ini")[0].replace("/opt/airflow/node", str(tmp_path / "bundles")))
     settings = {f"AIRFLOW__SDK__{name.upper()}": value for name, value in config["sdk"].items()}

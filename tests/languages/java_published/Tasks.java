@@ -3,7 +3,6 @@ import java.util.List;
 import org.apache.airflow.sdk.Bundle;
 import org.apache.airflow.sdk.Client;
 import org.apache.airflow.sdk.Context;
-import org.apache.airflow.sdk.DagDef;
 import org.apache.airflow.sdk.Server;
 import org.apache.airflow.sdk.Task;
 
@@ -30,9 +29,8 @@ public final class Tasks {
   }
 
   public static void main(String[] arguments) {
-    DagDef dag = new DagDef("language_java_published");
-    dag.addTask("double", Doubling.class);
-    dag.addTask("flaky", Flaky.class);
-    Server.create(arguments).serve(new Bundle(List.of(dag)));
+    String dag = "language_java_published";
+    Bundle bundle = new Bundle().register(dag, "double", Doubling.class).register(dag, "flaky", Flaky.class);
+    Server.create(arguments).serve(bundle);
   }
 }

@@ -1,0 +1,3 @@
+package org.apache.airflow.sdk;
+
+public final class Context {}

@@ -1,0 +1,5 @@
+package org.apache.airflow.sdk;
+
+public interface Task {
+  void execute(Context context, Client client) throws Exception;
+}
