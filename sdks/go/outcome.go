@@ -112,7 +112,9 @@ func (o *outcome) report(ctx *Context, reason string) terminal {
 	} else {
 		log.Warn("Retrying. " + reason)
 	}
-	retry := messages.RetryTask{EndDate: now(), RetryReason: strings.ToValidUTF8(reason[:min(len(reason), 500)], "?")}
+	// Send the whole reason, because the supervisor cannot mask a secret that was cut. PostgreSQL refuses NUL.
+	reason = strings.ReplaceAll(strings.ToValidUTF8(reason, "?"), "\x00", "\uFFFD")
+	retry := messages.RetryTask{EndDate: now(), RetryReason: reason}
 	if o.after != nil {
 		seconds := o.after.Seconds()
 		retry.RetryDelaySeconds = &seconds

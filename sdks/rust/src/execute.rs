@@ -364,7 +364,8 @@ fn report_error(error: TaskError, context: &Context, task: &Task) -> Result<(), 
     let message = RetryTask {
         end_date: now(),
         retry_delay_seconds: after.map(|delay: Duration| delay.as_secs_f64()),
-        retry_reason: Some(reason.chars().take(500).collect()),
+        // Send the whole reason, because the supervisor cannot mask a secret that was cut. PostgreSQL refuses NUL.
+        retry_reason: Some(reason.replace('\0', "\u{FFFD}")),
         rendered_map_index: label,
         ..Default::default()
     };

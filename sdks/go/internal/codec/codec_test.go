@@ -3,6 +3,9 @@ package codec
 import (
 	"encoding/hex"
 	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
 	"math"
 	"math/big"
 	"net/netip"
@@ -45,6 +48,27 @@ type (
 		Anything any
 	}
 )
+
+func TestErrorWithoutFieldsIsItsText(t *testing.T) {
+	plain := errors.New("no route")
+	type result struct{ Err error }
+	value := []any{result{plain}, result{}, fmt.Errorf("a: %w", plain), errors.Join(plain), struct{}{},
+		&fs.PathError{Op: "open", Path: "x", Err: plain}}
+	var got any
+	must(0, must(Append(nil, value)).Decode(&got, Floats))
+	want := `[{"Err":"no route"},{"Err":null},"a: no route","no route",{},{"Err":"no route","Op":"open","Path":"x"}]`
+	if text := string(must(json.Marshal(got))); text != want {
+		t.Errorf("got %s", text)
+	}
+}
+
+func TestErrorDoesNotShowPartOfALongString(t *testing.T) {
+	var number int
+	err := must(Append(nil, strings.Repeat("secret", 11))).Decode(&number, Floats)
+	if err == nil || strings.Contains(err.Error(), "secret") {
+		t.Errorf("got %v", err)
+	}
+}
 
 func TestAgreesWithEncodingJSON(t *testing.T) {
 	address := netip.MustParseAddr("192.0.2.1")

@@ -75,7 +75,7 @@ func (d *decoder) mismatch(v reflect.Value) error {
 	case map[string]any:
 		got = "a map"
 	case string:
-		got = fmt.Sprintf("%.60q", value)
+		got = quoted(value.(string))
 	default:
 		got = fmt.Sprint(value)
 	}

@@ -118,9 +118,22 @@ func encodeKind(out []byte, v reflect.Value, info *typeInfo, depth int) ([]byte,
 	case reflect.Map:
 		return encodeMap(out, v, depth+1)
 	case reflect.Struct:
+		if len(info.fields) == 0 && v.CanInterface() {
+			if failure, ok := receiver(v).(error); ok { // encoding/json writes {}, which loses the error.
+				return msgp.AppendString(out, strings.ToValidUTF8(fmt.Sprint(failure), "\uFFFD")), nil
+			}
+		}
 		return encodeStruct(out, v, info.fields, depth+1)
 	}
 	return nil, fmt.Errorf("the type %s cannot be represented in JSON", v.Type())
+}
+
+// quoted shows a string in an error. A long one is omitted, because a secret that was cut cannot be masked.
+func quoted(text string) string {
+	if utf8.RuneCountInString(text) > 60 {
+		return fmt.Sprintf("<%d bytes>", len(text))
+	}
+	return strconv.Quote(text)
 }
 
 func encodeFloat(out []byte, number float64) ([]byte, error) {
@@ -132,7 +145,7 @@ func encodeFloat(out []byte, number float64) ([]byte, error) {
 
 func encodeString(out []byte, text string) ([]byte, error) {
 	if !utf8.ValidString(text) {
-		return nil, fmt.Errorf("the string %.60q is not valid UTF-8", text)
+		return nil, fmt.Errorf("the string %s is not valid UTF-8", quoted(text))
 	}
 	return msgp.AppendString(out, text), nil
 }
@@ -146,7 +159,7 @@ func encodeNumber(out []byte, text string) ([]byte, error) {
 	}
 	number, err := strconv.ParseFloat(text, 64)
 	if err != nil || !strings.ContainsAny(text, ".eE") {
-		return nil, fmt.Errorf("%.60s is not a 64-bit number; use a Decimal or a string", text)
+		return nil, fmt.Errorf("%s is not a 64-bit number; use a Decimal or a string", quoted(text))
 	}
 	return encodeFloat(out, number)
 }

@@ -47,7 +47,7 @@ func (d TimeDelta) envelope() (envelope, error) {
 // Airflow writes a Decimal as a float but also reads a string, which keeps every digit.
 func (d Decimal) envelope() (envelope, error) {
 	if _, err := json.Marshal(json.Number(d)); err != nil || d == "" {
-		return envelope{}, fmt.Errorf("expected a decimal number, got %.60q", d)
+		return envelope{}, fmt.Errorf("expected a decimal number, got %s", quoted(string(d)))
 	}
 	return envelope{"decimal.Decimal", 1, string(d)}, nil
 }
@@ -55,7 +55,7 @@ func (d Decimal) envelope() (envelope, error) {
 func (u UUID) envelope() (envelope, error) {
 	digits := strings.ReplaceAll(string(u), "-", "")
 	if len(digits) != 32 || strings.Trim(digits, "0123456789abcdefABCDEF") != "" {
-		return envelope{}, fmt.Errorf("expected a UUID, got %.60q", u)
+		return envelope{}, fmt.Errorf("expected a UUID, got %s", quoted(string(u)))
 	}
 	return envelope{"uuid.UUID", 1, string(u)}, nil
 }
@@ -80,7 +80,7 @@ func (d TimeDelta) MarshalJSON() ([]byte, error) { return json.Marshal(d.Seconds
 func (d *TimeDelta) UnmarshalJSON(text []byte) error {
 	seconds, err := strconv.ParseFloat(string(text), 64)
 	if err != nil || math.Abs(seconds) >= math.MaxInt64/1e9 {
-		return fmt.Errorf("expected a duration in seconds of at most 292 years, got %.60s", text)
+		return fmt.Errorf("expected a duration in seconds of at most 292 years, got %s", quoted(string(text)))
 	}
 	d.Duration = time.Duration(microseconds(seconds)) * time.Microsecond
 	return nil

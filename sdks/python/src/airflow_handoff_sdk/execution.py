@@ -134,9 +134,14 @@ def _report_error(error: BaseException, context: Context, found: Task | None) ->
     return RetryTask(
         end_date=_now(),
         retry_delay_seconds=UNSET if delay is None else seconds(delay),
-        retry_reason=reason[:500],
+        retry_reason=_storable(reason),
         rendered_map_index=_label(context),
     )
+
+
+def _storable(reason: str) -> str:
+    """Replace NUL, which PostgreSQL refuses. Do not cut, because the supervisor masks only whole secrets."""
+    return reason.replace("\0", "\ufffd")
 
 
 def fallback_message(error: BaseException, context: Context) -> Body:
@@ -145,7 +150,7 @@ def fallback_message(error: BaseException, context: Context) -> Body:
     log.error("Cannot build the task's terminal message. %s", reason)
     if not context.should_retry:
         return TaskState(state="failed", end_date=_now())
-    return RetryTask(end_date=_now(), retry_reason=reason[:500])
+    return RetryTask(end_date=_now(), retry_reason=_storable(reason))
 
 
 def _decided(error: BaseException, context: Context, found: Task | None) -> Exception | None:
