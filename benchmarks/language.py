@@ -31,7 +31,7 @@ TAIL = {"p99": 0.5, "max": 1.0}
 RATIOS = {
     "launch": ("s from the call to the first request", 1.0, True),
     "logs": ("log lines/s", 1.5, False),
-    "trips": ("round trips/s", None, False),
+    "trips": ("round trips/s", 1.0, False),
     "rows_time": ("CPU s to pull and push 100,000 rows", 1.0, True),
     "rows_memory": ("MB peak to pull and push 100,000 rows", 1.0, True),
     "records_time": ("CPU s to pull and push 100,000 rows with nulls, decimals and dates", 1.0, True),

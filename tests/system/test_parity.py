@@ -27,6 +27,8 @@ EXPECTED: dict[str, dict[str, Any]] = {
     "params": {"return_value": [3, "us", None]},
     "run": {"return_value": [{"region": "us"}, None, True]},
     "backend": {"return_value": [20, "19.99", "2027-01-15", None]},
+    "backend_argument": {"return_value": [["a" * 60, "b" * 60]]},
+    "backend_mapped": {"return_value": [["a" * 120, "b" * 120]]},
     "timeout": {"state": "failed", "first": True, "second": True},
     "retry": {"return_value": [2, None]},
     "callback": {"callback": True},
@@ -38,13 +40,13 @@ EXPECTED: dict[str, dict[str, Any]] = {
 }
 #: The differences that ``docs/language-sdks/coordinators.md`` lists for stubs: the state, and the log's text.
 STUB_DIFFERENCES = {
-    "backend": ("failed", "XComObjectStorageBackend"),
     "callback": ("success", "on_success_callback"),
     "outputs": ("success", "multiple_outputs"),
     "template": ("success", "@task.runtime"),
 }
 #: Airflow 3.3 passes no arguments to a stub.
 WITHOUT_ARGUMENTS = {
+    "backend_argument": ("failed", "argument is missing|missing field|passes no arguments"),
     "template": ("failed", "Python tasks only: arguments"),
     "group_argument": ("failed", "argument is missing|missing field|passes no arguments"),
 }

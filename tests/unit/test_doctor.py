@@ -127,13 +127,21 @@ def test_case_doctor_knows_the_dags(configure, monkeypatch, tmp_path):
     assert (one.subject, one.said.rpartition(": ")[2]) == ("prices.one", "outlets")
 
 
-def test_xcom_backend_with_stub_tasks(configure, monkeypatch):
-    """The backend is reported only if it is a custom one and a Dag has a stub task."""
-    configure({"c": entry(PYTHON, module="m")}, {"c": "c"})
+@pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
+def test_xcom_backend_with_stub_tasks(configure, monkeypatch, tmp_path):
+    """A custom backend is reported only if a stub task runs under a coordinator that is not Handoff's."""
+    import airflow.sdk.execution_time.xcom  # noqa: F401  # It resolves the backend when it is first imported.
+
+    stock = "airflow.sdk.coordinators.executable.ExecutableCoordinator"
+    # Airflow 3.4 takes only the new arguments, and 3.3 the old ones.
+    theirs = {"old": entry(stock, executables_root=[str(tmp_path)]), "new": entry(stock)}
+    configure({"ours": entry(PYTHON, module="m"), **theirs}, {name: name for name in ("ours", *theirs)})
+    others = {name: [Stub("d", "t")] for name in theirs}
     for backend, used, expected in (
-        ("shop.Backend", {"c": [Stub("d", "t")]}, ["warning"]),
+        ("shop.Backend", others, ["warning"]),
+        ("shop.Backend", {"ours": [Stub("d", "t")]}, []),
         ("shop.Backend", {}, []),
-        ("airflow.sdk.execution_time.xcom.BaseXCom", {"c": [Stub("d", "t")]}, []),
+        ("airflow.sdk.execution_time.xcom.BaseXCom", others, []),
     ):
         monkeypatch.setenv("AIRFLOW__CORE__XCOM_BACKEND", backend)
         monkeypatch.setattr(deployment, "used_queues", used.copy)

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from airflow_handoff._airflow.routes import DAG, REQUEST, RUN, TASK
 from airflow_handoff._airflow.supervisor.native import needs_parser_fallback
-from airflow_handoff._airflow.supervisor.probe import SUPERVISOR_API
+from airflow_handoff._airflow.supervisor.probe import SUPERVISOR_API, XCOM_BACKEND_API
 from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_NATIVE_DAGS, HAS_SDK_SERDE
 
 _SERDE = "airflow.sdk.serde" if HAS_SDK_SERDE else "airflow.serialization.serde"
@@ -211,6 +211,15 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             versions="3.3+",
             applies=lambda: HAS_COORDINATORS,
             requires=SUPERVISOR_API,
+        ),
+        Patch(
+            "xcom-backend",
+            ("_airflow.supervisor.xcom_process",),
+            "Replaces the supervisor channel and the deserializer's class lookup in a separate process.",
+            "Runs a custom XCom backend for non-Python tasks, without the classes of the Dag file.",
+            versions="3.3+",
+            applies=lambda: HAS_COORDINATORS,
+            requires=XCOM_BACKEND_API,
         ),
         Patch(
             "parser-fallback",

@@ -83,6 +83,14 @@ class Call:
 
 
 CALLS = tuple(key for name, key in vars(Call).items() if name.isupper())
+#: The XComs that tasks push in the ordinary way. The others are read from the database.
+_THROUGH_BACKEND = (XCom.OUTCOME, XCom.PENDING_RESULT, XCom.VOTES, XCom.INVALID_ANSWERS, XCom.SKIP_VOTES)
+_DIRECT = {*CALLS, *(key for name, key in vars(XCom).items() if name.isupper())} - {*_THROUGH_BACKEND}
+
+
+def bypasses_xcom_backend(key: str) -> bool:
+    """Return whether an XCom is read and written without a custom XCom backend."""
+    return key in _DIRECT or any(call.endswith("_") and key.startswith(call) for call in CALLS)
 
 
 def created_at(ids: Iterable[object]) -> datetime:

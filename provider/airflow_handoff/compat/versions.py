@@ -87,6 +87,8 @@ HAS_TASK_METRICS = _VERSION >= (3, 2)
 HAS_TERMINATION_RECEIPT = _VERSION >= (3, 4)
 #: A program can report its own execution timeout (3.4 and later).
 HAS_REPORTED_TIMEOUT = _VERSION >= (3, 4)
+#: An XCom backend can implement ``store_value`` and ``load_value`` (3.4 and later).
+HAS_XCOM_COORDINATES = _VERSION >= (3, 4)
 #: A coordinator can parse native Dags (3.4 and later).
 HAS_NATIVE_DAGS = _VERSION >= (3, 4)
 

@@ -72,8 +72,13 @@ def run_program(
                 schema_version=prepared.schema_version,
                 kill=run.end,
                 limit=run.limit_to,
+                use_xcom_backend=settings.use_xcom_backend,
+                keep_alive=run.keep_alive,
             )
-            code, failure = _serve(run, supervisor, telemetry, task, settings)
+            try:
+                code, failure = _serve(run, supervisor, telemetry, task, settings)
+            finally:
+                supervisor.release()
     state = supervisor.conclude(code, failure)
     telemetry.ended(code, state)
     return code, state
@@ -277,19 +282,19 @@ class RunningTask:
 
         :returns: False if Airflow has terminated the task, in which case the caller must stop and return.
         """
-        if not self._supervisor.is_gone:
-            self._supervisor.heartbeat()
-        return not self._supervisor.is_gone
+        return self._supervisor.is_wanted()
 
 
-def run_method(work: Callable[[RunningTask], Terminal], task: Mapping[str, Any]) -> tuple[int, str]:
+def run_method(
+    work: Callable[[RunningTask], Terminal], task: Mapping[str, Any], *, use_xcom_backend: bool
+) -> tuple[int, str]:
     """
     Run a task by calling a method, and return an exit code and the final task state.
 
     :param work: Returns a terminal message. An exception fails the task, or retries it if retries remain.
     :param task: The keyword arguments that Airflow passed to ``execute_task``.
     """
-    supervisor = TaskSupervisor(task, pid=os.getpid())
+    supervisor = TaskSupervisor(task, pid=os.getpid(), use_xcom_backend=use_xcom_backend)
     running = RunningTask(supervisor, supervisor.begin())
     failure = None
     if not supervisor.is_gone:  # cleared while it was queued
@@ -304,5 +309,7 @@ def run_method(work: Callable[[RunningTask], Terminal], task: Mapping[str, Any])
             at = datetime.now(tz=timezone.utc).isoformat()
             who = type(getattr(work, "__self__", work)).__name__
             failure = f"{who} failed at {at}: {type(error).__name__}: {error}"
+        finally:
+            supervisor.release()
     code = 1 if failure or supervisor.is_gone else 0
     return code, supervisor.conclude(code, failure)

@@ -59,6 +59,9 @@ _SCAN_ROOTS: ContextVar[tuple[Path, ...]] = ContextVar("scan_roots", default=())
 class Coordinator(BaseCoordinator):
     """Base class that implements Airflow's coordinator interface."""
 
+    #: Whether XComs go through a custom XCom backend. If not, tasks read and write the stored references.
+    use_xcom_backend: bool = True
+
     def execute_task(
         self,
         *,
@@ -109,7 +112,7 @@ class DirectCoordinator(Coordinator):
     def _attempt(self, task: Mapping[str, Any], more: Mapping[str, Any]) -> tuple[int, str]:
         from airflow_handoff.coordinators.attempt import run_method
 
-        return run_method(self.run_task, task)
+        return run_method(self.run_task, task, use_xcom_backend=self.use_xcom_backend)
 
 
 class SubprocessCoordinator(Language, Coordinator):
@@ -137,6 +140,8 @@ class SubprocessCoordinator(Language, Coordinator):
     :param takes_arguments: Whether the programs can bind arguments. The default depends on the language.
     :param strict_options: Whether a stub task fails, instead of logging a warning, if it has options that
         Airflow applies to Python tasks only.
+    :param use_xcom_backend: Whether the XComs of stub and native tasks go through a custom XCom backend.
+        Set it to false for programs that read or write the stored references themselves.
     """
 
     def __init__(
@@ -156,6 +161,7 @@ class SubprocessCoordinator(Language, Coordinator):
         max_line: int = DEFAULT_MAX_LINE,
         takes_arguments: bool | None = None,
         strict_options: bool = False,
+        use_xcom_backend: bool = True,
         **unknown: Any,
     ) -> None:
         super().__init__(bundles_root=bundles_root)
@@ -163,7 +169,7 @@ class SubprocessCoordinator(Language, Coordinator):
             self.takes_arguments = bool(takes_arguments)
         self.dag_bundle_name = dag_bundle_name or task_handler_bundle_name
         self.task_handler_bundle_name, self.task_startup_timeout = self.dag_bundle_name, task_startup_timeout
-        self.schema_policy = schema_policy
+        self.schema_policy, self.use_xcom_backend = schema_policy, use_xcom_backend
         self.env = env if isinstance(env, Mapping) else {}
         self.pass_env = several(pass_env)
         self.logging_settings = several(logging_settings)
@@ -175,6 +181,7 @@ class SubprocessCoordinator(Language, Coordinator):
             name=type(self).__name__,
             ignores_arguments=takes_arguments is not None and not takes_arguments,
             strict_options=bool(strict_options),
+            use_xcom_backend=bool(use_xcom_backend),
         )
         # Collect errors instead of raising them, because Airflow keeps constructor errors out of the task
         # log.
@@ -316,6 +323,8 @@ class SubprocessCoordinator(Language, Coordinator):
         if self.schema_policy not in SCHEMA_POLICIES:
             hint = did_you_mean(self.schema_policy, SCHEMA_POLICIES, or_list=True)
             found.append(f"unknown schema_policy {self.schema_policy!r}{hint}")
+        if not isinstance(self.use_xcom_backend, bool):
+            found.append(f"use_xcom_backend must be true or false, got {self.use_xcom_backend!r}")
         for name in ("startup_timeout", "execution_timeout", "kill_grace"):
             value = getattr(self.settings, name)
             if value is None and name == "execution_timeout":

@@ -129,6 +129,7 @@ class RunSettings(msgspec.Struct, frozen=True):
     :param slow_fix: The advice to include in a startup timeout error.
     :param ignores_arguments: Whether the coordinator is configured with ``takes_arguments=False``.
     :param strict_options: Whether a stub task with ignored options fails before its code runs.
+    :param use_xcom_backend: Whether the XComs of stub and native tasks go through a custom XCom backend.
     """
 
     startup_timeout: float = 10.0
@@ -139,6 +140,7 @@ class RunSettings(msgspec.Struct, frozen=True):
     slow_fix: str = "raise task_startup_timeout if it needs longer"
     ignores_arguments: bool = False
     strict_options: bool = False
+    use_xcom_backend: bool = True
 
 
 class Prepared(msgspec.Struct, frozen=True):

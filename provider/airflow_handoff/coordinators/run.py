@@ -110,7 +110,8 @@ class Run:
         self.reported: dict[str, Any] | None = None
         self.started: float | None = None
         self._failure: str | None = None
-        self._stopping = self._timed_out = False
+        self._stopping = self._timed_out = self._answering = False
+        self._killed_by = float("inf")
         self._killed: str | None = None
         self._prepared = Prepared()
         self.host = Host(self)
@@ -183,18 +184,33 @@ class Run:
         return self._ended()
 
     def _loop(self) -> None:
-        host = self.host
-        while host.phase is not Phase.ENDED:
-            if self._killed is not None and not self._stopping:
-                self.stop(self._killed, self._max_grace)
-            act = min(self._timers, key=self._timers.__getitem__, default=None)
-            wait = float("inf") if act is None else self._timers[act] - time.monotonic()
-            if act is not None and wait <= 0:
-                del self._timers[act]
-                if host.phase in (Phase.BOOTING, Phase.RUNNING):
-                    act()
-                wait = 0
-            host.step(wait)
+        while self.host.phase is not Phase.ENDED:
+            self.host.step(self._run_timer())
+
+    def _run_timer(self) -> float:
+        """Handle a :meth:`kill` and the first timer that is due, and return the seconds until the next."""
+        if self._killed is not None and not self._stopping:
+            self.stop(self._killed, self._max_grace)
+        act = min(self._timers, key=self._timers.__getitem__, default=None)
+        wait = float("inf") if act is None else self._timers[act] - time.monotonic()
+        if act is None or wait > 0:
+            return wait
+        del self._timers[act]
+        if self.host.phase in (Phase.BOOTING, Phase.RUNNING):
+            act()
+        return 0
+
+    def keep_alive(self) -> bool:
+        """
+        Run the timers while the supervisor is busy with a slow request, or with starting the task.
+
+        :returns: False if the program has been terminated, so that it cannot use the result.
+        """
+        while self._run_timer() == 0:
+            pass
+        if self.host.phase is Phase.BOOTING and not self._answering:
+            self.host.step(0)  # Accept the program's connections before the startup timeout.
+        return time.monotonic() < self._killed_by
 
     def _ended(self) -> Ended:
         code = self.host.exit_code
@@ -259,12 +275,15 @@ class Run:
         self._stopping = True
         self._failure = self._failure or reason
         self._timers.clear()
-        self.host.stop(min(self._settings.kill_grace, grace))
+        grace = min(self._settings.kill_grace, grace)
+        self._killed_by = min(self._killed_by, time.monotonic() + grace)
+        self.host.stop(grace)
 
     def end(self) -> None:
         """Terminate the program and its descendants, and wait for them to exit."""
         self.stop(None, self._max_grace)
-        while self.host.phase is not Phase.ENDED:
+        # During a request, the host is already in a step, and the loop waits after the reply.
+        while self.host.phase is not Phase.ENDED and not self._answering:
             self.host.step(1)
 
     # -- callbacks from the host
@@ -298,7 +317,11 @@ class Run:
                 self._session.reply(request, None, _TIMED_OUT)
             return
         if self._final or not request.terminal:  # else the session has acknowledged it
-            self._session.reply(request, *self._supervisor.answer(request))
+            self._answering = True
+            try:
+                self._session.reply(request, *self._supervisor.answer(request))
+            finally:
+                self._answering = False
         if request.terminal and self._session.report is not None:
             self.reported = request.body
             self._timers.pop(self._expire, None)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
+from airflow_handoff._airflow.supervisor.masking import masked_line
 from airflow_handoff._airflow.supervisor.replies import BadRequest, Emit, Reply
 from airflow_handoff.coordinators.telemetry import ProgramRun
 from airflow_handoff.wire.messages import REQUESTS, InvalidMessage, parse_request, type_of
@@ -102,4 +103,4 @@ class AirflowSupervisor:
                 fields["timestamp"] = record.timestamp
             if isinstance(fields.get("exception"), list):
                 fields["error_detail"] = fields.pop("exception")
-            self.emit(record.number, record.event, fields)
+            self.emit(record.number, masked_line(record.event), fields)

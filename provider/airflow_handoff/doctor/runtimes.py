@@ -129,11 +129,14 @@ def used_queues(routes: Mapping[str, Any], made: Mapping[str, Any]) -> Iterator[
             "queues-unread", "warning", "Dags", message, "run the doctor on a host with database access"
         )
         return
-    if used and (backend := custom_xcom_backend()):
+    coordinators = {queue: made.get(str(routes.get(queue))) for queue in sorted(used)}
+    direct = [queue for queue, one in coordinators.items() if one and not hasattr(one, "use_xcom_backend")]
+    if direct and (backend := custom_xcom_backend()):
         message = (
-            f"stub tasks bypass the XCom backend {backend}, so they can read references instead of values"
+            f"the coordinators of the queues {', '.join(direct)} bypass the XCom backend {backend}, "
+            "so their tasks can read references instead of values"
         )
-        advice = "use @task.runtime for programs that read XComs"
+        advice = "use the coordinators in airflow_handoff.coordinators"
         yield Finding("xcom-backend", "warning", "[core] xcom_backend", message, advice)
     for queue, tasks in sorted(used.items()):
         subject = f"queue {queue!r}"

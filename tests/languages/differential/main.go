@@ -90,6 +90,7 @@ func main() {
 		"absent": pull("nothing"), "params": params, "backend": backend, "timeout": timeout, "retry": retry,
 		"callback": pull("nothing"), "template": handoff.Typed(echo), "group_argument": handoff.Typed(echo),
 		"outputs": outputs, "run": run, "check_limits": pull("nothing"),
+		"backend_argument": handoff.Typed(echo), "backend_mapped": pull("repeat"),
 	} {
 		tasks.Task("differential", "go_"+name, function).Task("differential", "runtime_go_"+name, function)
 	}

@@ -48,6 +48,8 @@ FUNCTIONS = {
     "params": lambda ctx: [ctx.params.get(name) for name in ("limit", "region", "note")],
     "run": lambda ctx: [ctx.conf, ctx.logical_date, ctx.dag_run["run_after"].year > 2000],
     "backend": backend,
+    "backend_argument": lambda value: [value],
+    "backend_mapped": lambda ctx: [ctx.xcom.pull("repeat")],
     "timeout": timeout,
     "retry": retry,
     "callback": lambda: [None],

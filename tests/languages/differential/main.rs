@@ -76,6 +76,8 @@ fn main() -> std::process::ExitCode {
             .task(dag, &id("params"), params)
             .task(dag, &id("run"), run)
             .task(dag, &id("backend"), backend)
+            .task(dag, &id("backend_argument"), echo)
+            .task(dag, &id("backend_mapped"), |ctx: &Context| pull(ctx, "repeat"))
             .task(dag, &id("timeout"), timeout)
             .task(dag, &id("retry"), retry)
             .task(dag, &id("callback"), |ctx: &Context| pull(ctx, "nothing"))

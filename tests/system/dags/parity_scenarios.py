@@ -63,6 +63,8 @@ SCENARIOS = {
     "params": (lambda params: [params["limit"], params["region"], params["note"]], {}),
     "run": (lambda dag_run: [dag_run.conf, dag_run.logical_date, dag_run.run_after.year > 2000], {}),
     "backend": (backend, {}),
+    "backend_argument": (lambda value: [value], {}),
+    "backend_mapped": (lambda: [pull("repeat")], {}),
     "timeout": (timeout, {"execution_timeout": timedelta(seconds=8)}),
     "retry": (retry, {"retries": 1, "retry_delay": timedelta(seconds=1)}),
     "callback": (lambda: [None], {"on_success_callback": record_callback}),
@@ -82,6 +84,16 @@ def square(x):
 @task
 def rows():
     return [{"amount": Decimal("19.99"), "due": date(2027, 1, 15), "note": None}] * 20
+
+
+@task
+def letters():
+    return ["a" * 60, "b" * 60]
+
+
+@task
+def repeat(text):
+    return text * 2
 
 
 @task
@@ -123,7 +135,10 @@ def build(dag_id, forms):
 
         group.expand(x=[4])
         upstream = {"mapped": square.expand(x=[2, 3]), "backend": rows()}
+        texts = letters()
+        upstream["backend_mapped"] = repeat.expand(text=texts)
         arguments = {"template": ["{{ params.region }}"], "group_argument": [dag.get_task("member").output]}
+        arguments["backend_argument"] = [texts]
         outputs = []
         for form in forms:
             for name in [name for name in SCENARIOS if name != "sibling"]:

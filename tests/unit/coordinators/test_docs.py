@@ -42,7 +42,7 @@ def test_documented_dag(tmp_path: Path) -> None:
     assert made.get_task("double").queue in queues
 
 
-@pytest.mark.parametrize("text", INI)
+@pytest.mark.parametrize("text", [text for text in INI if "[sdk]" in text])
 def test_documented_config(text: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Every configuration example loads, and all of its arguments are accepted."""
     from airflow.sdk.execution_time.coordinator import CoordinatorManager

@@ -23,20 +23,20 @@ from airflow.sdk.execution_time import task_runner as _runner
 from airflow.sdk.log import mask_secret
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
+from airflow_handoff._airflow.supervisor.config import custom_xcom_backend
 from airflow_handoff._airflow.supervisor.lookups import Lookups
-from airflow_handoff._airflow.supervisor.replies import (
-    Emit,
-    Reply,
-    completed,
-    failure,
-    mask_secrets,
-    refusal,
-)
+from airflow_handoff._airflow.supervisor.masking import mask_secrets
+from airflow_handoff._airflow.supervisor.replies import Emit, Reply, completed, failure, refusal
+from airflow_handoff._store.keys import bypasses_xcom_backend
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_RAW_NEXT_KWARGS
 
 __all__ = ["TaskBridge", "ending", "revived", "startup_details"]
 
 _NOT_OFFERED = frozenset({"ResendLoggingFD"})
+_BYPASSED = (
+    "The program bypasses the XCom backend {}. "
+    "Only a return value without dates, decimals or other Python objects is stored through it."
+)
 _LEVELS = {10: "debug", 20: "info", 30: "warning", 40: "error", 50: "critical"}
 
 
@@ -52,8 +52,8 @@ class TaskBridge:
         self.emit: Emit = _emitter()
         #: The most recent HITL request.
         self.asked: dict[str, Any] = {}
-        advice = "Only a return value without dates, decimals or other Python objects is stored through it."
-        self._lookups = Lookups(self.emit, ("SetXCom",), advice)
+        self._lookups = Lookups(self.emit)
+        self._has_pushed = False
 
     def parse(self, body: dict[str, Any]) -> Any:
         """
@@ -70,6 +70,10 @@ class TaskBridge:
 
     def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
+        if type(model).__name__ == "SetXCom" and not (self._has_pushed or bypasses_xcom_backend(model.key)):
+            self._has_pushed = True
+            if backend := custom_xcom_backend():
+                self.emit(30, _BYPASSED.format(backend), {})
         return self._lookups.answer(model, self._forward)
 
     def _forward(self, model: Any) -> Reply:
@@ -85,7 +89,8 @@ class TaskBridge:
         try:
             with _uninterrupted():
                 message = _runner.SUPERVISOR_COMMS.send(model)
-            message = _fetched(message)
+            if not bypasses_xcom_backend(getattr(model, "key", "")):
+                message = _fetched(message)
         except AirflowRuntimeError as error:
             return Reply(error=error.error.model_dump(mode="json"))
         except Exception as error:

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import functools
 import json
+import os
 from collections.abc import Callable, Collection
 from typing import Any
 
-from airflow_handoff._airflow.supervisor.config import custom_xcom_backend
-from airflow_handoff._airflow.supervisor.replies import Emit, Reply, failure, mask_secrets
-from airflow_handoff._store.keys import CALLS
+from airflow_handoff._airflow.supervisor.masking import mask_secrets
+from airflow_handoff._airflow.supervisor.replies import Emit, Reply, failure
 
 _ENVIRONMENT_BACKEND = "airflow.secrets.environment_variables.EnvironmentVariablesBackend"
 _CONNECTION_FIELDS = ("host", "schema", "login", "password", "port", "extra")
@@ -25,12 +25,10 @@ class Lookups:
     The lookups of one task attempt.
 
     :param emit: Writes to the task log.
-    :param bypassing: The types of the requests that do not go through a custom XCom backend.
-    :param advice: The sentence to add to the warning about such a request.
     """
 
-    def __init__(self, emit: Emit, bypassing: Collection[str], advice: str) -> None:
-        self._emit, self._bypassing, self._advice = emit, bypassing, advice
+    def __init__(self, emit: Emit) -> None:
+        self._emit = emit
         #: The tasks whose results are arguments of the program.
         self.argument_tasks: Collection[str] = ()
 
@@ -43,17 +41,10 @@ class Lookups:
         name = type(request).__name__
         if name in ("GetVariable", "GetConnection"):
             return self._from_worker(request) or forward(request)
-        if name in self._bypassing and request.key not in CALLS:
-            self._warn_about_backend()
         reply = forward(request)
         if name == "GetXCom" and request.map_index is None and _is_missing(reply):
             return self._pull_mapped(request, forward)
         return reply
-
-    def _warn_about_backend(self) -> None:
-        self._bypassing = ()
-        if backend := custom_xcom_backend():
-            self._emit(_WARNING, f"The program bypasses the XCom backend {backend}. {self._advice}", {})
 
     def _pull_mapped(self, request: Any, forward: Callable[[Any], Reply]) -> Reply:
         """Return the values of all instances of a task, as ``xcom_pull`` does without ``map_indexes``."""
@@ -86,6 +77,8 @@ class Lookups:
         except Exception as error:
             return failure(f"Cannot load the worker's secrets backend: {type(error).__name__}: {error}", None)
         for backend in backends:
+            if _is_absent_from_environment(backend, request):
+                continue
             try:
                 found = _read_secret(backend, request)
             except Exception as error:
@@ -103,6 +96,16 @@ class Lookups:
 
 def _is_missing(reply: Reply) -> bool:
     return reply.body is not None and reply.body["type"] == "XComResult" and reply.body.get("value") is None
+
+
+def _is_absent_from_environment(backend: Any, request: Any) -> bool:
+    """Return whether Airflow's environment backend would find nothing. Asking it is slow."""
+    cls = type(backend)
+    if f"{cls.__module__}.{cls.__name__}" != _ENVIRONMENT_BACKEND:
+        return False
+    is_variable = type(request).__name__ == "GetVariable"
+    name = f"AIRFLOW_VAR_{request.key}" if is_variable else f"AIRFLOW_CONN_{request.conn_id}"
+    return name.upper() not in os.environ
 
 
 def _read_secret(backend: Any, request: Any) -> Any:

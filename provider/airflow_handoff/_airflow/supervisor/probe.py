@@ -7,7 +7,7 @@ import pkgutil
 import re
 from collections.abc import Iterable
 
-from airflow_handoff.compat.versions import HAS_REPORTED_TIMEOUT, installed_airflow
+from airflow_handoff.compat.versions import HAS_REPORTED_TIMEOUT, HAS_XCOM_COORDINATES, installed_airflow
 from airflow_handoff.exceptions import EnvironmentUnfit
 
 _MODULE = "airflow.sdk.execution_time.supervisor"
@@ -58,10 +58,17 @@ SUPERVISOR_API = (
     "airflow.sdk._shared.logging.structlog:reconfigure_logger(level_override)",
     "airflow.sdk.execution_time.schema:SchemaVersionMigrator._version_values",
     "airflow.sdk.log:mask_logs",
+    "airflow.sdk._shared.secrets_masker:_secrets_masker",
     "airflow.sdk.api.client:XComOperations.get(dag_id, run_id, task_id, key, map_index, include_prior_dates)",
     *(f"{_MODULE}:{name}" for name in _CONSTANTS),
     *(f"{_MODULE}:ActivitySubprocess.{name}" for name in _MEMBERS),
     *(f"{_MODULE}:ActivitySubprocess.{name}" for name in _MEMBERS_SINCE_3_4 if HAS_REPORTED_TIMEOUT),
+)
+_XCOM_SINCE_3_4 = ("_own_coordinate(ti)", "BaseXCom._load(result)", "BaseXCom._store(coordinate, map_index)")
+#: The members that the process of a custom XCom backend uses.
+XCOM_BACKEND_API = (
+    *(f"airflow.sdk.serde:{name}" for name in ("_match", "_extra_allowed", "import_string")),
+    *(f"airflow.sdk.bases.xcom:{name}" for name in _XCOM_SINCE_3_4 if HAS_XCOM_COORDINATES),
 )
 
 

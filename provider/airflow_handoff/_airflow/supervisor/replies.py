@@ -1,12 +1,12 @@
-"""Replies, errors and secret masking for the requests of non-Python tasks."""
+"""Replies and errors for the requests of non-Python tasks."""
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from airflow_handoff._airflow.supervisor.assets import normalize_outlets
+from airflow_handoff._airflow.supervisor.masking import masked_reason
 
 #: Writes one record to the task log: level number, text, fields.
 Emit = Callable[[int, str, Mapping[str, Any]], None]
@@ -42,7 +42,11 @@ def failure(message: str, status_code: int | None, detail: Any = None) -> Reply:
 
 
 def completed(body: dict[str, Any]) -> dict[str, Any]:
-    """Replace null fields that the API server does not accept, and normalize asset URIs."""
+    """Replace values that the API server does not accept, normalize asset URIs, and mask a retry reason."""
+    if isinstance(body.get("retry_reason"), str):
+        body["retry_reason"] = masked_reason(body["retry_reason"])
+    if isinstance(body.get("rendered_map_index"), str):
+        body["rendered_map_index"] = body["rendered_map_index"].replace("\0", "\N{REPLACEMENT CHARACTER}")
     if body.get("type") == "SucceedTask":
         normalize_outlets(body)
     if body.get("type") != "CreateHITLDetailPayload":
@@ -56,37 +60,3 @@ def refusal(error: Any) -> BadRequest:
     unknown = first["type"].startswith("union_tag")
     where = ".".join(str(part) for part in first["loc"])
     return BadRequest(f"{where}: {first['msg']}" if where else first["msg"], 400 if unknown else 422)
-
-
-def mask_secrets(message: Any) -> None:
-    """Mask a connection's password and the sensitive parts of a Variable or connection extra."""
-    from airflow.sdk.log import mask_secret
-
-    if type(message).__name__ == "ConnectionResult" and message.password:
-        mask_secret(message.password)
-    if type(message).__name__ == "VariableResult" and message.value:
-        mask_secret(message.value, message.key)
-    mask_structured(message, mask_secret)
-
-
-def mask_structured(message: Any, mask: Callable[[Any, Any], None]) -> None:
-    """
-    Mask sensitive values nested in a JSON variable or connection extra.
-
-    Airflow only masks the string as a whole.
-
-    :param message: Airflow's model of the reply.
-    :param mask: Airflow's ``mask_secret``.
-    """
-    name = _STRUCTURED.get(type(message).__name__)
-    text = getattr(message, name) if name else None
-    if not isinstance(text, str) or text[:1] not in ("{", "["):
-        return
-    try:
-        inside = json.loads(text)
-    except ValueError:
-        return
-    mask(inside, getattr(message, "key", None))
-
-
-_STRUCTURED = {"ConnectionResult": "extra", "VariableResult": "value"}

@@ -7,6 +7,7 @@ incompatible Airflow version causes a clear error instead of a traceback in a ru
 
 from __future__ import annotations
 
+import functools
 import time
 from collections.abc import Callable, Mapping
 from datetime import datetime, timezone
@@ -17,19 +18,13 @@ from airflow_handoff._airflow.supervisor.config import (
     SCHEMA_WITH_ARGUMENTS,
     BaseCoordinator,
     NoCoordinators,
+    custom_xcom_backend,
     newest_schema_version,
 )
 from airflow_handoff._airflow.supervisor.lookups import Lookups
+from airflow_handoff._airflow.supervisor.masking import REASON_LENGTH, mask_derived, masked_reason
 from airflow_handoff._airflow.supervisor.probe import probe
-from airflow_handoff._airflow.supervisor.replies import (
-    BadRequest,
-    Emit,
-    Reply,
-    completed,
-    failure,
-    mask_structured,
-    refusal,
-)
+from airflow_handoff._airflow.supervisor.replies import BadRequest, Emit, Reply, completed, failure, refusal
 from airflow_handoff.compat.versions import HAS_REPORTED_TIMEOUT, HAS_TERMINATION_RECEIPT
 
 if HAS_COORDINATORS:
@@ -40,24 +35,19 @@ else:
 import structlog
 from airflow.sdk.api.client import ServerResponseError
 from airflow.sdk.execution_time import supervisor as _supervisor
-from airflow.sdk.execution_time.comms import ErrorResponse, RetryTask
+from airflow.sdk.execution_time.comms import DeleteXCom, ErrorResponse, RetryTask
 from airflow.sdk.execution_time.supervisor import ActivitySubprocess
-from airflow.sdk.log import mask_secret, redact  # type: ignore[attr-defined]  # it is imported there
 from opentelemetry import context as _trace_context
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 from pydantic import BaseModel, ValidationError
 
 from airflow_handoff._airflow.supervisor.logs import emitter
+from airflow_handoff._airflow.supervisor.xcoms import BackendError, XComBackend
 
 __all__ = ["BadRequest", "BaseCoordinator", "Emit", "Reply", "TaskSupervisor"]
 
 _worker_log = structlog.get_logger(logger_name="airflow_handoff.coordinators")
 _SERVER_TERMINATED = str(_supervisor.SERVER_TERMINATED)
-_XCOM_REQUESTS = frozenset({"GetXCom", "GetXComSequenceItem", "GetXComSequenceSlice", "SetXCom"})
-_XCOM_ADVICE = (
-    "A stub task uses the metadata database directly, so it can read a reference instead of a value. "
-    "Use `@task.runtime` to read values through the backend."
-)
 
 
 class _Process:
@@ -81,6 +71,9 @@ class TaskSupervisor(ActivitySubprocess):
     :param kill: Terminates the runtime and its descendants, and waits for them.
     :param limit: Called with the timeout that the runtime set and the deadline for terminating it, which
         includes Airflow's grace period.
+    :param use_xcom_backend: Whether XComs go through a custom XCom backend, if one is configured.
+    :param keep_alive: Called regularly while that backend is busy, and returns whether to keep waiting.
+        Defaults to sending heartbeats until Airflow terminates the task.
     """
 
     def __init__(
@@ -91,6 +84,8 @@ class TaskSupervisor(ActivitySubprocess):
         schema_version: str | None = None,
         kill: Callable[[], None] = lambda: None,
         limit: Callable[[float, float], None] = lambda seconds, deadline: None,
+        use_xcom_backend: bool = True,
+        keep_alive: Callable[[], bool] | None = None,
     ) -> None:
         super().__init__(
             id=task["what"].id,
@@ -111,7 +106,11 @@ class TaskSupervisor(ActivitySubprocess):
         self._log = _worker_log.bind()  # Bind once instead of for every line.
         self._bound: tuple[str, ...] = ()
         self.emit = emitter(self._get_target_loggers())
-        self._lookups = Lookups(self.emit, _XCOM_REQUESTS, _XCOM_ADVICE)
+        self._lookups = Lookups(self.emit)
+        backend = custom_xcom_backend() if use_xcom_backend else None
+        self._xcoms = (
+            XComBackend(backend, task["what"], self.emit, keep_alive or self.is_wanted) if backend else None
+        )
 
     # -- start
 
@@ -142,7 +141,11 @@ class TaskSupervisor(ActivitySubprocess):
         """Delete the XComs of earlier attempts, which Airflow's SDKs expect the supervisor to do."""
         ti, context = self._task["what"], details.get("ti_context") or {}
         for key in context.get("xcom_keys_to_clear") or ():
-            self.client.xcoms.delete(ti.dag_id, ti.run_id, ti.task_id, key, ti.map_index)
+            where = {name: getattr(ti, name) for name in ("dag_id", "run_id", "task_id", "map_index")}
+            if self._xcoms is None:
+                self.client.xcoms.delete(key=key, **where)
+            elif error := self.answer(DeleteXCom(key=key, **where), 0, None).error:
+                raise BackendError(error["detail"].get("message"))
             context["xcom_keys_to_clear"] = []
 
     def _prepare_ti_context(self, ti: Any, ti_context: Any) -> Any:
@@ -180,12 +183,13 @@ class TaskSupervisor(ActivitySubprocess):
 
     def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
-        return self._lookups.answer(model, lambda request: self._forward(request, request_id, carrier))
+        forward = functools.partial(self._forward, request_id=request_id, carrier=carrier)
+        if self._xcoms is not None:
+            forward = functools.partial(self._xcoms.answer, forward=forward)
+        return self._lookups.answer(model, forward)
 
     def _forward(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         self._replies.clear()
-        if type(model) is RetryTask and model.retry_reason:
-            model = model.model_copy(update={"retry_reason": str(redact(model.retry_reason))})
         token = _trace_context.attach(_propagator.extract(carrier)) if carrier else None
         try:
             self._handle_request(model, self._log, request_id)
@@ -210,7 +214,7 @@ class TaskSupervisor(ActivitySubprocess):
     ) -> None:
         """Capture Airflow's reply for the session to send."""
         if msg is not None:
-            mask_structured(msg, mask_secret)
+            mask_derived(msg)
             self._replies.append(Reply(body=self._serialize_response(msg, **dump_opts)))
         else:
             self._replies.append(Reply(error=self._serialize_response(error) if error is not None else None))
@@ -229,6 +233,12 @@ class TaskSupervisor(ActivitySubprocess):
         """Send a heartbeat if one is due, and kill the runtime if the API server requests it."""
         self._send_heartbeat_if_needed()  # type: ignore[no-untyped-call]
 
+    def is_wanted(self) -> bool:
+        """Send a heartbeat if one is due, and return False if Airflow has terminated the task."""
+        if not self.is_gone:
+            self.heartbeat()
+        return not self.is_gone
+
     def kill(self, signal_to_send: Any = None, escalation_delay: float = 5.0, force: bool = False) -> None:
         """Terminate the runtime and its descendants."""
         self._kill_tree()
@@ -244,6 +254,11 @@ class TaskSupervisor(ActivitySubprocess):
         return bool(self._terminal_state == _SERVER_TERMINATED)
 
     # -- end
+
+    def release(self) -> None:
+        """Terminate the process of the XCom backend, if there is one."""
+        if self._xcoms is not None:
+            self._xcoms.close()
 
     def conclude(self, exit_code: int | None, failure: str | None) -> str:
         """
@@ -290,7 +305,7 @@ class TaskSupervisor(ActivitySubprocess):
         self.emit(40, failure, {})
         if self.should_retry:
             # Mask the reason, because it can include the program's output.
-            reason = str(redact(failure))[:500]
+            reason = masked_reason(failure)[:REASON_LENGTH]
             message = RetryTask(end_date=datetime.now(tz=timezone.utc), retry_reason=reason)
             if self._deliver(lambda: self._send_terminal_state_msg(message)):
                 return "up_for_retry"

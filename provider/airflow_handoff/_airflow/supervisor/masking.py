@@ -1,0 +1,84 @@
+"""Mask the forms of a secret that Airflow's masker does not recognize: encoded, nested or cut off."""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import Any
+from urllib.parse import quote, quote_plus
+
+#: The characters that URL libraries leave unencoded in a password: none, Python's default, Go's,
+#: JavaScript's ``encodeURIComponent``, and the URL standard that Node.js and Rust's ``url`` follow.
+_UNENCODED = ("", "/", "$&+,;=", "!'()*", "!$%&'()*+,")
+_STRUCTURED = {"ConnectionResult": "extra", "VariableResult": "value"}
+#: What remains of a character that was cut in the middle.
+_PARTIAL_CHARACTER = re.compile(r"(?:(?:\\x[0-9a-f]{2}){1,3}|\?)\Z")
+_TRUNCATED = "... [truncated: "
+#: The length of a retry reason in Airflow's database, at which many SDKs cut it.
+REASON_LENGTH = 500
+
+
+def mask_secrets(message: Any) -> None:
+    """Mask a connection's password and the sensitive parts of a Variable or connection extra."""
+    from airflow.sdk.log import mask_secret
+
+    if type(message).__name__ == "ConnectionResult" and message.password:
+        mask_secret(message.password)
+    if type(message).__name__ == "VariableResult" and message.value:
+        mask_secret(message.value, message.key)
+    mask_derived(message)
+
+
+def mask_derived(message: Any) -> None:
+    """
+    Mask the encoded forms of a password, and sensitive values nested in a JSON Variable or connection extra.
+
+    :param message: Airflow's model of a reply, whose strings Airflow masks only as a whole.
+    """
+    name = _STRUCTURED.get(type(message).__name__)
+    if name is None:
+        return
+    from airflow.sdk.log import mask_secret
+
+    if name == "extra" and (password := message.password):
+        forms = {quote(password, safe) for safe in _UNENCODED} | {quote_plus(password)}
+        forms |= {json.dumps(password, ensure_ascii=escaped)[1:-1] for escaped in (True, False)}
+        for form in forms - {password}:
+            mask_secret(form)
+    text = getattr(message, name)
+    if not isinstance(text, str) or text[:1] not in ("{", "["):
+        return
+    try:
+        inside = json.loads(text)
+    except ValueError:
+        return
+    mask_secret(inside, getattr(message, "key", None))
+
+
+def masked_reason(reason: str) -> str:
+    """Return a retry reason without secrets, and without NUL characters, which PostgreSQL cannot store."""
+    from airflow.sdk.log import redact  # type: ignore[attr-defined]
+
+    if len(reason) == REASON_LENGTH or 0 <= REASON_LENGTH - len(reason.encode(errors="replace")) <= 3:
+        reason = _masked_end(reason)
+    return str(redact(reason)).replace("\0", "\N{REPLACEMENT CHARACTER}")
+
+
+def masked_line(line: str) -> str:
+    """Return a log line without the part of a secret that precedes its truncation marker, if it has one."""
+    if not line.endswith(" more bytes]"):
+        return line
+    kept, marker, count = line.rpartition(_TRUNCATED)
+    return _masked_end(kept) + marker + count
+
+
+def _masked_end(text: str) -> str:
+    """Mask the end of a text that was cut, if it is the start of a secret."""
+    from airflow.sdk._shared.secrets_masker import _secrets_masker
+
+    secrets = [re.sub(r"\\(.)", r"\1", pattern, flags=re.DOTALL) for pattern in _secrets_masker().patterns]
+    for kept in (text, _PARTIAL_CHARACTER.sub("", text)):
+        lengths = (n for secret in secrets for n in range(1, len(secret) + 1) if kept.endswith(secret[:n]))
+        if length := max(lengths, default=0):
+            return f"{kept[:-length]}***"
+    return text

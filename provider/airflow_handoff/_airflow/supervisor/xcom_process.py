@@ -1,0 +1,167 @@
+"""The child process in which ``xcoms.py`` runs a custom XCom backend. It runs no other code."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import signal
+import stat
+import threading
+import time
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from airflow_handoff.compat import decimals
+from airflow_handoff.compat.versions import HAS_XCOM_COORDINATES
+
+if TYPE_CHECKING:
+    from multiprocessing.connection import Connection
+
+
+def serve(channel: Connection, worker: int) -> None:
+    """
+    Answer calls until the channel is closed.
+
+    :param worker: The PID of the parent process.
+    """
+    _detach(channel, worker)
+    from airflow.sdk.execution_time import task_runner
+
+    task_runner.SUPERVISOR_COMMS = _Supervisor(channel)  # type: ignore[assignment]
+    while True:
+        function, arguments = channel.recv()
+        try:
+            channel.send(("result", _FUNCTIONS[function](_backend(), *arguments)))
+        except Exception as error:
+            channel.send(("error", f"{type(error).__name__}: {error}"))
+
+
+def _detach(channel: Connection, worker: int) -> None:
+    """Give up the worker's signal handlers, sockets and pipes, and exit when the worker does."""
+    for number in (signal.SIGTERM, signal.SIGINT):
+        signal.signal(number, signal.SIG_DFL)
+    null = os.open(os.devnull, os.O_RDWR)
+    for descriptor in {*map(int, os.listdir("/dev/fd"))} - {0, 1, 2, channel.fileno()}:
+        with contextlib.suppress(OSError):
+            if stat.S_IFMT(os.fstat(descriptor).st_mode) in (stat.S_IFSOCK, stat.S_IFIFO):
+                os.dup2(null, descriptor, inheritable=False)  # Inherited objects still refer to the number.
+
+    def watch() -> None:
+        while os.getppid() == worker:
+            time.sleep(1)
+        os._exit(1)
+
+    threading.Thread(target=watch, daemon=True).start()
+
+
+class _Supervisor:
+    """Sends the backend's requests, such as those for connections, to the parent process."""
+
+    def __init__(self, channel: Connection) -> None:
+        self._channel, self._lock = channel, threading.Lock()
+
+    def send(self, msg: Any) -> Any:
+        """Return Airflow's model of the reply, or raise its error."""
+        from airflow.sdk.exceptions import AirflowRuntimeError
+        from airflow.sdk.execution_time import comms
+
+        with self._lock:
+            self._channel.send(("request", msg))
+            body, error = self._channel.recv()
+        if error is not None:
+            raise AirflowRuntimeError(comms.ErrorResponse.model_validate(error))
+        return None if body is None else getattr(comms, body["type"]).model_validate(body)
+
+    async def asend(self, msg: Any) -> Any:
+        """Do the same as :meth:`send`."""
+        return self.send(msg)
+
+
+@functools.cache
+def _backend() -> Any:
+    from airflow.sdk.execution_time.xcom import resolve_xcom_backend
+
+    _keep_unknown_classes()
+    return resolve_xcom_backend()  # type: ignore[no-untyped-call]
+
+
+def _load(backend: Any, key: str, rows: list[Any]) -> list[Any]:
+    """Return the values in the form that the database would hold without a backend."""
+    from airflow.sdk.execution_time.comms import XComResult
+    from airflow.sdk.serde import serialize
+
+    load = backend._load if HAS_XCOM_COORDINATES else backend.deserialize_value
+    values = (None if row is None else load(XComResult(key=key, value=row)) for row in rows)
+    return [serialize(decimals.preserved(value)) for value in values]
+
+
+def _store(backend: Any, ti: Any, request: Any) -> Any:
+    """Return what the database should hold for a ``SetXCom`` request."""
+    from airflow.sdk.bases import xcom
+    from airflow.sdk.serde import deserialize
+
+    value = decimals.preserved(deserialize(request.value))
+    where = {name: getattr(request, name) for name in ("dag_id", "run_id", "task_id")}
+    index = -1 if request.map_index is None else request.map_index
+    if not HAS_XCOM_COORDINATES:
+        return backend.serialize_value(value=value, key=request.key, map_index=index, **where)
+    is_own = all(getattr(ti, name) == where[name] for name in where) and index in (-1, ti.map_index)
+    coordinate = xcom._own_coordinate(ti) if is_own else xcom.XComCoordinate(**where)
+    return backend._store(coordinate, index, request.key, value)
+
+
+def _delete(backend: Any, request: Any) -> None:
+    """Delete an XCom and purge its stored value."""
+    backend.delete(**request.model_dump(include={"key", "dag_id", "run_id", "task_id", "map_index"}))
+
+
+_FUNCTIONS: dict[str, Callable[..., Any]] = {"load": _load, "store": _store, "delete": _delete}
+
+
+class _Unknown:
+    """An instance of a class that cannot be imported. It is serialized exactly as it was read."""
+
+    __version__: ClassVar[int]
+
+    def __init__(self, data: Any) -> None:
+        self._data = data
+
+    @classmethod
+    def deserialize(cls, data: Any, version: int) -> _Unknown:
+        """Keep the data."""
+        return _unknown_class(f"{cls.__module__}.{cls.__qualname__}", version)(data)
+
+    def serialize(self) -> Any:
+        """Return the data. Airflow serializes it further only if it is a dictionary."""
+        from airflow.sdk.serde import serialize
+
+        data = decimals.preserved(self._data)
+        return data if isinstance(data, dict) else serialize(data)
+
+
+@functools.cache
+def _unknown_class(name: str, version: int = 0) -> type[_Unknown]:
+    module, _, own_name = name.rpartition(".")
+    return type(own_name, (_Unknown,), {"__module__": module, "__version__": version})
+
+
+def _keep_unknown_classes() -> None:
+    """
+    Make the deserializer of this process keep a class that it may not or cannot import, instead of raising.
+
+    Backends deserialize whole values, but a dataclass or model is often defined in a Dag file, which is not
+    imported here. Programs read such an object as a record. No class outside the allow list is imported.
+    """
+    from airflow.sdk import serde
+
+    module: Any = serde
+    is_allowed, import_class = module._match, module.import_string
+
+    def import_or_keep(name: str) -> Any:
+        if is_allowed(name) or name in module._extra_allowed:
+            with contextlib.suppress(ImportError):
+                return import_class(name)
+        return _unknown_class(name)
+
+    module._match, module.import_string = lambda name: True, import_or_keep

@@ -1,0 +1,140 @@
+"""
+Route the XCom requests of a stub or native task through the custom XCom backend, as a Python task does.
+
+The backend runs in a child process, which is forked on first use, as Airflow forks a Python task. This keeps
+its clients and cached credentials out of the long-lived worker, and lets heartbeats and timeouts continue.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+from airflow.sdk.log import redact  # type: ignore[attr-defined]
+
+from airflow_handoff._airflow.supervisor.replies import Emit, Reply, failure
+from airflow_handoff._store.keys import bypasses_xcom_backend
+
+if TYPE_CHECKING:
+    from multiprocessing.connection import Connection
+
+Forward = Callable[[Any], Reply]
+
+#: The requests that involve the backend, and the field of the reply that contains stored values.
+_REQUESTS = {
+    "GetXCom": "value",
+    "GetXComSequenceItem": "root",
+    "GetXComSequenceSlice": "root",
+    "SetXCom": None,
+    "DeleteXCom": None,
+}
+_POLL_SECONDS = 0.2
+_ERROR = 40
+
+
+class BackendError(Exception):
+    """Raised when the backend raises, exits, or is still busy when the task is terminated."""
+
+
+class XComBackend:
+    """
+    The custom XCom backend for one task attempt.
+
+    :param name: The class path, for error messages.
+    :param ti: The task instance.
+    :param emit: Writes to the task log.
+    :param keep_alive: Called regularly while the backend is busy. It returns False to abandon the request.
+    """
+
+    def __init__(self, name: str, ti: Any, emit: Emit, keep_alive: Callable[[], bool]) -> None:
+        self._name, self._ti, self._emit, self._keep_alive = name, ti, emit, keep_alive
+        self._process: tuple[int, Connection] | None = None
+
+    def answer(self, request: Any, forward: Forward) -> Reply:
+        """
+        Handle any request. Errors are logged and returned as replies.
+
+        :param forward: Sends a request to Airflow.
+        """
+        name = type(request).__name__
+        if name not in _REQUESTS or bypasses_xcom_backend(request.key):
+            return forward(request)
+        try:
+            if name == "SetXCom":
+                stored = self._call(forward, "store", self._ti, request)
+                return forward(request.model_copy(update={"value": stored}))
+            if name == "DeleteXCom":
+                self._call(forward, "delete", request)
+                return Reply()
+            return self._load(request, forward)
+        except BackendError as error:
+            action = {"SetXCom": "store", "DeleteXCom": "delete"}.get(name, "load")
+            message = (
+                f"The XCom backend {self._name} cannot {action} the XCom {request.key!r} of the task "
+                f"{request.task_id!r}: {redact(str(error))}"
+            )
+            self._emit(_ERROR, message, {})
+            return failure(message, None)
+
+    def _load(self, request: Any, forward: Forward) -> Reply:
+        reply, name = forward(request), type(request).__name__
+        field = str(_REQUESTS[name])
+        if reply.body is None or (stored := reply.body.get(field)) is None:
+            return reply
+        if name == "GetXComSequenceSlice":
+            loaded = self._call(forward, "load", request.key, stored) if stored else []
+        else:
+            (loaded,) = self._call(forward, "load", request.key, [stored])
+        return Reply({**reply.body, field: loaded})
+
+    def _call(self, forward: Forward, function: str, *arguments: Any) -> Any:
+        """Call a function of ``xcom_process``, and forward its requests for connections and Variables."""
+        try:
+            self._process = self._process or _start()
+            channel = self._process[1]
+            channel.send((function, arguments))
+            while self._keep_alive():
+                if not channel.poll(_POLL_SECONDS):
+                    continue
+                kind, content = channel.recv()
+                if kind == "result":
+                    return content
+                if kind == "error":
+                    raise BackendError(content)
+                channel.send(forward(content))
+            problem = "it had not finished when the task was terminated"
+        except EOFError:
+            problem = "its process exited"
+        except OSError as error:
+            problem = f"its process is not available: {error}"
+        self.close()
+        raise BackendError(problem)
+
+    def close(self) -> None:
+        """Terminate the backend's process, if there is one."""
+        if self._process is not None:
+            (pid, channel), self._process = self._process, None
+            channel.close()
+            with contextlib.suppress(ProcessLookupError, ChildProcessError):
+                os.kill(pid, signal.SIGKILL)
+                os.waitpid(pid, 0)
+
+
+def _start() -> tuple[int, Connection]:
+    # ``multiprocessing.Process`` cannot be used, because the workers of some executors are daemon processes.
+    from multiprocessing import Pipe
+
+    from airflow_handoff._airflow.supervisor.xcom_process import serve
+
+    worker = os.getpid()
+    ours, theirs = Pipe()
+    with theirs:
+        if pid := os.fork():
+            return pid, ours
+        try:
+            serve(theirs, worker)
+        finally:
+            os._exit(0)

@@ -1,0 +1,66 @@
+"""No part of a password reaches the task log or the retry reason, however it is cut or encoded."""
+
+from __future__ import annotations
+
+import pytest
+from tests.unit.sdks import programs
+
+from airflow_handoff.compat.versions import HAS_COORDINATORS
+
+pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
+
+PASSWORD = 'hunter2@;(é) "correct/horse"'
+READ = 'password = ask("GetConnection", conn_id="db")[0]["password"]\n'
+
+
+@pytest.fixture(autouse=True)
+def connection(stage):
+    """Store the password, and let the task retry."""
+    empty = dict.fromkeys(("schema", "port", "extra"))
+    stage.api.connections["db"] = {
+        "conn_type": "pg",
+        "host": "h",
+        "login": "a",
+        "password": PASSWORD,
+        **empty,
+    }
+    stage.api.should_retry = True
+
+
+def reason(result):
+    """Return the retry reason that the API server received."""
+    assert "hunter" not in result.text
+    return result.api.bodies("/state")[0]["retry_reason"]
+
+
+@pytest.mark.parametrize(
+    "language", ["python", *(pytest.param(name, marks=pytest.mark.slow) for name in ("go", "rust"))]
+)
+def test_sdk_leaves_cutting_the_reason_to_airflow(stage, tmp_path, language):
+    """The Go program also logs the connection's URL."""
+    result = stage.command(programs.build(language, "leaking", tmp_path))
+    assert reason(result) == "\N{REPLACEMENT CHARACTER}" + "x" * 480 + "*** was refused"
+    assert ("pg://a:***@h" in result.text) == (language == "go")
+
+
+@pytest.mark.parametrize("cut", ["text[:500]", 'text.encode()[:500].decode(errors="ignore") + "?"'])
+def test_reason_that_a_program_has_cut_is_masked(stage, cut):
+    """Programs built with earlier SDKs cut by character or byte."""
+    source = f'text = "\\0" + "x" * 488 + password\nask("RetryTask", end_date=NOW, retry_reason={cut})'
+    assert reason(stage.script(READ + source)) == "\N{REPLACEMENT CHARACTER}" + "x" * 488 + "***"
+
+
+def test_long_line_is_not_cut_inside_a_secret(stage):
+    """The cut is at each position of the password in turn, in plain and in JSON lines."""
+    source = (
+        "for n in range(50, 100): print('x' * n + password, flush=True); say('x' * (n - 11) + password)\n"
+    )
+    result = stage.script(READ + source + "succeed()", max_line=100)
+    assert result.text.count("more bytes]") > 50
+    assert "xh" not in result.text
+
+
+def test_percent_encoded_password_is_masked(stage):
+    """Each library encodes other characters."""
+    source = "from urllib.parse import *\nsay(f'{quote(password)} {quote_plus(password)}'); succeed()"
+    assert "*** ***" in stage.script(READ + source).lines()
