@@ -163,7 +163,13 @@ class Driver:
         return self.resume_with(task, {**kwargs, "event": event}, map_index=map_index)
 
     def resume_with(
-        self, task: Any, kwargs: dict[str, Any], *, map_index: int = -1, method: str = "execute_complete"
+        self,
+        task: Any,
+        kwargs: dict[str, Any],
+        *,
+        map_index: int = -1,
+        method: str = "execute_complete",
+        conf: Any = None,
     ) -> Outcome:
         """Resume the task with these kwargs, serialized as this Airflow version does."""
         if SINCE_32:
@@ -174,7 +180,9 @@ class Driver:
             from airflow.serialization.serialized_objects import BaseSerialization
 
             stored = BaseSerialization.serialize(kwargs)
-        return self._run(task, map_index, next_method=method, next_kwargs=json.loads(json.dumps(stored)))
+        return self._run(
+            task, map_index, conf=conf, next_method=method, next_kwargs=json.loads(json.dumps(stored))
+        )
 
     def answer(
         self, task: Any, *options: str, map_index: int = -1, suspended: Outcome | None = None, **params: Any

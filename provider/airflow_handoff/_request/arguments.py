@@ -42,6 +42,7 @@ _TIMEDELTA: TypeAdapter[timedelta] = TypeAdapter(timedelta)
 _PLAIN = (str, int, float, timedelta, type(None))
 #: Arguments validated at parse time, in addition to the policy.
 CHECKED = ("options", "defaults", "multiple", "assigned_users", "response_timeout", "approval_key")
+_LISTS = (list, tuple, set, frozenset)
 _MAX_KEY = 250
 #: Headroom against datetime overflow, because the actual deadline is later than the one checked here.
 _SPARE = timedelta(days=36_500)
@@ -69,7 +70,7 @@ def is_literal(value: Any) -> bool:
         return not any(mark in value for mark in ("{{", "{%", "{#"))
     if isinstance(value, Mapping):
         return all(is_literal(item) for item in value.values())
-    if isinstance(value, (list, tuple, set, frozenset)):
+    if isinstance(value, _LISTS):
         return all(is_literal(item) for item in value)
     return isinstance(value, _PLAIN)
 
@@ -92,13 +93,7 @@ def check_literals(
     """
     known = {name: given[name] for name in CHECKED if name in given and is_literal(given[name])}
     problems = form_problems(form)
-    options = known.get("options")
-    if isinstance(options, (list, tuple)):
-        problems += option_problems(options)
-        if known.get("defaults") is not None:
-            problems += default_problems(texts(known["defaults"]), options, bool(known.get("multiple")))
-    elif "options" in known:
-        problems.append(_not_a_list("options", options))
+    problems += literal_option_problems(known) + literal_default_problems(known)
     # Groups are valid assignees only if there is a resolver.
     who = references if not final or (policy and policy.has_resolver) else checked
     for name, read in (("assigned_users", who), ("response_timeout", duration), ("approval_key", key)):
@@ -108,6 +103,37 @@ def check_literals(
         problems += policy.problems(kind, given)
     if problems:
         raise InvalidQuestion(" ".join(problems))
+
+
+def literal_option_problems(given: Mapping[str, Any]) -> list[str]:
+    """Validate the options among an operator's arguments, if they are known when the Dag is parsed."""
+    options = given.get("options")
+    if "options" not in given or not is_literal(options):
+        return []
+    return (
+        option_problems(distinct(options))
+        if isinstance(options, _LISTS)
+        else [_not_a_list("options", options)]
+    )
+
+
+def literal_default_problems(given: Mapping[str, Any]) -> list[str]:
+    """Validate the defaults among an operator's arguments, if they and the options are known."""
+    options, defaults = given.get("options"), given.get("defaults")
+    if (
+        defaults is None
+        or not options
+        or not isinstance(options, _LISTS)
+        or not is_literal([options, defaults])
+    ):
+        return []
+    return default_problems(texts(defaults), list(options), bool(given.get("multiple")))
+
+
+def distinct(options: Iterable[Any]) -> list[Any]:
+    """Return the options without repetitions, which stand for the same answer."""
+    listed = list(options)
+    return list(dict.fromkeys(listed)) if all(isinstance(one, str) for one in listed) else listed
 
 
 def errors_from(read: Any, *values: Any) -> list[str]:
@@ -135,7 +161,7 @@ def question(
     """
     if isinstance(options, (str, Mapping)) or not isinstance(options, Iterable):
         raise InvalidQuestion(_not_a_list("options", options))
-    offered = texts(options)
+    offered = distinct(texts(options))
     problems = option_problems(offered)
     if defaults is not None:
         problems += default_problems(defaults, offered, multiple)
@@ -175,7 +201,8 @@ def texts(value: Any) -> list[str]:
     """
     items = [value] if isinstance(value, str) or not isinstance(value, Iterable) else list(value)
     flat: list[str] = []
-    for item in items:
+    # The order of a set differs between processes, which would change the digest.
+    for item in sorted(items, key=str) if isinstance(value, (set, frozenset)) else items:
         if isinstance(item, (list, tuple)):
             flat += texts(item)
         else:
@@ -219,7 +246,8 @@ def due_date(value: Any) -> datetime | None:
 
 def duration(value: Any) -> timedelta | None:
     """Parse a ``response_timeout``. Return ``None`` if there is none or it is a due date."""
-    return None if due_date(value) else timeout(value)
+    # The standard operators wait indefinitely with timedelta(0).
+    return None if value == timedelta(0) or due_date(value) else timeout(value)
 
 
 def key(value: Any) -> str:

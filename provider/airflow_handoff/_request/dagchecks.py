@@ -45,14 +45,14 @@ def _key_of(task: Operator, gates: type[BaseOperator]) -> Any:
 
 
 def branch_targets(task: Operator, names: Iterable[str]) -> dict[str, list[str]]:
-    """Resolve branch names to direct downstream tasks.
+    """Resolve branch names to tasks. As in Airflow, they need not be direct downstream tasks.
 
     A name is a task ID, or a task group ID that stands for the group's root tasks. It may be relative to a
     task group that contains *task*.
 
-    :raises InvalidQuestion: If a name does not match a direct downstream task.
+    :raises InvalidQuestion: If a name does not match a task.
     """
-    resolved = {name: downstream_named(task, name) for name in names}
+    resolved = {name: downstream_named(task, name) or _tasks_named(task, name) for name in names}
     unknown = [name for name, found in resolved.items() if not found]
     if unknown:
         raise InvalidQuestion(
@@ -60,6 +60,15 @@ def branch_targets(task: Operator, names: Iterable[str]) -> dict[str, list[str]]
             f"{sorted(task.downstream_task_ids)!r}. Rename the option or map it with options_mapping."
         )
     return resolved
+
+
+def _tasks_named(task: Operator, name: str) -> list[str]:
+    dag = task.get_dag()
+    if dag is None:
+        return []
+    if name in dag.task_group_dict:
+        return [str(root.node_id) for root in dag.task_group_dict[name].roots]
+    return [name] if name in dag.task_dict else []
 
 
 def branch_on_reject(task: Operator, on_reject: Any) -> list[str]:

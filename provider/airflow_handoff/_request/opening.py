@@ -9,6 +9,7 @@ from airflow.sdk.timezone import utcnow
 
 from airflow_handoff._request import arguments, assignees, exclusions, policy
 from airflow_handoff._request.definition import RequestArguments
+from airflow_handoff.compat.params import inherited_names
 from airflow_handoff.hitl.digest import of_question
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.state import RequestState
@@ -63,4 +64,5 @@ def new_state(given: RequestArguments, context: Context, *, may_approve: bool) -
         policy=rules,
         people_at=utcnow() if given.written.has_resolver else None,
         signed_links=given.signed_links,
+        dag_params=inherited_names(context.get("dag")) if given.form and rules is None else (),
     )

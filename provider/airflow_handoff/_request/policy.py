@@ -18,6 +18,7 @@ from airflow_handoff.hitl.policy import (
     APPROVAL_ONLY,
     BRANCH,
     COMMENT_MODES,
+    CONTINUE,
     FIELDS,
     MAX_ROUNDS,
     ON_TIMEOUT,
@@ -248,10 +249,10 @@ def _rejection_errors(policy: Written, given: Mapping[str, Any]) -> Iterator[str
     reject = fields.get("on_reject")
     if reject is not None and arguments.is_literal(reject):
         good = isinstance(reject, str) and (
-            reject in ("skip", "fail") or (reject.startswith(BRANCH) and len(reject) > len(BRANCH))
+            reject in ("skip", "fail", CONTINUE) or (reject.startswith(BRANCH) and len(reject) > len(BRANCH))
         )
         if not good:
-            yield f'"on_reject" must be "skip", "fail" or "branch:<task_id>", got {reject!r}.'
+            yield f'"on_reject" must be "skip", "fail", "continue" or "branch:<task_id>", got {reject!r}.'
         elif given.get("fail_on_reject") and reject != "fail":
             yield f'fail_on_reject implies on_reject="fail" and cannot be combined with on_reject={reject!r}.'
     if "max_rounds" in fields and "revise" not in called:

@@ -45,7 +45,7 @@ class RecoveredAnswer:
     def event(self) -> dict[str, Any]:
         """The event with which Airflow would have resumed the task."""
         given = self.answer
-        comment = {COMMENT: given.comment} if given.comment else {}
+        comment = {COMMENT: given.comment} if given.comment is not None else {}
         return {
             "chosen_options": list(given.chosen_options),
             "params_input": {**given.params_input, **comment},

@@ -39,7 +39,13 @@ def own_params(params: Mapping[str, Any] | None, dag: DAG | None, given: Collect
 
 
 def _same(one: Param, other: Param) -> bool:
-    return (one.value, one.schema, one.description) == (other.value, other.schema, other.description)
+    same_default = one.value == other.value or not (has_default(one) or has_default(other))
+    return same_default and (one.schema, one.description) == (other.schema, other.description)
+
+
+def inherited_names(dag: DAG | None) -> tuple[str, ...]:
+    """Return the Dag's params if the standard operators add them to their form, as on Airflow 3.1."""
+    return () if dag is None or hasattr(ParamsDict, "filter_params_by_source") else tuple(dag.params)
 
 
 def raise_invalid_value(name: str, schema: Mapping[str, Any], value: Any, reason: str) -> NoReturn:
@@ -58,4 +64,4 @@ def has_default(param: Param) -> bool:
     """Return whether *param* has a default value, which can be ``None``."""
     from airflow.sdk.definitions._internal.types import NOTSET
 
-    return param.value is not NOTSET
+    return type(param.value) is not type(NOTSET)  # Airflow 3.1 copies the sentinel with the params.

@@ -31,8 +31,14 @@ try:
 except ImportError:  # Airflow 3.1
     from airflow.providers.standard.utils.skipmixin import SkipMixin  # type: ignore[assignment]
 
+try:
+    from airflow.sdk import BranchMixIn
+except ImportError:  # Airflow 3.1
+    from airflow.providers.standard.operators.branch import BranchMixIn  # type: ignore[assignment]
+
 __all__ = [
     "REPLACEMENTS",
+    "BranchMixIn",
     "HITLRejectException",
     "HITLTimeoutError",
     "HITLTriggerEventError",

@@ -5,10 +5,10 @@ from __future__ import annotations
 import functools
 import re
 import unicodedata
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from html import escape
 from itertools import pairwise
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from markdown_it import MarkdownIt
@@ -25,24 +25,82 @@ _BLANK_HEAD = re.compile(r"<thead>\s*<tr>\s*(?:<th></th>\s*)+</tr>\s*</thead>\s*
 #: On a phone, the rows of a table with this many columns are stacked. Scrolling would cut off a number.
 _STACKED_COLUMNS = 4
 _SHORT_NUMBER = re.compile(r"-?\d[\d.,'\u2019\u00a0\u202f]{0,30}")
+#: An address without a scheme, after ``www.``. Other bare names, such as ``model.py``, are not links.
+_AFTER_WWW = re.compile(r"^[\w-]+(?:\.[\w-]+)+(?:/[^\s<]*[^\s<.,:;!?)])?")
+#: A path on the host that serves the page.
+_OWN_HOST = re.compile(r"/(?![/\\])")
+#: Longer code blocks are not highlighted, because some lexers take quadratic time.
+_MAX_HIGHLIGHTED = 5_000
+#: The languages that are highlighted.
+_LANGUAGES = frozenset({"sql", "json", "yaml", "yml", "python", "py", "bash", "sh", "shell", "diff"})
 
 
 @functools.cache
-def _parser() -> MarkdownIt:
+def _parser(*, for_html: bool = False, on_page: bool = False) -> MarkdownIt:
     from markdown_it import MarkdownIt
 
-    # Raw HTML and unsafe links are disabled. So are images, which would let their host track readers.
-    parser = MarkdownIt("commonmark", {"html": False, "maxNesting": 20})
-    return parser.enable(["table", "strikethrough"]).disable(["image", "html_block", "html_inline"])
+    # Email clients remove checkboxes and have no stylesheet for code, so only pages get them.
+    options = {"html": False, "maxNesting": 20, "breaks": True, "linkify": for_html, "tasklists": on_page}
+    parser = MarkdownIt("commonmark", {**options, "highlight": _highlighted if on_page else None})
+    parser.enable(["table", "strikethrough"]).disable(["html_block", "html_inline"])
+    # A URL is shown as it was written, without decoding percent signs or Punycode.
+    parser.normalizeLinkText = lambda link: link  # type: ignore[method-assign]
+    if for_html and parser.linkify is not None:
+        parser.enable("linkify")
+        parser.linkify.set({"fuzzy_link": False, "fuzzy_email": False})
+        for scheme in ("//", "ftp:", "mailto:"):
+            parser.linkify.add(scheme, None)
+        parser.linkify.add("www.", {"validate": _AFTER_WWW, "normalize": _add_scheme})
+    return parser
 
 
-def as_html(text: str | None, limit: int | None = MAX_CHARS) -> str:
-    """Render up to *limit* characters of Markdown as safe HTML. Raw HTML in the input is escaped."""
+def _add_scheme(_linkify: Any, match: Any) -> None:
+    match.url = f"https://{match.url}"
+
+
+def _highlighted(code: str, language: str, _attributes: str) -> str:
+    """Return a code block as HTML, or nothing to have it escaped as plain text."""
+    if language.lower() not in _LANGUAGES or len(code) > _MAX_HIGHLIGHTED:
+        return ""
+    from pygments import highlight  # type: ignore[import-untyped]
+    from pygments.formatters import HtmlFormatter  # type: ignore[import-untyped]
+    from pygments.lexers import get_lexer_by_name  # type: ignore[import-untyped]
+
+    lexer = get_lexer_by_name(language.replace("yml", "yaml"), stripnl=False)
+    return str(highlight(code, lexer, HtmlFormatter(nowrap=True, classprefix="code-")))
+
+
+def _replace_images(parts: Sequence[Token], *, on_page: bool) -> Iterator[Token]:
+    """Replace images with links, unless the page's own host serves them. Others could track readers."""
+    from markdown_it.token import Token
+
+    depth = 0
+    for part in parts:
+        depth += {"link_open": 1, "link_close": -1}.get(part.type, 0)
+        source = str(part.attrs.get("src", ""))
+        if part.type != "image" or (on_page and _OWN_HOST.match(source)):
+            yield part
+            continue
+        is_data = source.lower().startswith("data:")
+        name = "".join(one.content for one in part.children or ()) or ("Image" if is_data else source)
+        label = Token("text", "", 0, content=name)
+        link = (Token("link_open", "a", 1, attrs={"href": source}), label, Token("link_close", "a", -1))
+        yield from (label,) if is_data or depth else link
+
+
+def as_html(text: str | None, limit: int | None = MAX_CHARS, *, on_page: bool = False) -> str:
+    """Render up to *limit* characters of Markdown as safe HTML. Raw HTML in the input is escaped.
+
+    :param on_page: Whether the API server serves the HTML, with Handoff's stylesheet.
+    """
     if not text:
         return ""
-    tokens = _parser().parse(text[:limit])
+    parser = _parser(for_html=True, on_page=on_page)
+    tokens = parser.parse(text[:limit])
+    for token in tokens:
+        token.children = token.children and list(_replace_images(token.children, on_page=on_page))
     _annotate_tables(tokens)
-    shown = _BLANK_HEAD.sub("", _parser().renderer.render(tokens, _parser().options, {}))
+    shown = _BLANK_HEAD.sub("", parser.renderer.render(tokens, parser.options, {}))
     # The pages' Content-Security-Policy forbids inline styles.
     shown = re.sub(r'(<t[hd]) style="text-align:(\w+)"', r'\1 align="\2"', shown)
     # Do not leak the page's URL to linked sites.
@@ -130,6 +188,9 @@ def _inline(node: SyntaxTreeNode) -> str:
     """Return the text of a paragraph, a heading, a cell or a part of one."""
     if node.type in ("softbreak", "hardbreak"):
         return "\n"
+    if node.type == "image":
+        name, source = "".join(map(_inline, node.children)), str(node.attrs["src"])
+        return name if source.lower().startswith("data:") else f"{name} ({source})".lstrip()
     if not node.children:
         return node.content if node.type in ("text", "code_inline") else ""
     text = "".join(map(_inline, node.children))

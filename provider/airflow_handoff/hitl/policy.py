@@ -25,6 +25,7 @@ MAX_REMINDERS = 100
 #: Maximum number of revision rounds, including the first question.
 MAX_ROUNDS = 5
 BRANCH = "branch:"
+CONTINUE = "continue"
 
 OnTimeout = Literal["fail", "skip", "reject", "default", "auto_approve"]
 CommentMode = Literal["optional", "required", "required_on_reject"]
@@ -86,7 +87,8 @@ class ApprovalPolicy:
     :param supersede: Whether an approval cancels the same request in older Dag runs, and skips their tasks.
     :param on_timeout: The action on timeout: ``"fail"``, ``"skip"``, ``"reject"``, ``"default"`` or
         ``"auto_approve"``.
-    :param on_reject: The action on rejection: ``"skip"``, ``"fail"`` or ``"branch:<task_id>"``.
+    :param on_reject: The action on rejection: ``"skip"``, ``"fail"``, ``"branch:<task_id>"``, or
+        ``"continue"`` to skip nothing, which ``@task.approval`` does not support.
     :param revise: A callable ``(context, comment) -> Question``. If set, a rejection starts a new round with
         the revised question.
     :param max_rounds: The maximum number of rounds, including the first.

@@ -21,8 +21,10 @@ SERIALIZATION_KEYS = frozenset(
 #: Extra keys sent with the form fields: the comment, the question that the page displayed, and a flag that
 #: the API server resumes answered tasks immediately.
 COMMENT, SEEN, RESUMES = "comment", "handoff:seen", "handoff:resumes"
-#: Names reserved by the Airflow UI and Handoff's endpoints.
-RESERVED_FIELDS = frozenset({"_options", "map_index", COMMENT, SEEN, RESUMES})
+#: Names that no form field can have, because the Airflow UI and Handoff's endpoints use them.
+FORBIDDEN_FIELDS = frozenset({"_options", SEEN, RESUMES})
+#: Keys of a result whose form fields get a prefix. In particular, a result never has the comment.
+RESERVED_FIELDS = FORBIDDEN_FIELDS | {"map_index", COMMENT}
 MAX_COMMENT_CHARS = 4_096
 MAX_DEPTH = 32
 #: The integer range of MessagePack. A larger number in an answer crashes Airflow's supervisor.
@@ -32,6 +34,17 @@ SMALLEST_INTEGER, LARGEST_INTEGER = -(2**63), 2**64 - 1
 def field_name(key: str) -> str:
     """Return the name of the form field that corrects *key* of a result."""
     return f"result.{key}" if key in RESERVED_FIELDS else key
+
+
+def comment_in(values: Mapping[str, Any]) -> str | None:
+    """Return the comment among form values. A declared ``comment`` field may be blank or of another type."""
+    comment = values.get(COMMENT)
+    return comment if isinstance(comment, str) and comment.strip() else None
+
+
+def without_comment(values: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields or values that approvers must agree on. Each of them has their own comment."""
+    return {name: value for name, value in values.items() if name != COMMENT}
 
 
 class Respondent(BaseModel):
@@ -242,7 +255,7 @@ def form_problems(form: Mapping[str, FormField]) -> list[str]:
     """Return error messages for reserved field names, invalid schemas and non-JSON defaults."""
     found = []
     for name, asked in form.items():
-        if name in RESERVED_FIELDS or name in SERIALIZATION_KEYS:
+        if name in FORBIDDEN_FIELDS or name in SERIALIZATION_KEYS:
             found.append(f'"{name}" is not allowed in params because the name is reserved. Rename the field.')
         try:
             jsonschema.Draft202012Validator.check_schema(asked.schema)

@@ -194,6 +194,7 @@ class RequestState(_Part):
     :param undelivered: The notifications that could not be delivered.
     :param threads: Maps each address to the message that follow-ups reply to.
     :param slack_members: The Slack members who can answer, each with their user's ID or name.
+    :param dag_params: The Dag's params, if the standard operators would add them to the form (Airflow 3.1).
     """
 
     # Aliases are the names in the stored format.
@@ -236,6 +237,7 @@ class RequestState(_Part):
     undelivered: Annotated[Undelivered | None, Field(alias="untold")] = None
     threads: dict[str, str] = Field(default_factory=dict)
     slack_members: tuple[tuple[str, str], ...] = ()
+    dag_params: tuple[str, ...] = ()
 
     def to_kwargs(self) -> dict[str, Any]:
         """Return the resume kwargs: JSON values only, under the key ``handoff``."""
@@ -243,6 +245,7 @@ class RequestState(_Part):
         # Write the oldest version that fits. Earlier releases can read it, and reject what they would ignore.
         version = 2 if self.slack_members or (rules and (rules.business_hours or rules.supersede)) else 1
         unset = {"result_round": self.result_round == 1, "result": self.result is None}
+        unset["dag_params"] = not self.dag_params
         if self.result_round > 1 or (self.result and self.result.is_private):
             version = 3
         # PostgreSQL does not keep the order of a mapping.

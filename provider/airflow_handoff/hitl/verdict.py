@@ -19,6 +19,7 @@ from airflow_handoff.hitl import votes as counting
 from airflow_handoff.hitl.policy import MAX_REMINDERS, Rules
 from airflow_handoff.hitl.question import (
     COMMENT,
+    FORBIDDEN_FIELDS,
     MAX_COMMENT_CHARS,
     REJECT,
     Answer,
@@ -26,7 +27,9 @@ from airflow_handoff.hitl.question import (
     Question,
     Respondent,
     Vote,
+    comment_in,
     json_problems,
+    without_comment,
 )
 from airflow_handoff.hitl.state import PAYLOAD, STATUS, Event, EventName, InvalidAnswer, RequestState
 from airflow_handoff.hitl.values import input_reasons, normalized, shortened
@@ -201,7 +204,7 @@ def after(state: RequestState, decided: Decision, now: datetime) -> RequestState
                 earlier = (vote for vote in state.votes if vote not in decided.votes)
                 changed["earlier"] = (*state.earlier, *earlier)
                 changed["result"] = state.result and state.result.model_copy(update={"is_outdated": True})
-                state = state.asking(state.question.filled_in(decided.vote.params_input))
+                state = state.asking(state.question.filled_in(without_comment(decided.vote.params_input)))
             elif isinstance(decided, Revised) and decided.question is not None:
                 changed = {"votes": (), "earlier": (*state.earlier, *decided.votes), "round": state.round + 1}
                 changed |= {"level": 0, "reminders": 0, "asked_at": None}
@@ -242,7 +245,8 @@ def _count(state: RequestState, rules: Rules, vote: Vote) -> Decision:
     ]
     retained = others
     if vote.approved:
-        shown = {name: to_jsonable_python(field.value) for name, field in state.question.form.items()}
+        form = without_comment(state.question.form)
+        shown = {name: to_jsonable_python(field.value) for name, field in form.items()}
         given = vote.params_input
         changed = {name: (value, given[name]) for name, value in shown.items() if given[name] != value}
         vote = vote.model_copy(update={"changed": changed})
@@ -268,13 +272,15 @@ def closed_options(state: RequestState, user: Respondent, delegator: Respondent 
     if delegator is not None and not (known.respondent or delegator).is_same_as(user):
         return state.question.options
     can_correct = known.approved and any(
-        "const" not in field.schema for field in state.question.form.values()
+        "const" not in field.schema for field in without_comment(state.question.form).values()
     )
     return () if can_correct else known.chosen_options
 
 
 def _agree(vote: Vote, other: Vote) -> bool:
-    return all(other.params_input.get(name) == value for name, value in vote.params_input.items())
+    return all(
+        other.params_input.get(name) == value for name, value in without_comment(vote.params_input).items()
+    )
 
 
 def _replaces(vote: Vote, other: Vote) -> bool:
@@ -333,8 +339,13 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
     :param answer: The submitted answer. The comment may be passed as ``params_input["comment"]``.
     """
     question, fields = state.question, dict(answer.params_input)
-    comment = fields.pop(COMMENT, None)
-    comment = answer.comment if comment is None else comment
+    if is_declared := COMMENT in question.form:
+        fields = fields if answer.comment is None else {COMMENT: answer.comment} | fields
+        comment = comment_in(fields)
+    else:
+        comment = fields.pop(COMMENT, None)
+        comment = answer.comment if comment is None else comment
+    form = {**_undeclared_fields(state, answer, fields), **question.form}
     rejects = state.kind == "approval" and answer.chosen_options == (REJECT,)
     # The endpoint has measured the bytes that were sent, which can be fewer than after re-encoding.
     is_callback = (
@@ -342,8 +353,8 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
     )
     found = chain(
         _option_reasons(question, answer.chosen_options),
-        () if comment is None else _comment_reasons(comment),
-        _form_reasons(question.form, fields, check_values=not rejects, check_size=not is_callback),
+        () if comment is None or is_declared else _comment_reasons(comment),
+        _form_reasons(form, fields, check_values=not rejects, check_size=not is_callback),
     )
     if state.callback is not None and fields.get(STATUS, "success") == "success":
         found = chain(found, state.callback.payload_reasons(fields.get(PAYLOAD)))
@@ -355,9 +366,20 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
     complete = {name: field.value for name, field in question.form.items()}
     for name, value in fields.items():
         # A rejection needs no form data, so its invalid values are dropped.
-        if not (rejects and any(input_reasons(question.form[name], value))):
-            complete[name] = normalized(question.form[name], value)
+        if not (rejects and any(input_reasons(form[name], value))):
+            complete[name] = normalized(form[name], value) if name in question.form else value
     return Accepted(answer.model_copy(update={"params_input": complete, "comment": comment or None}))
+
+
+def _undeclared_fields(state: RequestState, answer: Answer, names: Iterable[str]) -> dict[str, FormField]:
+    """Return the fields that the standard operators accept from Airflow's endpoint although ours lack them.
+
+    Without a form they accept any. The task does not know the channel, which the API server has checked.
+    """
+    if state.policy is not None or state.callback is not None or answer.channel not in (None, "airflow"):
+        return {}
+    accepted = (name for name in names if not state.question.form or name in state.dag_params)
+    return {name: FormField(name) for name in accepted if name not in FORBIDDEN_FIELDS}
 
 
 def validate_defaults(state: RequestState) -> Verdict:

@@ -66,7 +66,7 @@ Do not forward this message. Anyone with the link can answer as you.
 You are answering on behalf of {{ handoff.on_behalf_of.name }}.
 {% endif %}
 {% if handoff.deadline and handoff.is_open %}
-Due {{ handoff.deadline.strftime("%Y-%m-%d %H:%M %Z") }}.
+Due {{ handoff.deadline.strftime("%Y-%m-%d %H:%M %Z") }}. {{ handoff.at_deadline }}
 {% endif %}
 
 Requested by {{ handoff.started_by }}

@@ -14,7 +14,7 @@ from pydantic_core import to_jsonable_python
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff.compat import comms, secrets, settings
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl import links, markdown, text
+from airflow_handoff.hitl import deadlines, links, markdown, text
 from airflow_handoff.hitl.approvers import MayAnswer, MayNot, eligibility, open_to, turns
 from airflow_handoff.hitl.fields import CANONICAL, tables
 from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent
@@ -53,6 +53,7 @@ class Notification:
     :param option_links: A signed link for each option. Empty if links are not signed.
     :param signed: Whether *link* works without a login.
     :param deadline: The response deadline or the Dag run's timeout, whichever is earlier.
+    :param at_deadline: A sentence that says what happens at the deadline, if there is one.
     :param facts: The request as a JSON object.
     :param event: ``asked``, ``reminded``, ``escalated``, ``answered``, ``timed_out`` or ``cancelled``.
     :param mark: A short label for the event, such as ``Approved by ada``. Empty for a new request.
@@ -95,6 +96,7 @@ class Notification:
     form: str = ""
     logical_date: str = ""
     omission: str = ""
+    at_deadline: str = ""
 
     @property
     def fits_html(self) -> bool:
@@ -162,6 +164,7 @@ def request_of(context: Context) -> RequestState:
         approval_key=task.task_id,
         kind="hitl",
         question=question,
+        defaults=getattr(task, "defaults", None) or None,
         try_number=context["ti"].try_number,
         deadline=datetime.now(timezone.utc) + timeout if timeout else None,
     )
@@ -289,6 +292,7 @@ class _Builder:
         self._body = content.body(state, is_open=self.is_open)
         self._body_text = markdown.as_text(self._body, None)
         self._deadline = content.deadline(state, context)
+        self._at_deadline = deadlines.consequence(state, self._deadline)
         self._logical_date = content.logical_date(self._run)
         self._form = content.form_values(state, self._event)
         self._note = context.get("handoff_note")
@@ -354,6 +358,7 @@ class _Builder:
             option_links=by_option,
             signed=signed,
             deadline=self._deadline,
+            at_deadline=self._at_deadline if is_open else "",
             facts=facts,
             event=event,
             mark=mark,

@@ -10,7 +10,7 @@ from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import result
 from airflow_handoff.hitl.approvers import at_level, listed
 from airflow_handoff.hitl.fields import display, field_type
-from airflow_handoff.hitl.question import APPROVED, Respondent
+from airflow_handoff.hitl.question import APPROVED, Respondent, without_comment
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.text import escaped
 from airflow_handoff.hitl.votes import corrections, current_votes, progress
@@ -65,7 +65,7 @@ def form_values(state: RequestState, event: Mapping[str, Any]) -> str:
     omitted = (
         () if is_open and repeats_result and result.only_in_form(state) else result.editing_fields(state)
     )
-    values = {name: value for name, value in values.items() if name not in omitted}
+    values = {name: value for name, value in without_comment(values).items() if name not in omitted}
     if state.callback is not None:
         return ""
     parts = [display.as_markdown(form, secrets.redacted(values), _FORMATS)]

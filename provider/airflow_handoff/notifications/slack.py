@@ -194,7 +194,7 @@ def blocks(letter: Notification, subject: str) -> list[dict[str, Any]]:
     omission = letter.omission or (INCOMPLETE if max(map(len, texts)) > MAX_TEXT else "")
     facts = [f"Requested by {letter.started_by}"]
     if letter.deadline and letter.is_open:
-        facts.append(f"Due {letter.deadline:%Y-%m-%d %H:%M %Z}")
+        facts.append(f"Due {letter.deadline:%Y-%m-%d %H:%M %Z}. {letter.at_deadline}".strip())
     facts += forwarding_warning(letter.signed)
     links = [one for one in letter.option_links.items() if len(one[1]) <= MAX_LINK and not omission]
     del links[MAX_BUTTONS:]

@@ -103,7 +103,7 @@ Logical date: <strong>{{ handoff.logical_date }}</strong><br>
 <p>You are answering on behalf of <strong>{{ handoff.on_behalf_of.name }}</strong>.</p>
 {% endif %}
 {% if handoff.deadline and handoff.is_open %}
-<p>Due <strong>{{ handoff.deadline.strftime("%Y-%m-%d %H:%M %Z") }}</strong>.</p>
+<p>Due <strong>{{ handoff.deadline.strftime("%Y-%m-%d %H:%M %Z") }}</strong>. {{ handoff.at_deadline }}</p>
 {% endif %}
 {% if handoff.option_links and handoff.fits_html and not handoff.omission %}
 <div>

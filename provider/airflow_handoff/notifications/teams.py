@@ -46,7 +46,7 @@ class RequestTeamsMessage(RequestNotifier):
             [f"Requested by {letter.started_by}"],
         )
         if letter.deadline and letter.is_open:
-            facts.append(f"Due {letter.deadline:%Y-%m-%d %H:%M %Z}")
+            facts.append(f"Due {letter.deadline:%Y-%m-%d %H:%M %Z}. {letter.at_deadline}".strip())
         if self.text != TEXT:
             texts, facts = [self._rendered(self.text, letter, context)], []
         facts += forwarding_warning(letter.signed)

@@ -53,5 +53,6 @@ def complete(task: HITLOperator, context: Context, event: Mapping[str, Any]) -> 
     }
     at = answer.responded_at
     task.hitl_summary_extra.update(given, responded_at=at.isoformat() if at else None)
+    task._store_values(answer.params_input)
     task._follow(context, state, answer, given)
     return given

@@ -14,7 +14,7 @@ from airflow_handoff.compat.versions import require_airflow
 
 require_airflow("airflow_handoff.operators.hitl")
 
-from airflow.sdk import BaseOperator, BaseOperatorLink
+from airflow.sdk import BaseOperator, BaseOperatorLink, Param
 from msgspec.structs import replace
 
 from airflow_handoff._request import (
@@ -33,13 +33,14 @@ from airflow_handoff._request.outcomes import (
 )
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.compat.errors import AirflowProviderDeprecationWarning
-from airflow_handoff.compat.params import raise_invalid_value
-from airflow_handoff.compat.structure import checked_partial
+from airflow_handoff.compat.params import inherited_names, raise_invalid_value
+from airflow_handoff.compat.structure import ParamsDict, checked_partial
 from airflow_handoff.compat.suspension import unusable_answer
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.business_hours import BusinessHours
 from airflow_handoff.hitl.links import required_actions_url
 from airflow_handoff.hitl.policy import (
+    CONTINUE,
     FIELDS,
     ApprovalPolicy,
     CommentMode,
@@ -49,6 +50,7 @@ from airflow_handoff.hitl.policy import (
 )
 from airflow_handoff.hitl.question import COMMENT, Answer, Question
 from airflow_handoff.hitl.values import value_reasons
+from airflow_handoff.operators import overrides
 from airflow_handoff.operators.mapping import UNKNOWN, known_instances
 from airflow_handoff.operators.pagelink import AnswerPageLink, configured_base_url
 from airflow_handoff.operators.summary import ApprovalSummaryOperator
@@ -59,7 +61,7 @@ if TYPE_CHECKING:
 
     from airflow_handoff._request.definition import RequestArguments
     from airflow_handoff._request.runner import Hooks, RequestRunner
-    from airflow_handoff.compat.structure import MappedOperator, ParamsDict, RuntimeTaskInstanceProtocol
+    from airflow_handoff.compat.structure import MappedOperator, RuntimeTaskInstanceProtocol
     from airflow_handoff.hitl import annotations as types
     from airflow_handoff.hitl.question import FormField
     from airflow_handoff.hitl.state import Kind, RequestState
@@ -87,6 +89,8 @@ __all__ = [
 Notifier = Callable[[Any], Any]
 #: The mapped arguments that affect parse-time validation.
 _MAPPED = (*arguments.CHECKED, "params", "options_mapping", "policy", "fail_on_reject", *FIELDS)
+#: The arguments of the standard operators that only Handoff renders.
+_UNRENDERED = ("options", "defaults", "assigned_users")
 #: The attributes that the runner receives as they are.
 _COPIED = (
     *("task_id", "kind", "approval_key", "subject", "body", "options", "defaults", "multiple", "form"),
@@ -111,7 +115,7 @@ class HITLOperator(BaseOperator):
     :param defaults: The options chosen on timeout. Without defaults, a timeout fails the task. (templated)
     :param multiple: Whether more than one option may be chosen.
     :param params: The form fields, as ``Param`` objects or default values. A ``Param`` without a default is a
-        required field.
+        required field. A field named ``comment`` is the comment.
     :param notifiers: One or more notifiers, called before the request opens. Their errors are logged and do
         not fail the task, and their run time does not count toward ``execution_timeout``.
     :param assigned_users: One or more users who may answer, each a username, a user ID or ``{"id": ...,
@@ -149,6 +153,10 @@ class HITLOperator(BaseOperator):
     _resumed_state: RequestState | None = None
     #: The arguments of the runner that has recovered an answer in this process.
     _replayed: RequestArguments | None = None
+    #: Whether ``execute_complete`` of the approval or branch class is running. A subclass can bypass it.
+    _routing = False
+    #: Whether a subclass has bypassed it, so that the answer skips nothing.
+    _bypassed = False
     # Templates and the results of upstream tasks are rendered before Dag code reads these.
     subject: str
     body: str | None
@@ -266,10 +274,12 @@ class HITLOperator(BaseOperator):
             # The template may refer to the Dag run's param of the same name.
             del self.params[name]
         self.hitl_summary_extra: dict[str, Any] = {}
-        arguments.check_literals(self.kind, vars(self), self.form, self._policy)
         self.validate_options()
         self.validate_params()
         self.validate_defaults()
+        # A subclass may have replaced the checks of the options and defaults.
+        others = {name: value for name, value in vars(self).items() if name != "options"}
+        arguments.check_literals(self.kind, others, self.form, self._policy)
 
     # -- Parse-time validation
 
@@ -333,13 +343,29 @@ class HITLOperator(BaseOperator):
 
     def resolve_template_files(self) -> None:
         """Run the checks that need other tasks. Airflow calls this once the Dag is complete."""
-        super().resolve_template_files()
+        fields = self.template_fields
+        self.template_fields = [name for name in fields if name not in _UNRENDERED]  # Never file names.
+        try:
+            super().resolve_template_files()
+        finally:
+            self.template_fields = fields
         if self.approval_key is not None:
             dagchecks.check_key(self, HITLOperator, self.approval_key)
         if "on_reject" in self.policy:
             dagchecks.branch_on_reject(self, self.policy["on_reject"])
         if "distinct_from" in self.policy and arguments.is_literal(self.policy["distinct_from"]):
             self._earlier_approvals()
+
+    def render_template(self, content: Any, context: Context, *args: Any, **kwargs: Any) -> Any:
+        """Keep literal options and assignees as they are. Native rendering would make ``"None"`` a null."""
+        if any(content is getattr(self, name, None) for name in _UNRENDERED) and arguments.is_literal(
+            content
+        ):
+            environment = self.get_template_env()
+            marks = (environment.variable_start_string, environment.block_start_string)
+            if not any(mark in text for mark in marks for text in map(str, arguments.texts(content))):
+                return content
+        return super().render_template(content, context, *args, **kwargs)
 
     # -- Execution, delegated to the request runner
 
@@ -356,9 +382,8 @@ class HITLOperator(BaseOperator):
 
         if self._replayed is not None:
             return self._replayed
-        if self._templated and self._resumed_state is None:
-            fields = [self.form[name] for name in self._templated]
-            self.form = {**self.form, **dict(arguments.rendered(self, fields, context))}
+        if self._resumed_state is None:
+            self._complete_form(context)
         if self.assigned_users is None and self._has_assignees and self._resumed_state is None:
             raise InvalidQuestion(
                 '"assigned_users" rendered as None. Use an empty list to let any user answer.'
@@ -376,6 +401,17 @@ class HITLOperator(BaseOperator):
                 self.notifiers, self._policy.called if self._policy else {}
             ),
         )
+
+    def _complete_form(self, context: Context) -> None:
+        """Render the defaults, and apply what a subclass has changed."""
+        fields = [self.form[name] for name in self._templated]
+        self.form = {**self.form, **dict(arguments.rendered(self, fields, context))}
+        self.form = overrides.from_params(self, context, self._templated)
+        if self._overrides("serialized_params", HITLOperator):
+            self.form = overrides.from_serialized_params(self)
+
+    def _overrides(self, name: str, base: type) -> bool:
+        return getattr(type(self), name) is not getattr(base, name)
 
     def _earlier_approvals(self) -> list[str]:
         names = arguments.texts(self.policy.get("distinct_from") or ())
@@ -411,7 +447,7 @@ class HITLOperator(BaseOperator):
         self.defaults = None if state.defaults is None else list(state.defaults)
         self.assigned_users = [user.model_dump() for user in asked.assigned_users] or None
         self.hitl_summary_extra["timeout_datetime"] = state.deadline.isoformat() if state.deadline else None
-        return self.serialized_params
+        return self._row_fields()
 
     def _replay(self, run: RequestRunner, state: RequestState, event: dict[str, Any]) -> Any:
         self._resumed_state, self._replayed = state, run.arguments
@@ -423,7 +459,7 @@ class HITLOperator(BaseOperator):
 
     def execute(self, context: Context) -> Any:
         """Send notifications, open the request and suspend the task."""
-        self._replayed = None
+        self._replayed, self._bypassed = None, False
         return self._runner(context).begin()
 
     def resume_execution(self, next_method: str, next_kwargs: dict[str, Any] | None, context: Context) -> Any:
@@ -447,12 +483,20 @@ class HITLOperator(BaseOperator):
         :raises HumanTimeout: If the request timed out and there are no defaults.
         :raises ValueError: If called outside a running task with an invalid answer.
         """
+        self._bypassed, self._routing = not self._routing, False
         if not comms.is_running(context):
             from airflow_handoff.operators import direct
 
             return direct.complete(self, context, event)
         run = self._runner(context, **kept)
-        return run.finish(run.resume(event))
+        decided = run.resume(event)
+        self._store_values(decided.answer.params_input)
+        return run.finish(decided)
+
+    def _store_values(self, values: Mapping[str, Any]) -> None:
+        """Let subclasses and callbacks read the answer from ``params``, as with the standard operators."""
+        known = {name: self.params.get_param(name) for name in self.params}
+        self.params = ParamsDict(known | {name: Param(value) for name, value in values.items()})
 
     # -- Hooks for the different request kinds
 
@@ -510,6 +554,8 @@ class HITLOperator(BaseOperator):
 
         :raises ValueError: If they are invalid.
         """
+        if problems := arguments.literal_option_problems(vars(self)):
+            raise InvalidQuestion(" ".join(problems))
 
     def validate_params(self) -> None:
         """Validate the form when the operator is created.
@@ -522,6 +568,8 @@ class HITLOperator(BaseOperator):
 
         :raises ValueError: If they are not a valid answer.
         """
+        if problems := arguments.literal_default_problems(vars(self)):
+            raise InvalidQuestion(" ".join(problems))
 
     def validate_chosen_options(self, chosen_options: list[str]) -> None:
         """Validate the chosen options. Override this to add rules.
@@ -537,8 +585,9 @@ class HITLOperator(BaseOperator):
         :raises ValueError: If the answer is invalid. The request is reopened.
         :raises ParamValidationError: If a value does not match its field's schema.
         """
-        given = {name: value for name, value in params_input.items() if name != COMMENT}
-        if self.form and given and set(given) != set(self.form):
+        given = {name: value for name, value in params_input.items() if name != COMMENT or name in self.form}
+        undeclared = set(inherited_names(self.get_dag())) - set(self.form)
+        if self.form and given and set(given) - undeclared != set(self.form):
             shown = {name: field.value for name, field in self.form.items()}
             raise ValueError(f"params_input {given} does not match params {shown}")
         for name in given.keys() & self.form.keys():
@@ -565,7 +614,10 @@ class HITLOperator(BaseOperator):
 
     @property
     def serialized_params(self) -> dict[str, dict[str, Any]]:
-        """The form as stored in the HITL row."""
+        """The form as stored in the HITL row. Override this to change the form."""
+        return self._row_fields()
+
+    def _row_fields(self) -> dict[str, dict[str, Any]]:
         row = {
             name: {
                 "value": field.value,
@@ -575,7 +627,9 @@ class HITLOperator(BaseOperator):
             }
             for name, field in self.form.items()
         }
-        return {**row, COMMENT: arguments.comment_field(self.comment_mode)} if self.comment else row
+        if self.comment:
+            row.setdefault(COMMENT, arguments.comment_field(self.comment_mode))
+        return row
 
     @property
     def hitl_summary(self) -> dict[str, Any]:
@@ -698,6 +752,11 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         if policy not in ("any", "majority", "all"):
             raise InvalidQuestion(f'"reject_policy" must be "any", "majority" or "all", got {policy!r}.')
 
+    def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
+        """Like :meth:`HITLOperator.execute_complete`, but also skip or fail on rejection."""
+        self._routing = True
+        return super().execute_complete(context=context, event=event, **kept)
+
     def _left_to_decide(self, targets: Sequence[Any]) -> list[Any]:
         """Exclude approval summaries and their downstream tasks, which the summary decides on."""
         summaries = [task for task in targets if isinstance(task, ApprovalSummaryOperator)]
@@ -708,7 +767,12 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
 
     @property
     def _fails_on_reject(self) -> bool:
-        return self.fail_on_reject or self.policy.get("on_reject") == "fail"
+        return not self._continues and (self.fail_on_reject or self.policy.get("on_reject") == "fail")
+
+    @property
+    def _continues(self) -> bool:
+        """Whether downstream tasks run after either answer."""
+        return self._bypassed or self.policy.get("on_reject") == CONTINUE
 
     def _outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         if self.APPROVE in answer.chosen_options:
@@ -718,6 +782,9 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
     def _follow(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
         approved = self.APPROVE in answer.chosen_options
         self.hitl_summary_extra["approved"] = approved
+        if self._continues:
+            skipping.exclude(self, context, value, [], later_tasks=False)
+            return
         branch = (
             dagchecks.branch_on_reject(self, self.policy["on_reject"]) if "on_reject" in self.policy else []
         )
@@ -735,10 +802,14 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
             targets = skipping.alternatives(self, branch)
         else:
             targets = self._left_to_decide(dagchecks.downstream_of(self, all_levels=all_levels))
+        if not branch and self._overrides("skip", ApprovalOperator):
+            skipping.exclude(self, context, value, [], later_tasks=False)
+            self.skip(ti=context["ti"], tasks=targets)
+            return
         skipping.exclude(self, context, value, targets, self.reject_policy, all_levels=all_levels)
 
 
-class HITLBranchOperator(HITLOperator, standard.SkipMixin):
+class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
     """Wait for a user to choose which downstream tasks to run, and skip the others.
 
     :param options_mapping: Maps options to task or task group IDs, if they differ. IDs may be relative to a
@@ -787,6 +858,11 @@ class HITLBranchOperator(HITLOperator, standard.SkipMixin):
         self._targets(state.question.options)
         return state
 
+    def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
+        """Like :meth:`HITLOperator.execute_complete`, but also skip the other branches."""
+        self._routing = True
+        return super().execute_complete(context=context, event=event, **kept)
+
     def _targets(self, options: Sequence[str]) -> dict[str, list[str]]:
         return dagchecks.branch_targets(self, [self.options_mapping.get(name, name) for name in options])
 
@@ -796,6 +872,14 @@ class HITLBranchOperator(HITLOperator, standard.SkipMixin):
     def _follow(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
         chosen = [name for names in self._targets(answer.chosen_options).values() for name in names]
         self.hitl_summary_extra["branches_to_execute"] = chosen
+        has_own_branching = any(
+            self._overrides(name, HITLBranchOperator) for name in ("do_branch", "skip_all_except")
+        )
+        if self._bypassed or has_own_branching:
+            skipping.exclude(self, context, value, [], later_tasks=False)
+            if not self._bypassed:
+                self.do_branch(context, [self.options_mapping.get(one, one) for one in answer.chosen_options])
+            return
         self.log.info("Following %s.", chosen)
         skipping.exclude(self, context, value, skipping.alternatives(self, chosen))
 

@@ -22,6 +22,7 @@ from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_fa
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import digest
 from airflow_handoff.hitl.markdown import MAX_CHARS
+from airflow_handoff.hitl.policy import CONTINUE
 from airflow_handoff.hitl.question import Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.result import ENGLISH, rendered
@@ -261,12 +262,18 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
     ) -> None:
         self.edit, self.markdown = edit, markdown
         super().__init__(python_callable=python_callable, **kwargs)
+        _check_on_reject(self.policy.get("on_reject"))
         hint = return_annotation(python_callable)
         self.result_model = hint if modelform.is_model(hint) else None
         if self.result_model is not None:
             modelform.register_model(self.result_model)
 
+    @property
+    def _continues(self) -> bool:
+        return False  # Downstream tasks would run without a result.
+
     def _new_state(self, run: RequestRunner) -> RequestState:
+        _check_on_reject(self.policy.get("on_reject"))  # It may be a template.
         value = call(self, run.context)
         is_question = isinstance(value, (Question, AskedQuestion))
         given = self._question_of(run, value).said() if is_question else {"result": value}
@@ -426,6 +433,14 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         return decimals.preserved(final)
 
 
+def _check_on_reject(on_reject: Any) -> None:
+    if on_reject == CONTINUE:
+        raise InvalidQuestion(
+            '@task.approval does not support on_reject="continue", because it never releases a rejected '
+            'result. Use ApprovalOperator, or on_reject="branch:<task_id>".'
+        )
+
+
 def _edited(run: RequestRunner) -> Sequence[str]:
     """Return the names of the form fields that edit the result."""
     fields: Sequence[str] = run.extra_kwargs.get("edited", ())
@@ -451,6 +466,8 @@ def decorator(operator_class: Any, function: Callable[..., Any] | None, argument
     )
     if not issubclass(operator_class, ApprovalFunctionOperator):
         return made
+    # A mapped task creates no operator at parse time.
+    _check_on_reject(arguments.get("on_reject") or getattr(arguments.get("policy"), "on_reject", None))
     if function is None:
         return lambda later: skipping_if(made(later), _skips_by_index)
     return skipping_if(made, _skips_by_index)

@@ -126,9 +126,7 @@ def test_invalid_defaults() -> None:
     assert "More than one" in default_problems(["a", "b"], ["a", "b"], False)[0]
 
 
-@pytest.mark.parametrize(
-    "name", ["_options", "map_index", "comment", "handoff:seen", *sorted(SERIALIZATION_KEYS)]
-)
+@pytest.mark.parametrize("name", ["_options", "handoff:seen", *sorted(SERIALIZATION_KEYS)])
 def test_reserved_names_cannot_be_fields(name: str) -> None:
     """Names that Airflow or the form use are refused when the Dag is parsed."""
     assert name in form_problems({name: FormField(name)})[0]

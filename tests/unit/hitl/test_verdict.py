@@ -54,7 +54,7 @@ def test_required_field() -> None:
     assert allowed(asked.question) == {"options": ["a", "b"], "multiple": False, "fields": fields}
 
 
-@pytest.mark.parametrize("key", ["_options", "map_index", *sorted(SERIALIZATION_KEYS)])
+@pytest.mark.parametrize("key", ["_options", *sorted(SERIALIZATION_KEYS)])
 def test_reserved_keys(key: str) -> None:
     """Airflow's reserved keys are rejected at the top level."""
     assert key in reasons(validate_answer(state(), answer("a", **{key: "x"})))
@@ -138,7 +138,7 @@ def test_schema_library_errors_become_validation_errors(schema: dict[str, Any], 
 def test_validation_errors_are_short() -> None:
     """Up to twenty are stored with the request and logged."""
     many = {f"{number}{'x' * 300}": 1 for number in range(100)}
-    text = reasons(validate_answer(state(), answer("y" * 100_000, *many, **many)))
+    text = reasons(validate_answer(state(NOTE), answer("y" * 100_000, *many, **many)))
     assert "and 91 more" in text
     assert "and 90 more" in text
     assert len(text) < 5_000

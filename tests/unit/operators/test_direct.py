@@ -125,7 +125,7 @@ def test_direct_timeout_is_not_retryable() -> None:
     [
         ({"params": {"n": Param(type="integer")}}, event("1", n="x"), "'x' is not of type 'integer'"),
         ({"params": {"a": 1, "b": Param(type="integer")}}, event("1", a=2), "does not match"),
-        ({}, event("1", zzz=1), "unknown field 'zzz'"),
+        ({"params": {"a": 1}}, event("1", a=1, zzz=1), "does not match"),
     ],
 )
 def test_direct_invalid_answer_raises(arguments: dict[str, Any], answer: dict[str, Any], text: str) -> None:

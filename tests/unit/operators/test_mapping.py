@@ -27,7 +27,7 @@ from airflow_handoff.operators.mapping import MOST, UNKNOWN, known_instances
         (HITLOperator, {}, {"options": [["a"]], "defaults": [["z"]]}, "subset"),
         (HITLOperator, {"options": ["a"]}, {"response_timeout": [-1]}, "positive"),
         (HITLOperator, {"options": ["a"]}, {"approval_key": ["k", "a/b"]}, "approval_key"),
-        (HITLOperator, {"options": ["a"]}, {"params": [{"x": 1}, {"comment": 1}]}, "not allowed"),
+        (HITLOperator, {"options": ["a"]}, {"params": [{"x": 1}, {"_options": 1}]}, "not allowed"),
         (ApprovalOperator, {}, {"defaults": [["Approve"], ["Maybe"]]}, "subset"),
         (HITLEntryOperator, {"defaults": "Fine"}, {"body": ["a"]}, "subset"),
         (HITLBranchOperator, {"options_mapping": {"x": "y"}}, {"options": [["x"], ["z"]]}, "options_mapping"),
@@ -94,7 +94,7 @@ def test_mapping_checks_are_bounded_and_deduplicated() -> None:
     assert list(known_instances({"a": 1}, {"subject": ["s"] * 3}, ("options",))) == [
         {"a": 1, "subject": UNKNOWN}
     ]
-    ends_badly = [["a", "b"]] * 5_000 + [["a", "a"]]
+    ends_badly = [["a", "b"]] * 5_000 + [["a", ""]]
     with DAG("wide"), pytest.raises(InvalidQuestion):
         HITLOperator.partial(task_id="ask", subject="s").expand(options=ends_badly)
     later = object()

@@ -11,7 +11,7 @@ from airflow_handoff.hitl.fields import tables
 from airflow_handoff.hitl.fields.base import FieldType, Formats, to_json
 from airflow_handoff.hitl.fields.containers import ListOf, Record
 from airflow_handoff.hitl.fields.schema import field_type
-from airflow_handoff.hitl.question import FormField, Vote
+from airflow_handoff.hitl.question import FormField, Vote, without_comment
 from airflow_handoff.hitl.text import visible
 
 Form = Mapping[str, FormField]
@@ -47,9 +47,12 @@ def original_values(form: Form, votes: Sequence[Vote]) -> dict[str, Any]:
 def changes(
     form: Form, before: Mapping[str, Any], after: Mapping[str, Any], formats: Formats, redact: Redact = dict
 ) -> list[Change]:
-    """List the differences in the fields that both sets of values have, down to single table cells."""
+    """List the differences in the fields that both sets of values have, down to single table cells.
+
+    A comment is not a correction, and is omitted.
+    """
     record, found = _record(form), []
-    for name in record.names({name: None for name in before if name in after}):
+    for name in record.names({name: None for name in without_comment(before) if name in after}):
         kind = record.member(name)
         if not kind.same(before[name], after[name]):
             old, new = (redact({name: side[name]})[name] for side in (before, after))

@@ -17,7 +17,7 @@ from starlette.datastructures import QueryParams
 from airflow_handoff.hitl.fields import FieldType, Formats, InvalidInput, Path, field_type
 from airflow_handoff.hitl.fields.base import Choice
 from airflow_handoff.hitl.fields.containers import ListOf, Record
-from airflow_handoff.hitl.question import FormField
+from airflow_handoff.hitl.question import COMMENT, FormField
 from airflow_handoff.hitl.values import input_errors
 
 #: Longer lists are edited as JSON.
@@ -47,6 +47,7 @@ class Control:
     description: str | None = None
     texts: list[str] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
+    is_comment: bool = False
 
     def __post_init__(self) -> None:
         self.texts = self._initial()
@@ -56,7 +57,7 @@ class Control:
         """The name of the template branch that renders the control."""
         schema = self.kind.schema
         is_long = schema.get("format") == "multiline" or schema.get("maxLength", 0) > _LONG_TEXT
-        if self.kind.control == "text" and (is_long or "\n" in self._initial()[0]):
+        if self.kind.control == "text" and (is_long or self.is_comment or "\n" in self._initial()[0]):
             return "long"
         return self.kind.control
 
@@ -80,6 +81,8 @@ class Control:
     def must_fill(self) -> bool:
         """Whether the control starts empty and must not stay empty."""
         if self.widget == "boolean" and "const" in self.kind.schema:
+            return True
+        if self.current == "" and self.kind.schema.get("minLength") and not self.kind.nullable:
             return True
         can_be_empty = self.kind.nullable or self.widget in ("boolean", "fixed", "choices", "table", "lines")
         return self.required and self.current is None and not can_be_empty
@@ -343,6 +346,7 @@ class Form:
                 control = Control(
                     control.id, control.label, FieldType({}, kind.nullable), value, True, formats
                 )
+            control.is_comment = name == COMMENT
             control.description = spec.description or control.description
             if sent is not None:
                 control.bind(sent)

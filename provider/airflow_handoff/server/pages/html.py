@@ -87,4 +87,4 @@ class SecurityHeaders:
 
 def markdown(text: str | None, limit: int | None = MAX_CHARS) -> Markup:
     """Render up to *limit* characters of Markdown as HTML that is safe to show."""
-    return Markup(as_html(text, limit))  # noqa: S704 - the parser escapes raw HTML
+    return Markup(as_html(text, limit, on_page=True))  # noqa: S704 - the parser escapes raw HTML

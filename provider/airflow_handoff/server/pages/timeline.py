@@ -13,7 +13,7 @@ from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff._store.keys import Event
 from airflow_handoff.hitl import channels
 from airflow_handoff.hitl.fields import Formats, display
-from airflow_handoff.hitl.question import COMMENT, REJECT, Vote
+from airflow_handoff.hitl.question import REJECT, Vote, comment_in
 from airflow_handoff.server.pages.status import requester, verb
 from airflow_handoff.server.services import audit, decisions
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
@@ -156,8 +156,8 @@ def _visible_answers(request: OpenRequest, formats: Formats) -> list[Entry]:
             name = invalid.respondent.name if invalid.respondent else "A user"
             entries.append(Entry(invalid.at, name, "sent an invalid answer", " ".join(invalid.reasons)))
     if row and row.responded_at and request.status is not RequestStatus.NOT_ASKED:
-        form, comment = request.question.form, row.params_input.get(COMMENT)
-        before = {name: value for name, value in display.defaults(form).items() if name != COMMENT}
+        form, comment = request.question.form, comment_in(row.params_input)
+        before = display.defaults(form)
         changes = (
             []
             if REJECT in row.chosen_options

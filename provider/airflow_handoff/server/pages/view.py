@@ -13,8 +13,9 @@ from pydantic_core import to_jsonable_python
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.assignees import have_left
 from airflow_handoff._store import records
-from airflow_handoff.hitl import links, text
+from airflow_handoff.hitl import deadlines, links
 from airflow_handoff.hitl.approvers import listed, open_to
+from airflow_handoff.hitl.comments import comment_box
 from airflow_handoff.hitl.fields import CANONICAL, Formats, tables
 from airflow_handoff.hitl.question import REJECT, Respondent
 from airflow_handoff.hitl.values import shortened
@@ -124,7 +125,8 @@ def _pending(request: OpenRequest, user: Any, formats: Formats, only: str | None
     offered = tuple(option for option in question.options if only in (None, option))
     pick = "checkbox" if question.multiple and only is None else "radio"
     disabled = obstacle(request, Viewer(user))
-    newer = superseding.warning(request)
+    newer, state = superseding.warning(request), request.state
+    defaults = state.defaults if state else row and row.defaults
     return {
         "newer": newer,
         "newer_query": newer and links.request_query(*newer.record.coordinates[:4], newer.record.iteration),
@@ -135,7 +137,18 @@ def _pending(request: OpenRequest, user: Any, formats: Formats, only: str | None
         "delay": math.ceil(request.settled_in(now, AnswerService.configured().settle)),
         "pick": "buttons" if pick == "radio" and len(offered) <= MAX_BUTTONS else pick,
         "options": offered,
+        "defaults": [option for option in defaults or () if option in offered],
+        "comment_box": comment_box(question, state, row.fields if row else ()),
+        "at_deadline": _at_deadline(request),
     }
+
+
+def _at_deadline(request: OpenRequest) -> str:
+    state, row, deadline = request.state, request.record.row, request.deadline
+    if state is not None:
+        return deadlines.consequence(state, deadline)
+    is_own = deadline is not None and deadline == request.record.times_out_at
+    return deadlines.of_defaults(row.defaults) if row and is_own else ""
 
 
 def _form(
@@ -171,8 +184,6 @@ def _details(request: OpenRequest, names: users.Names) -> Iterator[tuple[str, st
         yield "Escalation", f"Step {votes.level} of {votes.levels}"
     if votes.round > 1:
         yield "Round", str(votes.round)
-    if state.deadline and votes.on_timeout:
-        yield "On timeout", text.titled(votes.on_timeout)
 
 
 def confirmation(request: OpenRequest, options: Sequence[str]) -> str:

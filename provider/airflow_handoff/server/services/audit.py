@@ -18,7 +18,7 @@ from airflow_handoff._store.inbox import Filters
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat import secrets, settings
 from airflow_handoff.hitl.approvers import MayAnswer, eligibility
-from airflow_handoff.hitl.question import COMMENT, Question
+from airflow_handoff.hitl.question import COMMENT, Question, comment_in, without_comment
 from airflow_handoff.hitl.state import ShownResult
 from airflow_handoff.hitl.verdict import Accepted, Counted, Decision
 from airflow_handoff.server.errors import ApiError
@@ -178,13 +178,14 @@ def answer_facts(request: OpenRequest, given: Submission, decided: Decision | No
     values = {} if given.facts else given.params_input
     # Validation normalizes the values, for example to the decimal places of the current one.
     final = decided.answer.params_input if values and isinstance(decided, Accepted | Counted) else values
+    is_declared = state is not None and COMMENT in state.question.form
     facts = {
         "channel": given.channel,
         "digest": request.digest,
         "approval_key": state.approval_key if state else request.record.task_id,
         "chosen_options": list(given.chosen_options),
-        "params_input": {name: value for name, value in values.items() if name != COMMENT},
-        "comment": values.get(COMMENT),
+        "params_input": dict(values) if is_declared else without_comment(values),
+        "comment": comment_in(values),
         "level": state.level if state else 0,
         "respondent": user.model_dump(),
     }

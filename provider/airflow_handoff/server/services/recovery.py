@@ -145,13 +145,14 @@ def _from_entry(entry: LogEntry) -> dict[str, Any]:
 
 
 def _from_row(row: RequestRow) -> dict[str, Any]:
+    # The row does not show whether its comment field is declared. The task returns the text to such a field.
+    is_text = isinstance(row.params_input.get(COMMENT), str)
+    omitted = (SEEN, COMMENT) if is_text else (SEEN,)
     return {
         "stands": True,
         "chosen_options": list(row.chosen_options),
-        "params_input": {
-            name: value for name, value in row.params_input.items() if name not in (COMMENT, SEEN)
-        },
-        "comment": row.params_input.get(COMMENT),
+        "params_input": {name: value for name, value in row.params_input.items() if name not in omitted},
+        "comment": row.params_input[COMMENT] if is_text else None,
         "respondent": Respondent.of(row.responded_by).model_dump(),
         "responded_at": row.responded_at and row.responded_at.isoformat(),
         "asked": {"subject": row.subject, "body": row.body, "options": list(row.options)},

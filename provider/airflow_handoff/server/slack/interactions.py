@@ -15,6 +15,7 @@ from airflow_handoff._store import keys, records
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import slack
 from airflow_handoff.hitl.approvers import open_to
+from airflow_handoff.hitl.comments import comment_box
 from airflow_handoff.hitl.fields import display
 from airflow_handoff.hitl.question import COMMENT, REJECT, Respondent
 from airflow_handoff.hitl.state import RequestState
@@ -104,7 +105,8 @@ def modal_errors(interaction: Interaction) -> dict[str, str]:
     except InvalidFields as error:
         return error.facts
     except ApiError as error:
-        return {COMMENT if error.status == 400 else modal.OPTION: sentence(error.detail)}
+        is_about_comment = error.status == 400 and COMMENT in (interaction.inputs or ())
+        return {COMMENT if is_about_comment else modal.OPTION: sentence(error.detail)}
     return {}
 
 
@@ -171,8 +173,14 @@ def _open_modal(client: Any, interaction: Interaction) -> None:
             raise ApiError(409, "This form contains a secret. Open the request to answer it.")
         rules = request.state and request.state.policy
         needs_comment = bool(rules and rules.comment == "required")
+        row = request.record.row
+        has_comment = comment_box(request.question, request.state, row.fields if row else ()) == "shown"
         view = modal.build(
-            request.question, click.option, click.model_dump_json(), needs_comment=needs_comment
+            request.question,
+            click.option,
+            click.model_dump_json(),
+            needs_comment=needs_comment,
+            has_comment=has_comment,
         )
     except ApiError as error:
         view = modal.message(error.detail)

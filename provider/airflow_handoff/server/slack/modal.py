@@ -28,17 +28,25 @@ def message(text: str) -> dict[str, Any]:
 
 
 def build(
-    question: Question, option: int | None, metadata: str, *, needs_comment: bool = False
+    question: Question,
+    option: int | None,
+    metadata: str,
+    *,
+    needs_comment: bool = False,
+    has_comment: bool = True,
 ) -> dict[str, Any]:
-    """Return the modal for a question, with *option* preselected."""
+    """Return the modal for a question, with *option* preselected.
+
+    :param has_comment: Whether to add a box for the comment. A modal cannot collapse one.
+    """
     view = message(question.subject)
     view["blocks"] += [
         *map(_field, Form(question.form, FORMATS).controls.values()),
         _input(OPTION, "Your answer", _select(question.options, option), optional=False),
-        _input(
-            COMMENT, "Comment", {"type": "plain_text_input", "multiline": True}, optional=not needs_comment
-        ),
     ]
+    if has_comment:
+        box = {"type": "plain_text_input", "multiline": True}
+        view["blocks"].append(_input(COMMENT, "Comment", box, optional=not needs_comment))
     return {**view, "submit": plain("Submit"), "callback_id": OPEN_MODAL, "private_metadata": metadata}
 
 

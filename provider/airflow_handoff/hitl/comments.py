@@ -1,0 +1,32 @@
+"""Where a user enters the reason for an answer."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Literal
+
+from airflow_handoff.hitl.fields import field_type
+from airflow_handoff.hitl.question import COMMENT, FormField, Question
+from airflow_handoff.hitl.result import editing_fields
+from airflow_handoff.hitl.state import RequestState
+
+CommentBox = Literal["declared", "secondary", "shown"]
+
+
+def comment_box(question: Question, state: RequestState | None, row_fields: Collection[str]) -> CommentBox:
+    """Return whether the comment is a field of the form, ranks below its text field, or gets its own box.
+
+    :param row_fields: The fields of the HITL row, which include the comment if the Dag asks for one.
+    """
+    if COMMENT in question.form:
+        return "declared"
+    rules = state.policy if state else None
+    if COMMENT in row_fields or (rules and (rules.comment or rules.max_rounds > 1)):  # `revise` reads it.
+        return "shown"
+    of_result = editing_fields(state) if state else ()
+    has_text = any(_is_text(field) for name, field in question.form.items() if name not in of_result)
+    return "secondary" if has_text else "shown"
+
+
+def _is_text(field: FormField) -> bool:
+    return field_type(field).control == "text" and field.schema.get("format") in (None, "multiline")

@@ -1,0 +1,43 @@
+"""Describe what happens to a request at its deadline."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+
+from airflow_handoff.hitl.approvers import listed
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.verdict import Accepted, validate_defaults
+
+_ACTIONS = {
+    "fail": "the task fails",
+    "skip": "the task is skipped",
+    "reject": "the request is rejected",
+    "auto_approve": "the request is approved automatically",
+}
+
+
+def consequence(state: RequestState, deadline: datetime | None) -> str:
+    """Return a sentence to show after the deadline, or nothing if there is none.
+
+    :param deadline: The response deadline, or the timeout of the Dag run if that is earlier.
+    """
+    if deadline is None or state.callback is not None:
+        return ""
+    if deadline != state.deadline:
+        return _sentence("the Dag run fails")
+    if action := _ACTIONS.get(str(state.policy and state.policy.on_timeout)):
+        return _sentence(action)
+    return of_defaults(state.defaults if isinstance(validate_defaults(state), Accepted) else None)
+
+
+def of_defaults(defaults: Sequence[str] | None) -> str:
+    """Return the sentence for a request that has no policy."""
+    if not defaults:  # The task usually fails, but a function that calls `ask()` may continue.
+        return _sentence("the request expires")
+    names = listed([f"“{option}”" for option in defaults])
+    return _sentence(f"{names} {'is' if len(defaults) == 1 else 'are'} chosen automatically")
+
+
+def _sentence(action: str) -> str:
+    return f"If there is no decision by then, {action}."

@@ -1,0 +1,62 @@
+"""Read the form of a subclass that changes ``self.params`` or overrides ``serialized_params``.
+
+The standard operators keep their form in ``params``. Handoff keeps only the defaults there; see
+:func:`airflow_handoff._request.arguments.default_params`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from airflow.sdk import Param
+
+from airflow_handoff._request import arguments
+from airflow_handoff.compat.structure import ParamsDict
+from airflow_handoff.hitl.question import COMMENT, FormField
+
+if TYPE_CHECKING:
+    from airflow.sdk import Context
+
+    from airflow_handoff.operators.hitl import HITLOperator
+
+
+def from_params(task: HITLOperator, context: Context, templated: Collection[str]) -> dict[str, FormField]:
+    """Return the form with the changes that Dag code has made to ``params`` since the constructor ran."""
+    conf = getattr(context.get("dag_run"), "conf", None) or {}
+    current = arguments.form_fields(task.params, given=task.form, dag=task.get_dag())
+    form = {
+        name: field
+        for name, field in task.form.items()
+        if name in current or name in templated or not field.has_default
+    }
+    for name, field in current.items():
+        if name not in form or field.schema or field.description:
+            form[name] = field
+        # Airflow writes the run's conf to the params. The requester must not set the defaults of a form.
+        elif field.has_default and not (name in conf and conf[name] == field.value):
+            form[name] = replace(form[name], has_default=True, value=field.value)
+    return form
+
+
+def from_serialized_params(task: HITLOperator) -> dict[str, FormField]:
+    """Return the form that ``serialized_params`` describes, while ``params`` has the complete fields."""
+    defaults, known = task.params, task.form
+    task.params = ParamsDict(
+        {name: Param(one.value, one.description, schema=one.schema) for name, one in known.items()}
+    )
+    try:
+        row: Mapping[str, Any] = task.serialized_params
+    finally:
+        task.params = defaults
+    form = {}
+    for name, entry in row.items():
+        if name == COMMENT and task.comment and name not in known:
+            continue
+        # Up to Airflow 3.1.2, an entry is only the value.
+        field = entry if isinstance(entry, Mapping) and "value" in entry else {"value": entry}
+        is_required = name in known and not known[name].has_default and field["value"] is None
+        schema = dict(field.get("schema") or {})
+        form[name] = FormField(name, schema, field.get("description"), not is_required, field["value"])
+    return form
