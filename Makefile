@@ -77,7 +77,7 @@ COMPAT := $(OLDER:%=compat-%)
 compat: $(COMPAT) ## Run compatibility unit tests on older Airflow versions
 # A test that skips itself on newer versions must run here.
 $(COMPAT): compat-%: .venv-%/ready
-	@.venv-$*/bin/python $(TESTS) -m "$(QUICK)" tests/unit/compat \
+	@.venv-$*/bin/python $(TESTS) -m "$(QUICK)" tests/unit/compat tests/unit/operators/test_standard_*.py \
 		$$(grep -rl --include=*.py --exclude-dir=compat 'skipif(HAS_' tests/unit)
 
 inprocess: $(call ready,$(NEWEST)) ## Run in-process Dag tests
