@@ -41,9 +41,12 @@ MUTATIONS = {
         "return self.user is not None and True",
     ),
     "partial-clear-allowed": ("needed.add(task_id)", "pass"),
-    "start-ignores-pending": ("if others and not (states[", "if False and not (states["),
-    "start-ignores-indirect-approvals": ("denied[parent.task_id, wanted] or self._unmet", "self._unmet"),
-    "start-needs-every-parent": ('if node.trigger_rule == "all_success" else all(parents)', ""),
+    "start-ignores-pending": ('if decision.state == "success":', "if True:"),
+    "start-ignores-indirect-approvals": (
+        "found = denied.get(parent.task_id, {None: None})",
+        "found = {None: None}",
+    ),
+    "start-needs-every-parent": ("return None if None in denials else min(", "return min("),
     "retry-taken-for-clear": ("if attempt.max_tries != previous.max_tries or", "if attempt.max_tries or"),
     "answer-refused-while-counting": ("if counting or request.status is RequestStatus.BUSY:", "if False:"),
     # Skipping

@@ -179,6 +179,17 @@ def get_provider_info() -> dict[str, Any]:
                         "example": "86400",
                         "default": "604800",
                     },
+                    "guards": {
+                        "description": (
+                            "Set this to False during an incident to turn off ``start_check``, "
+                            "``guard_mark_success``, ``guard_partial_clears`` and ``guard_airflow_api`` at "
+                            "once. Any user who can edit task instances can then bypass an approval."
+                        ),
+                        "version_added": "0.3.0",
+                        "type": "boolean",
+                        "example": "False",
+                        "default": "True",
+                    },
                     "guard_mark_success": {
                         "description": (
                             "Whether marking a Handoff task as successful requires permission to edit "

@@ -42,6 +42,7 @@ type DagTask struct {
 	inlets, outlets []string
 	function        Function
 	branches        bool
+	approves        bool
 	policy          RetryPolicyFunc
 	resumes         map[string]Function
 }
@@ -169,7 +170,7 @@ func branching(function Function) Function {
 // Prefer [Dag.ApproveValue] or [Dag.ApprovalWith]. Unlike them, this task has no policy and releases no value, but
 // it also runs under Airflow's coordinator.
 func (d *Dag) Approval(id string, question func(*Context) (Question, error)) *DagTask {
-	return d.Task(id, func(ctx *Context) (any, error) {
+	task := d.Task(id, func(ctx *Context) (any, error) {
 		asked, err := question(ctx)
 		if err != nil {
 			return nil, err
@@ -185,6 +186,8 @@ func (d *Dag) Approval(id string, question func(*Context) (Question, error)) *Da
 		}
 		return answer.Choice(), err
 	})
+	task.approves = true
+	return task
 }
 
 // Group adds a task group.

@@ -59,6 +59,9 @@ func replayed(server messages.TIRunContext) []any {
 // The first call returns an error that the task must return: it makes the process exit while the request is pending.
 // After the answer, the function runs again from the start in a new process, and this call returns the answer. Code
 // before the call must therefore be cheap and safe to repeat.
+//
+// Handoff's guards do not know that a task asks, so a user who marks it or a later task as successful gets past the
+// question. For an approval in a native Dag, use [Dag.Approval], [Dag.ApprovalWith] or [Dag.ApproveValue].
 func (c *Context) AskHuman(question Question) (Answer, error) {
 	if c.answered < len(c.answers) {
 		known, _ := c.answers[c.answered].(map[string]any)

@@ -73,6 +73,9 @@ func (d *DagTask) serialized(queue string) object {
 	downstream := d.dag.downstream(d.id)
 	slices.Sort(downstream)
 	body := storedTask(d.id, "GoTask", downstream)
+	if d.approves {
+		body["_handoff_approval"] = true // for the guards of Handoff's plugin
+	}
 	if d.bindings != nil {
 		body["_arg_bindings"] = d.bindings
 	}

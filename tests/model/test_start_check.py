@@ -98,16 +98,6 @@ def retrying(value=None):
     return fee(value)
 
 
-def test_request_does_not_open_before_an_upstream_task_has_finished(airflow):
-    run = Payments(airflow, lambda: retrying() >> step("check") >> ask() >> pay("A"))
-    run.mark("check")
-    assert (run.state("ask"), "fee has not finished" in run.note("ask")) == ("failed", True)
-    airflow.clock.shift(timedelta(hours=2))
-    airflow.advance(run.dag_id)
-    run.clear("ask", include_downstream=True)
-    assert run.state("ask") == "pending"
-
-
 def test_request_opens_if_it_does_not_need_the_unfinished_task(airflow):
     def build():
         @task_group(prefix_group_id=False)
@@ -220,7 +210,7 @@ def test_error_in_the_check_stops_only_dags_that_use_handoff(airflow, monkeypatc
 
     run = Payments(airflow, lambda: ask() >> pay("A"))
     monkeypatch.setattr(starts, "dag_version_of", fail)
-    monkeypatch.setattr("airflow_handoff.server.services.starts.UNCHECKED", Counter())
+    monkeypatch.setattr("airflow_handoff.server.middleware.start_check.UNCHECKED", Counter())
     run.answer("ask", "Approve")
     assert (run.state("ask"), run.paid) == ("success", [])
     assert Payments(airflow, lambda: pay("B")).paid == ["B"]

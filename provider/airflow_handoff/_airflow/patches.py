@@ -73,9 +73,9 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "mark-success",
-            ("server.middleware.marks", "_airflow.mark_success"),
-            "Adds a SQLAlchemy listener to `TaskInstance.state`. In all Dags, requests that can change state "
-            "are authenticated twice.",
+            ("server.middleware.marks", "_store.changes"),
+            "Adds SQLAlchemy listeners for task instances that are marked. If one is a Handoff task, the "
+            "request is authenticated twice.",
             "Requires permission to edit Variables to mark an approval task as successful.",
             setting="guard_mark_success",
             routes=(f"PATCH {RUN}", f"PATCH {TASK}"),
@@ -83,7 +83,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "partial-clears",
-            ("server.middleware.marks", "_store.clears"),
+            ("server.middleware.marks", "_store.changes"),
             "Adds SQLAlchemy listeners for cleared and deleted task instances in Dags with Handoff tasks.",
             "Refuses to run an upstream task of an approval again unless the approval is cleared too.",
             setting="guard_partial_clears",
@@ -100,6 +100,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             requires=(
                 "airflow.models.taskinstance:TaskInstance.set_state(state, session)",
                 "airflow.callbacks.callback_requests:TaskCallbackRequest",
+                "airflow.callbacks.callback_requests:EmailNotificationRequest",
             ),
         ),
         Patch(
@@ -185,9 +186,9 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "audit-log",
-            ("_store.audit_log", "_store.marked"),
-            "Stores votes and reassignments in the audit log, and records Mark Success on a request with a "
-            "SQLAlchemy listener.",
+            ("_store.audit_log", "_store.changes"),
+            "Stores votes and reassignments in the audit log, and records marking a request as successful or "
+            "skipped with a SQLAlchemy listener.",
             "Provides history and recovery without additional tables.",
             requires=("airflow.models.log:Log.extra",),
         ),

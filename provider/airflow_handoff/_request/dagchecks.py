@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import warnings
+from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._request.arguments import is_literal
+from airflow_handoff._request.expansion import unmatched_tasks
 from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import BRANCH
@@ -42,6 +44,29 @@ def _key_of(task: Operator, gates: type[BaseOperator]) -> Any:
     if not issubclass(task.operator_class, gates) or any("approval_key" in one for one in several):
         return None
     return task.partial_kwargs.get("approval_key") or task.task_id
+
+
+def warn_about_rejections(task: Operator, given: Mapping[str, Any]) -> None:
+    """Warn about effects of an approval or a branch that its author may not expect.
+
+    :param given: Its arguments, or those of ``partial``.
+    """
+    on_reject = given.get("on_reject") or getattr(given.get("policy"), "on_reject", None)
+    if given.get("fail_on_reject") or on_reject in ("fail", "continue"):
+        return
+    if names := unmatched_tasks(task):
+        warnings.warn(
+            f"The items of {', '.join(names)} cannot be matched with those of {task.task_id!r}, so a "
+            "decision against one item skips all of them. Expand over the same lists in the same order of "
+            "arguments, or over the output of @task.approval.",
+            stacklevel=2,
+        )
+    if task.outlets and getattr(getattr(task, "operator_class", task), "kind", None) == "approval":
+        warnings.warn(
+            f"The approval {task.task_id!r} has outlets, and emits their asset events after a rejection too. "
+            "Move them to a downstream task.",
+            stacklevel=2,
+        )
 
 
 def branch_targets(task: Operator, names: Iterable[str]) -> dict[str, list[str]]:

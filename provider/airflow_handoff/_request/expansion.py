@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Mapping
 from typing import Any
 
@@ -10,6 +11,7 @@ from airflow.sdk import XComArg
 from airflow_handoff.compat.structure import MappedOperator, expand_inputs
 from airflow_handoff.hitl import indexes
 from airflow_handoff.hitl.indexes import Axis
+from airflow_handoff.hitl.routing import NEED_ONE_SUCCESS
 
 
 def mapping_of(task: Any) -> indexes.Mapping:
@@ -22,6 +24,36 @@ def mapping_of(task: Any) -> indexes.Mapping:
     return indexes.Mapping(
         task.task_id, tuple(group.group_id for group in groups), axes, defined.trigger_rule == "all_success"
     )
+
+
+def matcher_of(task: Any) -> indexes.Matcher:
+    """Return the matcher of a deciding task."""
+    dag = task.get_dag()
+    is_mapped = isinstance(task, MappedOperator)
+    return indexes.Matcher(
+        mapping_of(task),
+        task.get_flat_relative_ids(upstream=False) if task.downstream_task_ids else (),
+        functools.cache(lambda name: mapping_of(dag.task_dict[name])),
+        withholds=getattr(task.operator_class if is_mapped else task, "_withholds", False),
+    )
+
+
+def unmatched_tasks(task: Any) -> list[str]:
+    """Return the downstream tasks in which a decision against one item of *task* skips every item."""
+    matcher = matcher_of(task)
+    if not matcher.decider.axes:
+        return []
+    items, children = matcher.items(), task.downstream_task_ids
+    absent = matcher.absent(children, has_result=not matcher.withholds)
+
+    def is_unmatched(other: Any) -> bool:
+        mapping = matcher.mapping_of(other.task_id)
+        if not mapping.axes or other.is_teardown or mapping.is_in_group_of(matcher.decider):
+            return False
+        is_in_doubt = other.task_id in items.related and other.trigger_rule in NEED_ONE_SUCCESS
+        return (other.task_id in children or is_in_doubt) and other.task_id not in {*items.same, *absent}
+
+    return sorted(name for name in matcher.downstream if is_unmatched(task.dag.task_dict[name]))
 
 
 def _axis(value: Any) -> Axis:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from airflow_handoff._airflow import metrics, plugin_calls
-from airflow_handoff._request import outcomes, telemetry
+from airflow_handoff._request import outcomes, skipping, telemetry
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff._store import keys
 from airflow_handoff.compat import comms
@@ -34,6 +34,9 @@ def record_outcome(
     # For the audit log. The API server knows only the result of a pending request, before any correction.
     if state.result is not None and (state.result.edited or outcome.endswith("_by_rule")):
         record["result"] = state.result.model_dump(mode="json")
+    # An ApprovalOperator that fails on a rejection still returns the answer.
+    has_result = outcome == "rejected" and not getattr(context.get("task"), "_withholds", False)
+    skipping.record_items(context, has_failed_with_result=has_result and code is not None)
     ti.xcom_push(key=keys.XCom.OUTCOME, value=record)
     if comms.keeps_xcoms_elsewhere():
         names = ("approval_key", "outcome", "code", "subject", "timedout", "voters", "result")

@@ -39,6 +39,7 @@ from airflow_handoff._request.outcomes import (
 )
 from airflow_handoff._request.recovery import RecoveredAnswer
 from airflow_handoff._store import keys, variables
+from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowSkipException
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import delegation, events, transitions
@@ -371,9 +372,16 @@ class RequestRunner:
         """Reopen the request after an answer that Airflow could not deliver."""
         state, ti = self.hooks.new_state(self), self.context["ti"]
         # Without the index Airflow returns what all instances of a mapped task have pushed.
-        known = ti.xcom_pull(
-            key=keys.XCom.INVALID_ANSWERS, task_ids=self.arguments.task_id, map_indexes=map_index(ti)
+        known, votes = (
+            ti.xcom_pull(key=key, task_ids=self.arguments.task_id, map_indexes=map_index(ti))
+            for key in (keys.XCom.INVALID_ANSWERS, keys.XCom.VOTES)
         )
+        voted, digest = state, votes and comms.pull_plainly(ti, keys.XCom.VOTED_ON)
+        for vote in votes or ():  # Without guard_airflow_api, the audit log does not have them.
+            if isinstance(decided := self.evaluate_recovered(voted, recovery.read(vote)), Counted):
+                voted = transitions.with_recovered_vote(voted, decided, utcnow())
+        # A function may have computed another question, or a revision may have been lost with the kwargs.
+        state = voted if digest and voted.is_about(digest) else state
         invalid_answers = tuple(InvalidAnswer.model_validate(item) for item in known or ())
         deadline = self.arguments.deadline(ti.start_date)
         state = state.model_copy(update={"refused": invalid_answers, "deadline": deadline})
@@ -458,6 +466,7 @@ class RequestRunner:
         if found is not None:
             self.log.info("%s", found.sentence)
         self.context["ti"].xcom_push(key=keys.XCom.VOTES, value=outcomes.votes(state.votes))
+        comms.push_plainly(self.context["ti"], keys.XCom.VOTED_ON, state.digest)
 
     def _revised(self, state: RequestState, verdict: Revised) -> RequestState:
         """Call ``revise`` and return the state for the next round.

@@ -5,16 +5,17 @@ Since Airflow 3.2, ``SkipMixin`` skips nothing inside a mapped task group, so in
 
 from __future__ import annotations
 
+import functools
 import logging
 import time
 from collections import Counter
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Literal
 
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._request.dagchecks import downstream_of
-from airflow_handoff._request.expansion import mapping_of
+from airflow_handoff._request.expansion import mapping_of, matcher_of
 from airflow_handoff._request.outcomes import SkipImpossible
 from airflow_handoff._store import keys
 from airflow_handoff.compat import comms
@@ -22,8 +23,7 @@ from airflow_handoff.compat.comms import count_instances, pull_of_all_indexes
 from airflow_handoff.compat.errors import DownstreamTasksSkipped
 from airflow_handoff.compat.versions import HAS_GROUP_SKIP_BY_INDEX
 from airflow_handoff.hitl import indexes, text
-from airflow_handoff.hitl.indexes import Relation
-from airflow_handoff.hitl.routing import Routing
+from airflow_handoff.hitl.routing import Routing, votes_needed
 
 if TYPE_CHECKING:
     from airflow.sdk import BaseOperator, Context
@@ -46,8 +46,8 @@ class Reach:
     :param index_wise: Other mapped tasks whose indexes match. The same map index is skipped.
     :param shared: Tasks shared by all map indexes. All instances are skipped if the reject policy is met.
     :param unmatched: Mapped tasks whose indexes cannot be matched. All instances are skipped.
-    :param expanded: The tasks in *shared* and *unmatched* that are mapped.
-    :param checked: The tasks in *index_wise* that do nothing before they start on a worker.
+    :param expanded: The tasks that are mapped.
+    :param checked: The tasks in *index_wise* whose index 0 can be left to the start check.
     """
 
     own_index: tuple[str, ...] = ()
@@ -58,30 +58,47 @@ class Reach:
     checked: frozenset[str] = frozenset()
 
 
-def reach(task: Operator, targets: Sequence[Operator], *, withholds: bool) -> Reach:
-    """Group *targets* by their relation to *task*.
-
-    :param withholds: Whether *task* has no return value for this item.
-    """
-    own, mappings = mapping_of(task), {target.task_id: mapping_of(target) for target in targets}
-    own_index, index_wise, shared, unmatched = [], [], [], []
-    for name, target in mappings.items():
-        found = indexes.relation(
-            own, target, withholds=withholds, excluded=mappings, mapping_of=mappings.__getitem__
-        )
-        if found is Relation.SHARED:
-            shared.append(name)
-        elif found is Relation.SAME_INDEX and own.groups and own.groups == target.groups:
-            own_index.append(name)
-        elif found is Relation.SAME_INDEX and (HAS_GROUP_SKIP_BY_INDEX or not own.groups):
-            index_wise.append(name)
-        elif found is not Relation.FILTERED:
-            unmatched.append(name)
-    expanded = frozenset(name for name in (*shared, *unmatched) if mappings[name].axes)
-    checked = frozenset(index_wise) - {
-        one.task_id for one in targets if getattr(one, "start_from_trigger", False)
+def reach(task: Operator, targets: Sequence[Operator], ti: RuntimeTaskInstanceProtocol) -> Reach:
+    """Group *targets* by their relation to *task*."""
+    matcher, mappings = matcher_of(task), {one.task_id: mapping_of(one) for one in targets}
+    own, upstream = matcher.decider, task.get_flat_relative_ids(upstream=True)
+    count = functools.cache(lambda name: count_instances(ti, [name]))
+    # The scheduler finishes an EmptyOperator itself, and a trigger starts before the check.
+    checked = {
+        one.task_id
+        for one in targets
+        if not (one.inherits_from_empty_operator or getattr(one, "start_from_trigger", False))
     }
-    return Reach(tuple(own_index), tuple(index_wise), tuple(shared), tuple(unmatched), expanded, checked)
+
+    def has_same_indexes(target: indexes.Mapping) -> bool:
+        if (names := matcher.to_count(target)) is None or (own.groups and not HAS_GROUP_SKIP_BY_INDEX):
+            return False
+        # Only the start check can count the tasks that may not have finished yet.
+        can_count = not (names - upstream) & target.producers or (
+            target.task_id in checked and plugin_calls.checks_starts(ti)
+        )
+        return can_count and all(count(name) == count(task.task_id) for name in names & upstream)
+
+    mapped = {name: one for name, one in mappings.items() if one.axes}
+    shared = tuple(name for name in mappings if not own.axes or name not in mapped)
+    own_index = tuple(name for name, one in mapped.items() if one.is_in_group_of(own))
+    others = [name for name in mapped if name not in (*shared, *own_index)]
+    index_wise = tuple(name for name in others if has_same_indexes(mapped[name]))
+    unmatched = tuple(name for name in others if name not in index_wise)
+    # A task over literal lists is expanded when the run is created, so the scheduler can skip its index 0.
+    checked &= {name for name in index_wise if mapped[name].producers}
+    return Reach(own_index, index_wise, shared, unmatched, frozenset(mapped), frozenset(checked))
+
+
+def record_items(context: Context, *, has_failed_with_result: bool = False) -> None:
+    """Record for the start check which downstream tasks have the indexes of a mapped task.
+
+    :param has_failed_with_result: Whether this item is in the task's output although the task fails.
+    """
+    if comms.is_running(context) and (matcher := matcher_of(context["task"])).decider.axes:
+        items = matcher.items()
+        items = replace(items, results=frozenset()) if has_failed_with_result else items
+        comms.push_plainly(context["ti"], keys.XCom.ITEMS, items.serialize())
 
 
 def exclude(
@@ -96,14 +113,17 @@ def exclude(
 ) -> None:
     """Record for the start check that *targets* must not run, and :func:`skip` them.
 
+    Without *targets* and *later_tasks*, the record says that even a rejection excludes nothing.
+
     :param policy: How many map indexes must agree to skip a shared task.
     :param later_tasks: Whether to also skip direct downstream tasks that are added to the Dag later.
     :param all_levels: Whether *targets* stands for all downstream tasks.
     """
     names = frozenset(target.task_id for target in targets)
     followed = frozenset(task.downstream_task_ids - names) if later_tasks else None
-    routing = Routing(names, followed, all_levels, policy, withholds=value is None or not task.do_xcom_push)
+    routing = Routing(names, followed, all_levels, policy)
     if comms.is_running(context):
+        routing = replace(routing, absent=matcher_of(task).absent(names, has_result=value is not None))
         comms.push_plainly(context["ti"], keys.XCom.ROUTING, routing.serialize())
     skip(task, context, value, targets, routing)
 
@@ -122,7 +142,7 @@ def skip(
             _record(context["ti"], [], children)
     elif comms.is_running(context):
         comms.push_result(context["ti"], value, task.log)
-        where = reach(task, targets, withholds=routing.withholds)
+        where = reach(task, [one for one in targets if one.task_id not in routing.absent], context["ti"])
         skip_instances(context["ti"], where, policy=routing.reject_policy, children=children)
     else:  # Called outside a running task.
         index = getattr(context.get("ti"), "map_index", -1)
@@ -219,7 +239,7 @@ def _agreed(ti: RuntimeTaskInstanceProtocol, names: Sequence[str], policy: str) 
     votes: Counter[str] = Counter()
     for vote in pull_of_all_indexes(ti, keys.XCom.SKIP_VOTES):
         votes.update(set(vote.get("tasks", ())))
-    needed = indexes.votes_needed(policy, total)
+    needed = votes_needed(policy, total)
     return [name for name in names if votes[name] >= needed]
 
 

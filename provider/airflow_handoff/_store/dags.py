@@ -30,7 +30,7 @@ def read_dag(dag_id: str, dag_version_id: str | None = None) -> dict[str, dict[s
 
 
 def read_serialized(dag_id: str, dag_version_id: str | None) -> dict[str, Any]:
-    """Return the ``dag`` object of a serialized Dag, or an empty one if there is none."""
+    """Return the ``dag`` object of a serialized Dag with its ``__version``, or ``{}`` if there is none."""
     query = select(SerializedDagModel).where(SerializedDagModel.dag_id == dag_id)
     if dag_version_id is not None:
         column = SerializedDagModel.dag_version_id
@@ -38,7 +38,7 @@ def read_serialized(dag_id: str, dag_version_id: str | None) -> dict[str, Any]:
     with create_session(scoped=False) as session:
         model = session.scalar(query.order_by(SerializedDagModel.created_at.desc()).limit(1))
         data = None if model is None else model.data
-    return (data or {}).get("dag") or {}
+    return {**data.get("dag", data), "__version": data.get("__version")} if data else {}
 
 
 def read_hash(dag_version_id: str) -> str | None:

@@ -24,6 +24,7 @@ class Event:
     REASSIGNED = "handoff_handed_over"
     WITHDRAWN = "handoff_withdrawn"
     MARKED = "handoff_marked_success"
+    MARKED_SKIPPED = "handoff_marked_skipped"
     DELEGATION = "handoff_delegation"
     LINKS_REVOKED = "handoff_links_ended"
     INVALID_ANSWER = "handoff_refused"
@@ -49,11 +50,15 @@ class XCom:
     OUTCOME_SUMMARY = "handoff_outcome"
     PENDING_RESULT = "handoff_result"
     VOTES = "votes"
+    #: The digest of the question that these votes are for.
+    VOTED_ON = "handoff_voted_on"
     INVALID_ANSWERS = "handoff_refused"
     #: The shared downstream tasks that one map index votes to skip.
     SKIP_VOTES = "handoff_skip"
     #: The downstream tasks that a decision excludes, for the start check.
     ROUTING = "handoff_routing"
+    #: The downstream tasks that have the map indexes of a mapped task, for the start check.
+    ITEMS = "handoff_items"
     #: Airflow's own record, from which the scheduler skips tasks again after they are cleared.
     SKIPPED = "skipmixin_key"
     #: The plugin appends this to the note of the Dag run.

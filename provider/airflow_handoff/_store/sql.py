@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import zlib
+from collections.abc import Collection, Iterator
 from datetime import datetime
 from typing import Any
 
@@ -35,6 +37,19 @@ def fetch(query: Any) -> list[Any]:
 
     with create_session(scoped=False) as session:
         return list(session.execute(query).all())
+
+
+def serialized_dags(dag_ids: Collection[str]) -> Iterator[str]:
+    """Yield the JSON of every version of these Dags. This needs none of Airflow's models."""
+    from airflow import settings
+    from sqlalchemy import Text, cast, column, select, table
+
+    stored = table("serialized_dag", column("dag_id"), column("data"), column("data_compressed"))
+    query = select(cast(stored.c.data, Text), stored.c.data_compressed).where(stored.c.dag_id.in_(dag_ids))
+    engine: Any = settings.engine
+    with engine.connect() as connection:
+        for text, compressed in connection.execute(query):
+            yield zlib.decompress(compressed).decode() if compressed else str(text)
 
 
 def parse_json(text: str | None) -> Any:

@@ -13,12 +13,15 @@ from airflow.utils.session import create_session
 from sqlalchemy import Text, and_, case, cast, func, or_, select
 
 from airflow_handoff._store import audit_log
+from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff._store.keys import Event, XCom
 from airflow_handoff._store.records import RequestRecord, iteration_column, map_index_column, native
 from airflow_handoff._store.sql import fetch, parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 _OUTCOMES = (XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
+_EXCLUSIONS = (XCom.ROUTING, XCom.SKIPPED, XCom.RUN_NOTE)
+_EVENTS = (Event.OUTCOME, Event.MARKED, Event.MARKED_SKIPPED)
 
 
 class Selection(NamedTuple):
@@ -29,7 +32,7 @@ class Selection(NamedTuple):
 
 
 class Instances:
-    """Selected task instances of a run. Each query returns a few rows, however many instances there are."""
+    """Selected task instances of a run."""
 
     def __init__(self, dag_id: str, run_id: str, selected: Mapping[str, Selection]) -> None:
         def matches(task_id: str, one: Selection) -> Any:
@@ -37,62 +40,83 @@ class Instances:
             found += [] if one.map_index is None else [TI.map_index == one.map_index]
             return and_(*found, *([] if one.iteration is None else [iteration_column() == one.iteration]))
 
-        self._ti: Any = TI
         self._where = and_(
-            TI.dag_id == dag_id, TI.run_id == run_id, or_(*map(matches, selected, selected.values()))
+            TI.dag_id == dag_id,
+            TI.run_id == run_id,
+            TI.state.is_distinct_from("removed"),
+            or_(*map(matches, selected, selected.values())),
         )
 
-    def states(self, map_index: int) -> list[tuple[str, str | None, int, int, int, int]]:
-        """Count each task's instances by state: all, the started ones, and the same for one map index."""
-        TI = self._ti
-        counted = (TI.id, TI.pid, *(case((TI.map_index == map_index, one)) for one in (TI.id, TI.pid)))
-        query = select(TI.task_id, TI.state, *map(func.count, counted)).where(self._where)
-        return fetch(query.group_by(TI.task_id, TI.state))
+    def counts(self) -> dict[str, int]:
+        """Count the instances of each task."""
+        return dict(fetch(select(TI.task_id, func.count(TI.id)).where(self._where).group_by(TI.task_id)))
 
-    def routings(self) -> list[tuple[str, int, str, Any]]:
-        """Return the task, map index, key and value of the XComs that record an exclusion or a rejection."""
-        TI = self._ti
-        stored: Any = XComModel
-        names = ("dag_id", "run_id", "task_id", "map_index")
-        pairs = [("task_instance_id", "id")] if HAS_REGIONS else zip(names, names, strict=True)
-        own = and_(*(getattr(stored, left) == getattr(TI, right) for left, right in pairs))
-        value = cast(stored.value, Text)
-        is_rejection = stored.key.in_(_OUTCOMES) & value.contains("rejected")
-        query = self._finished(stored.key, value).join(stored, own)
-        rows = fetch(query.where(stored.key.in_((XCom.ROUTING, XCom.SKIPPED)) | is_rejection))
-        return [(task_id, index, key, _parsed(text)) for task_id, index, key, text in rows]
+    def items(self) -> list[tuple[str, Any]]:
+        """Return the task and the value of each different record of matched items."""
+        query = self._join_xcoms(select(TI.task_id, cast(XComModel.value, Text)).select_from(TI))
+        rows = fetch(query.where(self._where, XComModel.key == XCom.ITEMS).distinct())
+        return [(task_id, _parsed(text)) for task_id, text in rows]
 
-    def audited_rejections(self) -> list[tuple[str, int, Any]]:
-        """Return the task, map index and details of each rejection in the audit log."""
-        TI = self._ti
-        own = and_(Log.dag_id == TI.dag_id, Log.task_id == TI.task_id, Log.run_id == TI.run_id)
-        query = self._finished(TI.id, Log.extra).join(Log, own & (Log.try_number == TI.try_number))
-        query = query.where(Log.event == Event.OUTCOME, Log.extra.contains('"outcome": "rejected"'))
-        rows = fetch(query.where(or_(Log.map_index == map_index_column(), Log.map_index.is_(None))))
-        found = ((task_id, index, str(ti_id), parse_json(extra)) for task_id, index, ti_id, extra in rows)
+    def attempts(self) -> list[tuple[str, int, dict[str, Any]]]:
+        """Return the task and map index of each instance, with the fields of ``evidence.Records``."""
+        from airflow.models.hitl import HITLDetail as Row
+
+        own = (TI.state, TI.pid, TI.next_method, TI.try_number)
+        query = self._select(*own, Row.ti_id, cast(Row.chosen_options, Text), cast(Row.responded_by, Text))
         return [
-            (task_id, index, facts) for task_id, index, ti_id, facts in found if facts.get("ti_id") == ti_id
+            (
+                task_id,
+                index,
+                {
+                    "state": state,
+                    "has_started": pid is not None,
+                    "is_suspended": next_method is not None,
+                    "try_number": try_number,
+                    "has_request": row is not None,
+                    # After a timeout, Airflow writes the defaults, which on_timeout may have overruled.
+                    "chosen": (parse_json(user) and parse_json(chosen)) or (),
+                },
+            )
+            for task_id, index, state, pid, next_method, try_number, row, chosen, user in fetch(
+                query.outerjoin(Row, Row.ti_id == TI.id)
+            )
         ]
 
-    def rejected_rows(self) -> list[tuple[str, int]]:
-        """Return the task and map index of each HITL row whose answer is Reject."""
-        from airflow.models.hitl import HITLDetail
-
-        query = self._finished().join(HITLDetail, HITLDetail.ti_id == self._ti.id)
-        return fetch(
-            query.where(cast(HITLDetail.chosen_options, Text) == '["Reject"]', self._ti.state == "success")
+    def xcoms(self) -> list[tuple[str, int, str, Any]]:
+        """Return the task, map index and key of the XComs about decisions, with the value if it excludes."""
+        key, value = XComModel.key, cast(XComModel.value, Text)
+        excludes = case(
+            (key.in_(_EXCLUSIONS), value), (key.in_(_OUTCOMES), case((value.contains("rejected"), value)))
         )
+        query = self._join_xcoms(self._select(key, excludes))
+        rows = fetch(query.where(key.in_((*_EXCLUSIONS, *_OUTCOMES, "return_value"))))
+        return [(task_id, index, key, _parsed(text)) for task_id, index, key, text in rows]
 
-    def _finished(self, *columns: Any) -> Any:
-        """Marking an instance as failed or skipped does not undo its decision."""
-        TI = self._ti
-        query = select(TI.task_id, map_index_column(), *columns).select_from(TI)
-        return query.where(self._where, TI.state.in_(("success", "skipped", "failed")))
+    def entries(self) -> list[tuple[str, int, str, Any]]:
+        """Return the task, map index, event and details of the audit log entries that ended an attempt."""
+        own = and_(Log.dag_id == TI.dag_id, Log.task_id == TI.task_id, Log.run_id == TI.run_id)
+        query = self._select(TI.id, Log.event, Log.extra).join(Log, own & (Log.try_number == TI.try_number))
+        is_own_index = or_(Log.map_index == map_index_column(), Log.map_index.is_(None))
+        return [
+            (task_id, index, event, facts)
+            for task_id, index, ti_id, event, extra in fetch(
+                query.where(Log.event.in_(_EVENTS), is_own_index)
+            )
+            if (facts := parse_json(extra)).get("ti_id") == str(ti_id)
+        ]
+
+    def _select(self, *columns: Any) -> Any:
+        return select(TI.task_id, map_index_column(), *columns).select_from(TI).where(self._where)
+
+    def _join_xcoms(self, query: Any) -> Any:
+        names = ("dag_id", "run_id", "task_id", "map_index")
+        pairs = [("task_instance_id", "id")] if HAS_REGIONS else zip(names, names, strict=True)
+        return query.join(XComModel, and_(*(getattr(XComModel, own) == getattr(TI, ti) for own, ti in pairs)))
 
 
-def _parsed(text: str) -> Any:
+def _parsed(text: str | None) -> Any:
     value = parse_json(text)
-    return parse_json(value) if isinstance(value, str) and value.startswith("{") else value
+    return unwrapped(parse_json(value) if isinstance(value, str) and value.startswith("{") else value)
 
 
 def dag_version_of(ti_id: str) -> tuple[str, str, Any, str | None] | None:
@@ -109,10 +133,10 @@ def latest_iteration(dag_id: str, run_id: str, task_ids: list[str]) -> int | Non
     return max((number for (number,) in rows if number is not None), default=None)
 
 
-def stop(record: RequestRecord, state: str, reason: str, facts: Mapping[str, Any], *, callback: bool) -> None:
+def stop(record: RequestRecord, state: str, reason: str, approval: str, task: Mapping[str, Any]) -> None:
     """Finish a task instance that must not run, with a note and an audit log entry.
 
-    :param callback: Whether the Dag processor must run the task's failure callback.
+    :param task: The serialized task. If it fails, the Dag processor runs its callback and sends its email.
     """
     with create_session(scoped=False) as session:
         ti: Any = session.scalar(
@@ -122,30 +146,44 @@ def stop(record: RequestRecord, state: str, reason: str, facts: Mapping[str, Any
             return
         ti.set_state(state, session=session)
         earlier = [line for line in (ti.note or "").split("\n\n") if line and line != reason]
-        ti.note = ("\n\n".join([*earlier, reason])[-1000:], None)
-        session.add(audit_log.entry(Event.START_DENIED, record, "handoff", {"detail": reason, **facts}))
-        if callback:
-            session.add(_failure_callback(ti, record.map_index, reason))
+        ti.note = "\n\n".join([*earlier, reason])[-1000:]
+        session.add(
+            audit_log.entry(Event.START_DENIED, record, "handoff", {"detail": reason, "approval": approval})
+        )
+        if state == "failed":
+            session.add_all(_failure_requests(ti, record.map_index, reason, task))
 
 
-def _failure_callback(ti: Any, map_index: int, reason: str) -> Any:
+def _failure_requests(ti: Any, map_index: int, reason: str, task: Mapping[str, Any]) -> list[Any]:
+    """Build what the scheduler sends for a task that fails outside its runner."""
     from airflow.api_fastapi.execution_api.datamodels import taskinstance as models
-    from airflow.callbacks.callback_requests import TaskCallbackRequest
+    from airflow.callbacks import callback_requests
     from airflow.models.db_callback_request import DbCallbackRequest
 
+    kinds: list[Any] = [callback_requests.TaskCallbackRequest] if task.get("has_on_failure_callback") else []
+    # The Dag processor checks email_on_failure.
+    kinds += [callback_requests.EmailNotificationRequest] if task.get("email") else []
+    if not kinds:
+        return []
+    run, version = ti.dag_run, ti.dag_run.created_dag_version
+    is_pinned = run.bundle_version is not None and run.bundle_version == getattr(
+        version, "bundle_version", None
+    )
+    _ = run.consumed_asset_events  # Airflow's model omits a relationship that is not loaded.
     fields = {name: getattr(ti, name) for name in models.TaskInstance.model_fields if hasattr(ti, name)}
-    request = TaskCallbackRequest(
-        filepath=ti.dag_model.relative_fileloc,
-        bundle_name=ti.dag_model.bundle_name,
-        bundle_version=ti.dag_run.bundle_version,
-        ti=models.TaskInstance.model_validate({**fields, "map_index": map_index}),
-        msg=reason,
-        context_from_server=models.TIRunContext(
-            dag_run=models.DagRun.model_validate(ti.dag_run, from_attributes=True),
+    shared = {
+        "filepath": ti.dag_model.relative_fileloc,
+        "bundle_name": (ti.dag_version or ti.dag_model).bundle_name,
+        "bundle_version": run.bundle_version,
+        "version_data": getattr(version, "version_data", None) if is_pinned else None,
+        "ti": models.TaskInstance.model_validate({**fields, "map_index": map_index}),
+        "msg": reason,
+        "context_from_server": models.TIRunContext(
+            dag_run=models.DagRun.model_validate(run, from_attributes=True),
             max_tries=ti.max_tries,
             variables=[],
             connections=[],
             xcom_keys_to_clear=[],
         ),
-    )
-    return DbCallbackRequest(callback=request, priority_weight=1)
+    }
+    return [DbCallbackRequest(callback=kind(**shared), priority_weight=1) for kind in kinds]

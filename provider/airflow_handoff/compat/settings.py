@@ -24,6 +24,8 @@ BOUNDS: dict[str, tuple[float, float]] = {
     "notifier_timeout": (0.1, 86_400),
     "link_lifetime": (60, 31_536_000),
 }
+#: The options that ``guards = False`` turns off.
+GUARDS = ("start_check", "guard_mark_success", "guard_partial_clears", "guard_airflow_api")
 
 
 @functools.cache
@@ -50,6 +52,8 @@ def switch(name: str) -> bool:
     """Read a boolean, falling back to the default if it is invalid."""
     words = {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}
     found = _read(name)
+    if name in GUARDS and not switch("guards"):
+        return False
     if name == "guard_mark_success" and found.strip().lower() not in words:
         return switch("guard_airflow_api")
     value = words.get(found.strip().lower())

@@ -19,8 +19,8 @@ __all__ = [
     "ParamsDict",
     "RuntimeTaskInstanceProtocol",
     "checked_partial",
+    "checking_mapped",
     "expand_inputs",
-    "skipping_if",
 ]
 
 #: Validates the mapped arguments, and returns a second check to run when the Dag is complete.
@@ -79,15 +79,12 @@ def expand_inputs(node: Any) -> list[Any]:
     return list(found.value.values()) if isinstance(found.value, Mapping) else [found.value]
 
 
-def skipping_if(decorator: Any, needed: Callable[[MappedOperator], bool]) -> Any:
-    """Set each mapped task's ``_can_skip_downstream`` flag to the result of *needed*."""
-
-    def set_flag(task: MappedOperator) -> None:
-        task._can_skip_downstream = needed(task)
+def checking_mapped(decorator: Any, check: Callable[[MappedOperator], None]) -> Any:
+    """Call *check* with each task that a decorator maps, when its Dag is complete."""
 
     def _expand(self: Any, *args: Any, **kwargs: Any) -> Any:
         result = base._expand(self, *args, **kwargs)
-        _when_dag_is_complete(result.operator, set_flag)
+        _when_dag_is_complete(result.operator, check)
         return result
 
     # A subclass survives partial() and override(), which copy the decorator.

@@ -8,6 +8,7 @@ from warnings import catch_warnings, simplefilter
 
 import click
 
+from airflow_handoff.doctor.finding import Finding
 from airflow_handoff.output import json_option, own_output
 
 
@@ -34,9 +35,16 @@ def doctor(as_json: bool, no_probe: bool, everything: bool) -> None:
         import airflow  # noqa: F401 - it enables deprecation warnings, which its own API server then causes
 
         simplefilter("ignore")
-        from airflow_handoff.doctor.examination import examine
-
-        findings = examine(probing=not no_probe, progress=lambda line: click.echo(f"... {line}", err=True))
+        try:
+            from airflow_handoff.doctor.examination import examine
+        except ImportError as error:
+            message = f"Dags with approvals cannot run, but other Dags can: {error}"
+            advice = "upgrade Handoff, or use a supported Airflow version"
+            findings = [Finding("airflow-incompatible", "error", "plugin", message, advice)]
+        else:
+            findings = examine(
+                probing=not no_probe, progress=lambda line: click.echo(f"... {line}", err=True)
+            )
     errors = sum(one.level == "error" for one in findings)
     warnings = sum(one.level == "warning" for one in findings)
     if as_json:

@@ -46,6 +46,7 @@ def server() -> Iterator[Finding]:
     yield Finding("versions", "ok", "Airflow", found)
     yield from _limits(deployment.versions())
     yield from patches.check_guards()
+    yield from patches.check_guards_work()
     if not deployment.plugin_registered():
         advice = "install Handoff from its repository on the API server"
         yield Finding(

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import importlib
 import json
+import pkgutil
 import ssl
 import urllib.error
 import urllib.request
 from collections.abc import Iterator, Mapping
 from http.client import HTTPException
 from itertools import chain
+
+from airflow.sdk import DAG, BaseOperator
 
 from airflow_handoff._airflow import routes
 from airflow_handoff._airflow.patches import PATCHES, Patch
@@ -17,12 +21,18 @@ from airflow_handoff._airflow.supervisor.probe import incompatibilities
 from airflow_handoff.compat.settings import switch
 from airflow_handoff.doctor import deployment
 from airflow_handoff.doctor.finding import Finding
+from airflow_handoff.hitl import graph
+from airflow_handoff.hitl.evidence import Decision, Evidence
+from airflow_handoff.hitl.start_check import StartCheck
 
 _UPGRADE = "upgrade Handoff, or use a supported Airflow version"
 #: What is possible while each setting is off.
 _PROTECTIONS = {
     "start_check": "a user can get past an approval by marking the next task as successful",
     "guard_partial_clears": "a user can change the input of an approval and keep its votes",
+    "guard_mark_success": "any user who can edit task instances can mark an approval as successful",
+    "guard_airflow_api": "answers from the Airflow UI and REST API are neither validated nor delayed, and a "
+    "vote can be lost",
 }
 
 
@@ -62,10 +72,31 @@ def check_guards() -> Iterator[Finding]:
     """Report the protections that the configuration of this process disables."""
     for patch in chain.from_iterable(PATCHES.values()):
         if patch.setting in _PROTECTIONS and not switch(patch.setting):
-            message = f"disabled by [handoff] {patch.setting}, so {_PROTECTIONS[patch.setting]}"
-            yield Finding(
-                "guard-off", "warning", patch.name, message, f"set [handoff] {patch.setting} = True"
+            cause = patch.setting if switch("guards") else "guards"
+            message = f"disabled by [handoff] {cause}, so {_PROTECTIONS[patch.setting]}"
+            yield Finding("guard-off", "warning", patch.name, message, f"set [handoff] {cause} = True")
+
+
+def check_guards_work() -> Iterator[Finding]:
+    """Load the guards, and check that a small Dag that this Airflow serializes would be guarded."""
+    try:
+        for name in ("middleware.marks", "services.starts"):
+            importlib.import_module(f"airflow_handoff.server.{name}")
+        from airflow_handoff._airflow.supervisor.serialization import dump_dag
+
+        with DAG("handoff_doctor", auto_register=False) as dag:
+            ask = pkgutil.resolve_name("airflow_handoff.operators.hitl:ApprovalOperator")(
+                task_id="ask", subject="Pay?"
             )
+            ask >> BaseOperator(task_id="prepare") >> BaseOperator(task_id="pay")
+        guarded = graph.read(dump_dag(dag))
+        pending = {"ask": Evidence({-1: Decision("deferred")})}
+        is_denied = guarded and StartCheck(guarded, "pay").evaluate(pending, -1)
+        problem = None if is_denied else "a task after a pending approval would start"
+    except Exception as error:
+        problem = f"Dags with approvals cannot run, but other Dags can: {type(error).__name__}: {error}"
+    if problem:
+        yield Finding("airflow-incompatible", "error", "guards", problem, _UPGRADE)
 
 
 def check_execution_api() -> Iterator[Finding]:
@@ -104,10 +135,10 @@ def _status_of(url: str) -> int:
 
 
 def check_unchecked_starts(errors: Mapping[str, int]) -> Iterator[Finding]:
-    """Report the starts that an API server process allowed after an error, given by the type of error."""
+    """Report the errors of the start check in Dags without approvals, given by type."""
     if errors:
         counts = ", ".join(f"{count} after {name}" for name, count in errors.items())
-        message = f"this process let tasks start without checking for approvals: {counts}"
+        message = f"the check failed in this process, and only Dags without approvals ran: {counts}"
         yield Finding("start-unchecked", "error", "start-check", message, "check the API server log")
 
 

@@ -10,7 +10,7 @@ from airflow_handoff.hitl.graph import Graph, Node
 
 #: A task in one of these states has not read its inputs, or cannot release anything until it is cleared.
 _NOT_OPEN = (None, "failed", "skipped", "upstream_failed", "removed", "restarting")
-_FAILED = ("failed", "upstream_failed")
+_WITHOUT_RESULT = ("failed", "upstream_failed", "skipped")
 
 
 class Instance(NamedTuple):
@@ -24,6 +24,7 @@ class Instance(NamedTuple):
     iteration: int | None
     state: str | None
     started_at: datetime | None
+    ended_at: datetime | None
     updated_at: datetime | None
     options: int = 0
 
@@ -44,7 +45,7 @@ def also_needed(graph: Graph, cleared: Collection[Instance], kept: Collection[In
         # Airflow adds these to a clear without their downstream tasks.
         if source.arguments.get("is_setup") or source.arguments.get("is_teardown") or not reruns:
             continue
-        for decider in (graph.nodes[one] for one in below if graph.nodes[one].role):
+        for decider in (graph.nodes[one] for one in below if graph.nodes[one].kind):
             between = below & graph.relatives(decider.task_id, upstream=True)
             # Instances that share a map index and iteration affect the same requests.
             for rerun in {_scope(source, one): one for one in reruns}.values():
@@ -54,9 +55,9 @@ def also_needed(graph: Graph, cleared: Collection[Instance], kept: Collection[In
                     for task_id in between
                     for one in _affected(source, rerun, graph.nodes[task_id], by_task)
                 ]
-                is_open = any(_is_open(one, rerun, readers) for one in requests)
-                if not approves_something(decider, requests):
+                if not approves_something(decider, requests) or _gave_nothing(rerun, [*requests, *readers]):
                     continue
+                is_open = any(one.state not in _NOT_OPEN for one in requests)
                 for task_id in (decider.task_id, *between) if is_open else between:
                     affected = [*_affected(source, rerun, graph.nodes[task_id], by_task)]
                     # A request that opens later, or again, would quote the old results of these tasks.
@@ -66,16 +67,16 @@ def also_needed(graph: Graph, cleared: Collection[Instance], kept: Collection[In
     return needed
 
 
-def _scope(source: Node, rerun: Instance) -> tuple[int, int | None, bool]:
-    index = rerun.map_index if source.mapping.groups else -1
-    return index, rerun.iteration, rerun.state in _FAILED
+def _scope(source: Node, rerun: Instance) -> tuple[int, int | None]:
+    is_own = source.groups or rerun.state in _WITHOUT_RESULT
+    return rerun.map_index if is_own else -1, rerun.iteration
 
 
 def _affected(
     source: Node, rerun: Instance, node: Node, by_task: dict[str, list[Instance]]
 ) -> Iterator[Instance]:
     """Yield the instances of a downstream task that can read the result of *rerun*."""
-    same_group = source.mapping.groups and source.mapping.groups == node.mapping.groups
+    same_group = source.is_in_group_of(node)
     same_loop = source.loop is not None and source.loop == node.loop
     for one in by_task.get(node.task_id, ()):
         if same_group and min(one.map_index, rerun.map_index) >= 0 and one.map_index != rerun.map_index:
@@ -84,20 +85,21 @@ def _affected(
             yield one
 
 
-def _is_open(request: Instance, rerun: Instance, between: Collection[Instance]) -> bool:
-    """Return whether a request may show a result of *rerun*, which it cannot if that task failed first."""
-    if request.state in _NOT_OPEN:
-        return False
-    first_read = min((one.started_at for one in (request, *between) if one.started_at), default=None)
-    return not (rerun.state in _FAILED and rerun.updated_at and first_read and rerun.updated_at < first_read)
+def _gave_nothing(rerun: Instance, readers: Collection[Instance]) -> bool:
+    """Return whether no reader can have used a result of *rerun*.
+
+    A task that was marked as failed or skipped had a result from its end until that mark.
+    """
+    ended, marked = rerun.ended_at, rerun.updated_at
+    starts = (one.started_at for one in readers if one.started_at)
+    had_result = rerun.started_at and ended and marked and any(ended <= one <= marked for one in starts)
+    return rerun.state in _WITHOUT_RESULT and not had_result
 
 
 def _is_renewed(source: Node, node: Node, affected: list[Instance], cleared: Collection[Instance]) -> bool:
     renewed = [one in cleared or one.state in (None, "removed") for one in affected]
     # In nested mapped task groups, Airflow clears only a range of the instances.
-    is_nested = (
-        source.mapping.shares_group_with(node.mapping) and source.mapping.groups != node.mapping.groups
-    )
+    is_nested = source.shares_group_with(node) and source.groups != node.groups
     return any(renewed) if is_nested and renewed else all(renewed)
 
 
@@ -105,9 +107,7 @@ def approves_something(node: Node, instances: Collection[Instance]) -> bool:
     """Return whether a task makes a decision, as opposed to collecting input with a form or a callback."""
     options = node.arguments.get("options")
     return bool(
-        node.role != "request"
-        or node.arguments.get("_can_skip_downstream")
-        or node.arguments.get("task_type") == "ApprovalFunctionOperator"
+        node.kind != "request"
         or (isinstance(options, list) and len(options) > 1)
         or any(one.options > 1 for one in instances)
         or node.policy_field("distinct_from")

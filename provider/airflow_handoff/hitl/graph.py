@@ -3,38 +3,69 @@
 from __future__ import annotations
 
 import graphlib
-from collections.abc import Iterator, Mapping
+import json
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Literal
 
 from airflow_handoff._store.envelopes import content, tasks_of, unwrapped
-from airflow_handoff.hitl import indexes
-from airflow_handoff.hitl.indexes import Axis
+from airflow_handoff.exceptions import HandoffError
 
-#: A ``request`` asks for input. A ``summary`` or the ``gate`` of a loop turns answers into a decision.
-Role = Literal["request", "summary", "gate"]
+#: A ``request`` only collects an answer. A ``decision`` is an approval or a branch, whose answer can exclude
+#: downstream tasks. A ``summary`` or the ``gate`` of a loop turns earlier answers into a decision.
+Kind = Literal["request", "decision", "summary", "gate"]
+#: The formats of serialized Dags in Airflow 3.0 to 3.4.
+_VERSIONS = (2, 3)
+
+
+class UnreadableDag(HandoffError):
+    """Raised when a serialized Dag with approvals has a format that this release does not know."""
 
 
 @dataclass(frozen=True)
 class Node:
     """A task.
 
+    :param groups: The IDs of the mapped task groups that contain it, outermost first.
+    :param lists: For each list that it or one of those groups expands over, the XComs in it, as task ID and
+        key. The order is meaningless, because databases reorder the arguments.
     :param loop: The ID of the loop that contains it.
+    :param kind: ``None`` for a task that decides nothing.
     :param arguments: Its serialized fields, including the arguments of ``partial``.
     """
 
-    mapping: indexes.Mapping
+    task_id: str
     parents: frozenset[str]
     children: frozenset[str]
+    groups: tuple[str, ...]
+    lists: tuple[frozenset[tuple[str, str]], ...]
     loop: str | None
-    role: Role | None
+    kind: Kind | None
     arguments: Mapping[str, Any]
 
     @property
-    def task_id(self) -> str:
-        """The task ID."""
-        return self.mapping.task_id
+    def is_mapped(self) -> bool:
+        """Whether it has map indexes."""
+        return bool(self.lists)
+
+    @property
+    def producers(self) -> set[str]:
+        """The IDs of the tasks that list its items."""
+        return {name for xcoms in self.lists for name, _ in xcoms}
+
+    @property
+    def source(self) -> tuple[str, str] | None:
+        """The XCom that it expands over, if there is nothing else."""
+        return min(self.lists[0]) if [*map(len, self.lists)] == [1] else None
+
+    def shares_group_with(self, other: Node) -> bool:
+        """Return whether a mapped task group contains both tasks."""
+        return bool(self.groups) and self.groups[:1] == other.groups[:1]
+
+    def is_in_group_of(self, other: Node) -> bool:
+        """Return whether both tasks are in the same mapped task groups, and so have the same indexes."""
+        return bool(self.groups) and self.groups == other.groups
 
     @property
     def trigger_rule(self) -> str:
@@ -51,6 +82,7 @@ class Graph:
     """The tasks of one Dag version.
 
     :param serialized: The ``dag`` object of the serialized Dag.
+    :raises UnreadableDag: If its edges cannot be found.
     """
 
     def __init__(self, serialized: Mapping[str, Any]) -> None:
@@ -60,45 +92,58 @@ class Graph:
         for name, task in tasks.items():
             for child in task.get("downstream_task_ids") or ():
                 parents[child].add(name)
+        if not any(parents.values()) and any(_lists_tasks(task, tasks) for task in tasks.values()):
+            raise UnreadableDag(f"The dependencies of Dag {serialized.get('dag_id')} have an unknown format.")
         #: All tasks, each after its upstream tasks.
         self.nodes: dict[str, Node] = {}
-        #: The upstream tasks of each task that have a role.
+        #: The upstream tasks of each task that have a kind.
         self.deciders_of: dict[str, frozenset[str]] = {}
         for name in graphlib.TopologicalSorter(parents).static_order():
             task, (groups, loop) = tasks[name], places.get(name, ((), None))
             above = [self.nodes[parent] for parent in parents[name]]
-            self.deciders_of[name] = frozenset(one.task_id for one in above if one.role).union(
+            self.deciders_of[name] = frozenset(one.task_id for one in above if one.kind).union(
                 *(self.deciders_of[one.task_id] for one in above)
             )
             inputs = [group["expand_input"] for group in groups]
             inputs += [task[task["_expand_input_attr"]]] if task.get("_is_mapped") else []
-            axes = tuple(axis for one in inputs for axis in _axes(one["value"]))
-            arguments = unwrapped({**task, **(task.get("partial_kwargs") or {})})
-            needs_all = arguments.get("trigger_rule") in (None, "all_success")
+            asks = any(self.nodes[one].loop == loop for one in self.deciders_of[name])
             self.nodes[name] = Node(
-                mapping=indexes.Mapping(name, tuple(group["path"] for group in groups), axes, needs_all),
+                task_id=name,
                 parents=frozenset(parents[name]),
                 children=frozenset(task.get("downstream_task_ids") or ()),
+                groups=tuple(group["path"] for group in groups),
+                lists=tuple(frozenset(_xcoms(value)) for one in inputs for value in _lists(one["value"])),
                 loop=loop,
-                role=self._role(task, loop),
-                arguments=arguments,
+                kind=kind_of(task, follows_request=asks),
+                arguments=unwrapped({**task, **(task.get("partial_kwargs") or {})}),
             )
-
-    def _role(self, task: Mapping[str, Any], loop: str | None) -> Role | None:
-        if is_request(task):
-            return "request"
-        if is_summary(task):
-            return "summary"
-        asks = any(self.nodes[name].loop == loop for name in self.deciders_of[task["task_id"]])
-        return "gate" if task.get("task_type") == "LoopGateOperator" and asks else None
 
     @cached_property
     def left_to_summaries(self) -> frozenset[str]:
         """The summaries and their downstream tasks, which a single rejection does not exclude."""
-        summaries = {name for name, node in self.nodes.items() if node.role == "summary"}
+        summaries = {name for name, node in self.nodes.items() if node.kind == "summary"}
         return frozenset(
             name for name in self.nodes if name in summaries or summaries & self.deciders_of[name]
         )
+
+    def indirect_setups(self, node: Node) -> list[Node]:
+        """Return the setups beyond its parents that Airflow requires: those that are not yet torn down."""
+        if not self._setups:
+            return []
+        above = (self._setups & self.relatives(node.task_id, upstream=True)) - node.parents
+        below = self.relatives(node.task_id, upstream=False)
+
+        def is_active(setup: Node) -> bool:
+            teardowns = {name for name in setup.children if self.nodes[name].arguments.get("is_teardown")}
+            return not teardowns or bool(teardowns & below)
+
+        return [*filter(is_active, (self.nodes[name] for name in sorted(above)))]
+
+    @cached_property
+    def _setups(self) -> set[str]:
+        """The setup tasks that a decision can affect."""
+        setups = (node for node in self.nodes.values() if node.arguments.get("is_setup"))
+        return {node.task_id for node in setups if node.kind or self.deciders_of[node.task_id]}
 
     def relatives(self, task_id: str, *, upstream: bool) -> set[str]:
         """Return the IDs of all upstream or downstream tasks."""
@@ -109,6 +154,47 @@ class Graph:
             found |= new
             pending += new
         return found
+
+
+def read(serialized: Mapping[str, Any]) -> Graph | None:
+    """Return the graph of a serialized Dag, or ``None`` if it has no Handoff HITL task.
+
+    :param serialized: Its ``dag`` object, with the ``__version`` of the format.
+    :raises UnreadableDag: If it has such a task, and a format that this release does not know.
+    """
+    if serialized.get("__version") not in _VERSIONS:
+        if mentions_approvals(json.dumps(serialized)):
+            raise UnreadableDag(f"Dag {serialized.get('dag_id')} is serialized in an unknown format version.")
+        return None
+    has_approvals = any(kind_of(task) in ("request", "decision") for task in tasks_of(serialized))
+    return Graph(serialized) if has_approvals else None
+
+
+def mentions_approvals(text: str) -> bool:
+    """Return whether the JSON of a serialized Dag, in any format, has the signs of a Handoff HITL task."""
+    has_sign = "_link_handoff_answer_page" in text or '"assigned_users"' in text
+    return ('"approval_key"' in text and has_sign) or '"_handoff_approval"' in text
+
+
+def kind_of(task: Mapping[str, Any], *, follows_request: bool = False) -> Kind | None:
+    """Classify a serialized task by what it can do, so that subclasses and native tasks are recognized.
+
+    :param follows_request: Whether a request is upstream of it in the same loop.
+    """
+    if task.get("_handoff_approval"):  # A program's own approval, such as ``dag.Approval`` in Go.
+        return "decision"
+    if is_request(task):
+        # A mapped ``@task.approval`` does not skip if all downstream tasks expand over its results.
+        return "decision" if task.get("_can_skip_downstream") or withholds(task) else "request"
+    is_subclass = "_approval_summary" in (task.get("template_fields") or ())
+    if is_subclass or task.get("_task_module") == "airflow_handoff.operators.summary":
+        return "summary"
+    return "gate" if follows_request and task.get("task_type") == "LoopGateOperator" else None
+
+
+def withholds(task: Mapping[str, Any]) -> bool:
+    """Return whether a serialized task has no return value after a rejection. Subclasses inherit the name."""
+    return task.get("_operator_name") == "@task.approval"
 
 
 def is_request(task: Mapping[str, Any]) -> bool:
@@ -122,10 +208,11 @@ def is_request(task: Mapping[str, Any]) -> bool:
     return "approval_key" in fields and (has_link or {"assigned_users", "policy"} <= fields)
 
 
-def is_summary(task: Mapping[str, Any]) -> bool:
-    """Return whether a serialized task is an ``ApprovalSummaryOperator`` or a subclass."""
-    is_subclass = "_approval_summary" in (task.get("template_fields") or ())
-    return is_subclass or task.get("_task_module") == "airflow_handoff.operators.summary"
+def _lists_tasks(task: Mapping[str, Any], task_ids: Collection[str]) -> bool:
+    """Return whether one of Airflow's own fields of a task is a list of other tasks."""
+    own = ("template_fields", *(task.get("template_fields") or ()))
+    lists = (value for name, value in task.items() if name not in own and value and isinstance(value, list))
+    return any(all(isinstance(one, str) and one in task_ids for one in value) for value in lists)
 
 
 def _places(
@@ -141,27 +228,16 @@ def _places(
             yield child, (mapped, loop)
 
 
-def _axes(value: Any) -> list[Axis]:
-    """Parse the input of ``expand`` or ``expand_kwargs``."""
+def _lists(value: Any) -> list[Any]:
+    """Split the input of ``expand`` or ``expand_kwargs``."""
     is_by_name = isinstance(value, Mapping) and value.get("__type", "dict") == "dict"
-    return [_axis(one) for one in content(value).values()] if is_by_name else [_axis(value)]
+    return [*content(value).values()] if is_by_name else [value]
 
 
-def _axis(value: Any) -> Axis:
-    kind = value.get("__type") if isinstance(value, Mapping) else "list"
-    if kind == "xcomref":
-        return _reference(content(value))
-    items = unwrapped(value)
-    is_literal = kind in ("list", "tuple", "dict", None) and isinstance(items, (list, Mapping))
-    return Axis(items=tuple(items)) if is_literal else Axis()
-
-
-def _reference(reference: Mapping[str, Any]) -> Axis:
-    kind = reference.get("type")
-    if kind == "map":
-        return _reference(reference["arg"])
-    if kind == "zip":
-        return Axis.zipped(map(_reference, reference["args"]))
-    if kind == "concat":
-        return Axis(parts=tuple(map(_reference, reference["args"])))
-    return Axis(frozenset({(reference["task_id"], reference["key"])}))
+def _xcoms(value: Any) -> Iterator[tuple[str, str]]:
+    """Yield the XComs in a reference, which may use ``map``, ``zip`` and ``concat``."""
+    pending = [content(value)] if isinstance(value, Mapping) and value.get("__type") == "xcomref" else []
+    for reference in pending:
+        pending += [reference["arg"]] if "arg" in reference else reference.get("args", ())
+        if "task_id" in reference:
+            yield reference["task_id"], reference["key"]

@@ -1,14 +1,17 @@
-"""Match the map indexes of a deciding task with those of a downstream task.
+"""Match the map indexes of a deciding task with those of its downstream tasks.
 
-The task uses this to skip, and the API server to check a start, so both describe tasks with :class:`Mapping`.
+Only a parsed Dag can be matched. The order of the arguments of ``expand`` determines the indexes, and
+PostgreSQL reorders them in a serialized Dag. The API server therefore reads the recorded :class:`Items`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
-from enum import Enum
+from itertools import product
 from typing import Any
+
+from airflow_handoff.hitl.routing import Items
 
 
 @dataclass(frozen=True)
@@ -46,6 +49,12 @@ class Axis:
         return {name for name, _ in self.sources}.union(*(part.producers for part in self.parts))
 
     @property
+    def contents(self) -> set[Any]:
+        """The XComs and the literal values that it consists of."""
+        values = (value for item in self.items or () for value in _values(item))
+        return {*self.sources, *values}.union(*(part.contents for part in self.parts))
+
+    @property
     def producer(self) -> str | None:
         """The ID of the task whose XCom this is, if there is exactly one."""
         return next(iter(self.sources))[0] if len(self.sources) == 1 else None
@@ -70,100 +79,115 @@ class Mapping:
         """The IDs of all tasks that provide items."""
         return {name for axis in self.axes for name in axis.producers}
 
-    def has_only_results_of(self, other: Mapping) -> bool:
-        """Return whether an instance of *other* that returns nothing leaves no item in this task."""
-        return other.task_id in self.producers and not _zips(self, other.task_id.__eq__)
-
     def shares_group_with(self, other: Mapping) -> bool:
         """Return whether a mapped task group contains both tasks."""
         return bool(self.groups) and self.groups[:1] == other.groups[:1]
 
-    def is_aligned_with(self, other: Mapping) -> bool:
-        """Return whether each map index refers to the same item in both tasks."""
-        if _in_same_group(self, other):
-            return True
-        return bool(self.axes) and _all_match(_varying(self.axes), _varying(other.axes)) and bool(other.axes)
+    def is_in_group_of(self, other: Mapping) -> bool:
+        """Return whether both tasks are in the same mapped task groups, and so have the same indexes."""
+        return bool(self.groups) and self.groups == other.groups
 
 
-class Relation(Enum):
-    """Which instances of a downstream task one instance of a deciding task decides on."""
+class Matcher:
+    """Relates the tasks downstream of a mapped deciding task to it.
 
-    #: All of them, together with the other instances of the deciding task.
-    SHARED = "shared"
-    #: The one with the same map index.
-    SAME_INDEX = "same index"
-    #: None, because the task expands over results that an excluded item does not produce.
-    FILTERED = "filtered"
-    #: Any of them might be the excluded item.
-    UNMATCHED = "unmatched"
-
-
-def relation(
-    decider: Mapping,
-    target: Mapping,
-    *,
-    withholds: bool,
-    excluded: Container[str],
-    mapping_of: Callable[[str], Mapping],
-) -> Relation:
-    """Return how a decision of one instance of *decider* applies to *target*.
-
-    :param withholds: Whether *decider* has no return value for a rejected item.
-    :param excluded: The IDs of all tasks that the decision excludes.
+    :param downstream: The IDs of all its downstream tasks.
+    :param mapping_of: Returns the mapping of any task of the Dag.
+    :param withholds: Whether it has no return value for a rejected item.
     """
 
-    def is_filtered(axis: Axis) -> bool:
-        if axis.parts:
-            repeats_input = any(part.matches(own) for part in axis.parts for own in decider.axes)
-            return any(map(is_filtered, axis.parts)) and not repeats_input
-        if axis.producer == decider.task_id:
-            return withholds
-        if axis.producer is None or axis.producer not in excluded:
-            return False
+    def __init__(
+        self,
+        decider: Mapping,
+        downstream: Collection[str],
+        mapping_of: Callable[[str], Mapping],
+        *,
+        withholds: bool,
+    ) -> None:
+        self.decider, self.downstream, self.mapping_of = decider, downstream, mapping_of
+        self.withholds = withholds
+
+    def items(self) -> Items:
+        """Describe the mapped downstream tasks outside the deciding task's group."""
+        tasks = [one for one in map(self.mapping_of, self.downstream) if one.axes]
+        tasks = [one for one in tasks if not one.is_in_group_of(self.decider)]
+        same = {one.task_id: names for one in tasks if (names := self.to_count(one)) is not None}
+        own = self._contents(self.decider)
+        return Items(
+            same,
+            results=frozenset(one.task_id for one in tasks if self._lacks(one, {self.decider.task_id})),
+            related=frozenset(one.task_id for one in tasks if own & self._contents(one)),
+        )
+
+    def to_count(self, task: Mapping) -> frozenset[str] | None:
+        """Return the tasks that need as many instances as the decider for *task* to have its indexes.
+
+        An instance that returns nothing moves the later items of a task that expands over it, and a short
+        ``zip`` moves those of a cross product. ``None`` means that the indexes cannot be matched.
+        """
+        gaps = {name for name in self.downstream if self.mapping_of(name).axes} if _zipped(task) else set()
+        if _zipped(task) & (gaps | ({self.decider.task_id} if self.withholds else set())):
+            return None  # A rejection would move the items of one of the zipped lists.
+        own, others = self._lineage(self.decider), self._lineage(task)
+        for mine, theirs in sorted(product(range(len(own)), range(len(others))), key=sum):
+            axes = _varying(own[mine].axes)
+            if _all_match(axes, _varying(others[theirs].axes)):
+                on_the_way = (*own[: mine + 1], *others[: theirs + 1]) if mine or theirs or axes[1:] else ()
+                return frozenset(one.task_id for one in on_the_way) - {self.decider.task_id}
+        return None
+
+    def absent(self, excluded: Collection[str], *, has_result: bool) -> frozenset[str]:
+        """Return those of the excluded tasks that have no instance for the decided item."""
+        if not self.decider.axes:
+            return frozenset()
+        tasks = [one for one in map(self.mapping_of, excluded) if one.axes]
+        tasks = [one for one in tasks if not one.is_in_group_of(self.decider)]
         # A skipped instance has no return value either.
-        return of(mapping_of(axis.producer)) in (Relation.SAME_INDEX, Relation.FILTERED)
+        empty = {name for name in excluded if self.mapping_of(name).is_in_group_of(self.decider)}
+        empty |= {one.task_id for one in tasks if self.to_count(one) is not None}
+        empty |= set() if has_result else {self.decider.task_id}
+        found: set[str] = set()
+        while new := {one.task_id for one in tasks if self._lacks(one, empty | found)} - found:
+            found |= new
+        return frozenset(found)
 
-    def of(task: Mapping) -> Relation:
-        if not decider.axes or not task.axes:
-            return Relation.SHARED
-        if not _in_same_group(task, decider) and _zips(
-            task, lambda name: withholds if name == decider.task_id else name in excluded
-        ):
-            return Relation.UNMATCHED  # One of the zipped lists lacks an item, so the others have moved.
-        if task.is_aligned_with(decider):
-            return Relation.SAME_INDEX
-        if any(map(is_filtered, task.axes)):
-            return Relation.FILTERED
-        return Relation.SAME_INDEX if _expands_over(task, decider) else Relation.UNMATCHED
+    def _lacks(self, task: Mapping, producers: Collection[str]) -> bool:
+        """Return whether *task* has no instance for an item for which *producers* return nothing."""
 
-    return of(target)
+        def lacks(axis: Axis) -> bool:
+            repeats_input = any(part.matches(own) for part in axis.parts for own in self.decider.axes)
+            return axis.producer in producers or (any(map(lacks, axis.parts)) and not repeats_input)
 
+        return any(map(lacks, task.axes)) and _zipped(task).isdisjoint(producers)
 
-def _expands_over(task: Mapping, producer: Mapping) -> bool:
-    """Return whether *task* has one instance for each instance of *producer*.
+    def _lineage(self, task: Mapping) -> list[Mapping]:
+        """Return *task*, and each mapped task that the previous one has one instance for each result of.
 
-    With other trigger rules, an instance may be skipped and return nothing, so that later items move.
-    """
-    return task.needs_all and [axis.producer for axis in _varying(task.axes)] == [producer.task_id]
+        With a trigger rule other than ``all_success``, skipped instances are expected to leave gaps.
+        """
+        found = [task]
+        while task.needs_all and len(axes := _varying(task.axes)) == 1 and axes[0].producer:
+            producer = self.mapping_of(axes[0].producer)
+            if not producer.axes or producer.shares_group_with(task):
+                break
+            found.append(task := producer)
+        return found
 
-
-def votes_needed(reject_policy: str, instances: int) -> int:
-    """Return how many instances of a mapped task must agree to exclude a shared task."""
-    return {"majority": instances // 2 + 1, "all": instances}.get(reject_policy, 1)
-
-
-def _values(item: Any) -> list[Any]:
-    """Ignore the names of arguments, which differ between tasks that use ``expand_kwargs``."""
-    return list(item.values()) if isinstance(item, dict) else [item]
-
-
-def _in_same_group(task: Mapping, other: Mapping) -> bool:
-    return bool(task.groups) and task.groups == other.groups
+    def _contents(self, task: Mapping) -> set[Any]:
+        """Return the lists that the items of a task come from, also through other mapped tasks."""
+        found = {one for axis in _varying(task.axes) for one in axis.contents}
+        producers = task.producers - {self.decider.task_id, *self.downstream}
+        return found.union(*(self._contents(self.mapping_of(name)) for name in producers))
 
 
-def _zips(task: Mapping, matches: Callable[[str], bool]) -> bool:
-    """Return whether *task* expands over a ``zip`` with the result of a matching task."""
-    return any(matches(name) for axis in task.axes if len(axis.sources) > 1 for name, _ in axis.sources)
+def _values(item: Any) -> list[str]:
+    """Ignore the names and the order of arguments, which differ between tasks that use ``expand_kwargs``."""
+    return sorted(map(repr, item.values() if isinstance(item, dict) else [item]))
+
+
+def _zipped(task: Mapping) -> set[str]:
+    """Return the IDs of the tasks whose results *task* zips with another list."""
+    return {name for axis in task.axes if len(axis.sources) > 1 for name, _ in axis.sources}
 
 
 def _varying(axes: Sequence[Axis]) -> list[Axis]:
@@ -171,4 +195,6 @@ def _varying(axes: Sequence[Axis]) -> list[Axis]:
 
 
 def _all_match(axes: Sequence[Axis], others: Sequence[Axis]) -> bool:
-    return len(axes) == len(others) and all(map(Axis.matches, axes, others))
+    """Match lists one by one. Two pairs of literal lists that agree only in length could be swapped."""
+    by_length = sum(own.items != other.items for own, other in zip(axes, others, strict=False))
+    return len(axes) == len(others) and by_length <= 1 and all(map(Axis.matches, axes, others))

@@ -1,12 +1,15 @@
-"""The record of which downstream tasks a decision excludes."""
+"""The records that a deciding task leaves for the start check."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from airflow_handoff._store import formats
+
+#: The trigger rules that need one successful parent.
+NEED_ONE_SUCCESS = ("one_success", "all_done_min_one_success", "none_failed_min_one_success")
 
 
 @dataclass(frozen=True)
@@ -17,14 +20,14 @@ class Routing:
     :param followed: If set, all other direct downstream tasks are excluded, even ones that are added later.
     :param all_levels: Whether indirect downstream tasks that are added later are excluded too.
     :param reject_policy: How many map indexes must agree to exclude a task that they share.
-    :param withholds: Whether the task has no return value.
+    :param absent: The excluded tasks that have no instance for this item, so that none of theirs is skipped.
     """
 
     skipped: frozenset[str]
     followed: frozenset[str] | None = None
     all_levels: bool = False
     reject_policy: str = "any"
-    withholds: bool = False
+    absent: frozenset[str] = frozenset()
 
     def excludes(self, task_id: str, children: Collection[str]) -> bool:
         """Return whether a downstream task is excluded, given the deciding task's direct downstream tasks."""
@@ -42,7 +45,7 @@ class Routing:
             "followed": None if self.followed is None else sorted(self.followed),
             "all_levels": self.all_levels,
             "reject_policy": self.reject_policy,
-            "withholds": self.withholds,
+            "absent": sorted(self.absent),
         }
 
     @classmethod
@@ -55,5 +58,53 @@ class Routing:
             followed=None if followed is None else frozenset(followed),
             all_levels=bool(stored.get("all_levels")),
             reject_policy=stored.get("reject_policy", "any"),
-            withholds=bool(stored.get("withholds")),
+            absent=frozenset(stored.get("absent") or ()),
         )
+
+
+@dataclass(frozen=True)
+class Items:
+    """How the mapped tasks downstream of a mapped deciding task, outside its group, relate to its items.
+
+    :param same: The tasks with the same map indexes, each with the tasks that must have as many instances as
+        the deciding task for that to hold.
+    :param results: The tasks that have no instance for an item whose request has not succeeded.
+    :param related: The tasks that expand over the same lists, in any arrangement.
+    """
+
+    same: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    results: frozenset[str] = frozenset()
+    related: frozenset[str] = frozenset()
+
+    def merged(self, other: Items) -> Items:
+        """Return what the records of two instances agree on. They differ if the Dag was edited in between."""
+        same = {name: names | other.same[name] for name, names in self.same.items() if name in other.same}
+        return Items(same, self.results & other.results, self.related | other.related)
+
+    def confirmed(self, counts: Mapping[str, int], expected: int) -> Items:
+        """Keep the matches whose tasks have the *expected* number of instances."""
+        same = {
+            name: names for name, names in self.same.items() if all(counts.get(n) == expected for n in names)
+        }
+        return Items(same, self.results, self.related)
+
+    def serialize(self) -> dict[str, Any]:
+        """Return the value of the XCom."""
+        return {
+            "version": formats.ITEMS.version,
+            "same": {name: sorted(names) for name, names in sorted(self.same.items())},
+            "results": sorted(self.results),
+            "related": sorted(self.related),
+        }
+
+    @classmethod
+    def parse(cls, stored: Mapping[str, Any]) -> Items:
+        """Read the XCom."""
+        formats.ITEMS.check(stored)
+        same = {name: frozenset(names) for name, names in stored["same"].items()}
+        return cls(same, frozenset(stored["results"]), frozenset(stored["related"]))
+
+
+def votes_needed(reject_policy: str, instances: int) -> int:
+    """Return how many instances of a mapped task must agree to exclude a shared task."""
+    return {"majority": instances // 2 + 1, "all": instances}.get(reject_policy, 1)

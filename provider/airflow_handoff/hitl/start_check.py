@@ -1,29 +1,29 @@
-"""Decide whether a task may start, from the Dag's structure and the state of its upstream approvals.
+"""Decide whether a task may start, from the Dag's structure and the decisions upstream of it.
 
-A task is denied if a decision excludes it, or if its trigger rule needs an upstream task that is denied or is
-an approval that has not succeeded. The states of other tasks are ignored, because users can set them.
-
-A request is also denied while one of its inputs is unfinished, because it would show an outdated value.
+A task is skipped if a decision excludes it. Otherwise the parents that its trigger rule needs must count. A
+parent counts if it would be allowed to start now, whatever its state, because users can set states. A
+deciding task must also have succeeded. ``docs/contributing/architecture.md`` has a worked example.
 """
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
-from enum import Enum
+from collections.abc import Iterable, Mapping
 from typing import Literal, NamedTuple
 
-from airflow_handoff.hitl import clearing, indexes
+from airflow_handoff.hitl.evidence import FINISHED, MARKED, NOT_ASKED, UNRECORDED, Decision, Evidence
 from airflow_handoff.hitl.graph import Graph, Node
-from airflow_handoff.hitl.indexes import Relation
-from airflow_handoff.hitl.policy import BRANCH
-from airflow_handoff.hitl.routing import Routing
+from airflow_handoff.hitl.routing import NEED_ONE_SUCCESS, Items, votes_needed
 
-_NEED_ONE_SUCCESS = ("one_success", "all_done_min_one_success", "none_failed_min_one_success")
-_FINISHED = ("success", "skipped", "failed", "upstream_failed")
-#: Stands for the state of a successful summary or loop gate that has not run.
-MARKED = "marked"
+#: With these trigger rules, a task may have run before a parent decided.
+_EARLY = ("always", "one_success", "one_done", "one_failed")
+_REASONS = {
+    "failed": "has not succeeded",
+    "upstream_failed": "has not succeeded",
+    "skipped": "was skipped",
+    NOT_ASKED: "was skipped",
+    MARKED: "was marked as successful and has not run",
+    UNRECORDED: "has no record of its decision",
+}
 
 
 class Denial(NamedTuple):
@@ -34,28 +34,8 @@ class Denial(NamedTuple):
     reason: str
 
 
-@dataclass(frozen=True)
-class Evidence:
-    """What is known about the instances of one deciding task.
-
-    :param states: The number of instances in each state.
-    :param own_states: The same for the map index of the starting task.
-    :param routings: The decisions that exclude tasks, by map index.
-    :param failed_by_rejection: Whether a rejection has failed an instance, which excludes nothing.
-    """
-
-    states: Counter[str | None] = field(default_factory=Counter)
-    own_states: Counter[str | None] = field(default_factory=Counter)
-    routings: Mapping[int, Routing] = field(default_factory=dict)
-    failed_by_rejection: bool = False
-
-
-class Scope(Enum):
-    """The instances of an upstream task that must be allowed."""
-
-    SAME_INDEX = "the one with the map index of the starting task"
-    EVERY = "all of them"
-    ONE = "at least one"
+#: The denials of one task by map index. The key ``None`` stands for all other indexes.
+Denials = dict[int | None, Denial | None]
 
 
 class StartCheck:
@@ -63,210 +43,155 @@ class StartCheck:
 
     def __init__(self, graph: Graph, task_id: str) -> None:
         self.graph, self.task = graph, graph.nodes[task_id]
-        self._start = (task_id, Scope.SAME_INDEX if self.task.mapping.axes else Scope.EVERY)
-        #: The scopes in which each task is evaluated.
-        self._scopes: dict[str, set[Scope]] = {task_id: {self._start[1]}}
-        #: The upstream deciding tasks, each with whether only the same map index is relevant.
-        self.needs = dict.fromkeys(graph.deciders_of[task_id], True)
-        #: The same for the upstream tasks that must have finished.
-        self.inputs = _inputs(graph, self.task)
+        #: For each task on the way, the parents that must all count, and those of which one must.
+        self._needs: dict[str, tuple[list[Node], list[Node]]] = {}
+        wanted = {task_id}
         for node in reversed(graph.nodes.values()):
-            for scope in self._scopes.get(node.task_id, ()):
-                # A rejection at any index can move the items of a zip.
-                is_own = scope is Scope.SAME_INDEX and all(len(one.sources) < 2 for one in node.mapping.axes)
-                for decider in self._deciders(node):
-                    if not (is_own and node.mapping.is_aligned_with(decider.mapping)):
-                        self.needs[decider.task_id] = False
-                for parent in self._needed_parents(node):
-                    self._scopes.setdefault(parent.task_id, set()).add(_scope_of(parent, node, scope))
+            if node.task_id in wanted and graph.deciders_of[node.task_id]:
+                every, one = self._needs[node.task_id] = self._needed_parents(node)
+                wanted |= {parent.task_id for parent in (*every, *one)}
+        #: The tasks to evaluate, each after its parents.
+        self.nodes = [node for node in graph.nodes.values() if node.task_id in self._needs]
+        #: The tasks for which :meth:`evaluate` needs evidence.
+        self.deciders = [graph.nodes[name] for name in sorted(graph.deciders_of[task_id])]
 
-    def unfinished_input(self, states: Iterable[tuple[str, str | None]]) -> Denial | None:
-        """Return a denial if an instance of :attr:`inputs`, given as task ID and state, may still run."""
-        name = min((name for name, state in states if state not in (*_FINISHED, "removed")), default=None)
-        return None if name is None else Denial("failed", name, f"its upstream task {name} has not finished")
+    def needs_only_own_index(self, decider: Node, items: Items) -> bool:
+        """Return whether every task from *decider* to the starting one has the same map indexes."""
+        below = (node for node in self.nodes if decider.task_id in self.graph.deciders_of[node.task_id])
+        return all(_has_indexes_of(node, decider, items) for node in below)
 
     def evaluate(self, evidence: Mapping[str, Evidence], map_index: int) -> Denial | None:
-        """Return why the task must not start, given the evidence for each of :attr:`needs`."""
-        denied: dict[tuple[str, Scope], Denial | None] = {}
-        for node in self.graph.nodes.values():
-            for scope in self._scopes.get(node.task_id, ()):
-                exclusions = (
-                    self._exclusion(decider, evidence[decider.task_id], node, scope, map_index)
-                    for decider in self._deciders(node)
-                )
-                parents = []
-                for parent in sorted(self._needed_parents(node), key=lambda one: one.task_id):
-                    wanted = _scope_of(parent, node, scope)
-                    parents.append(
-                        denied[parent.task_id, wanted] or self._unmet(parent, node, evidence, wanted)
-                    )
-                is_blocked = any(parents) if node.trigger_rule == "all_success" else all(parents)
-                inherited = next(filter(None, parents), None) if is_blocked else None
-                denied[node.task_id, scope] = next(filter(None, exclusions), inherited)
-        return denied[self._start]
+        """Return why the task must not start, given the evidence for each of :attr:`deciders`."""
+        denied: dict[str, Denials] = {}
+        for node in self.nodes:
+            has_run = node is not self.task and node.trigger_rule in _EARLY
+            exclusions = [] if has_run else [self._exclusion(one, node, evidence) for one in self._over(node)]
+            every, one = (
+                [self._through(parent, node, denied, evidence) for parent in parents]
+                for parents in self._needs[node.task_id]
+            )
+            denied[node.task_id] = {
+                index: _first(_at(found, index) for found in (*exclusions, *every))
+                or _unless_one_counts([_at(found, index) for found in one])
+                for index in {None}.union(*exclusions, *every, *one)
+            }
+        return _at(denied.get(self.task.task_id, {None: None}), map_index)
 
-    def _deciders(self, node: Node) -> Iterator[Node]:
-        """Yield the tasks whose decisions may exclude *node*. One that reaches all levels needs no path."""
-        names = self.graph.deciders_of[node.task_id]
-        return (self.graph.nodes[name] for name in sorted(names) if node is self.task or name in node.parents)
-
-    def _needed_parents(self, node: Node) -> list[Node]:
-        if node.trigger_rule not in ("all_success", *_NEED_ONE_SUCCESS):
-            return []
-        parents = [self.graph.nodes[name] for name in node.parents]
+    def _needed_parents(self, node: Node) -> tuple[list[Node], list[Node]]:
+        parents = [self.graph.nodes[name] for name in sorted(node.parents)]
+        if node.arguments.get("is_teardown"):  # It may always start, but Airflow runs it only after a setup.
+            return [], [] if node is self.task else [one for one in parents if one.arguments.get("is_setup")]
+        setups = [] if node.trigger_rule == "always" else self.graph.indirect_setups(node)
+        if node.trigger_rule == "all_success":
+            return parents + setups, []
+        if node.trigger_rule not in NEED_ONE_SUCCESS:
+            return setups, []
         by_item = {
             one.task_id
             for one in parents
-            if node.mapping.is_aligned_with(one.mapping) or _decides_on_items(one, node)
+            if one.is_mapped and (one.kind or self.graph.deciders_of[one.task_id])
         }
-        if node.trigger_rule != "all_success" and by_item:
-            # The task that lists the items has always succeeded, which says nothing about any one item.
-            return [one for one in parents if one.task_id not in node.mapping.producers - by_item]
-        return parents
+        # The task that lists the items has always succeeded, which says nothing about any one item.
+        listing = node.producers - by_item if by_item else ()
+        return setups, [one for one in parents if one.task_id not in listing]
 
-    def _unmet(
-        self, parent: Node, child: Node, evidence: Mapping[str, Evidence], scope: Scope
-    ) -> Denial | None:
-        """Return a denial if *parent* is a deciding task that has not succeeded."""
-        if parent.role is None:
-            return None
+    def _over(self, node: Node) -> list[Node]:
+        """Return the tasks whose decisions may exclude *node*. One that reaches all levels needs no path."""
+        return [one for one in self.deciders if node is self.task or one.task_id in node.parents]
 
-        def states_of(node: Node) -> Counter[str | None]:
-            is_own = scope is Scope.SAME_INDEX and node.mapping.is_aligned_with(parent.mapping)
-            return evidence[node.task_id].own_states if is_own else evidence[node.task_id].states
+    def _exclusion(self, decider: Node, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
+        """Return the instances of *node* that the decisions of *decider* exclude."""
+        found = evidence[decider.task_id]
+        policies = {
+            index: one.routing.reject_policy
+            for index, one in found.decisions.items()
+            if one.routing and one.excludes(self.graph, decider, node)
+        }
+        name = decider.task_id
+        denial = Denial("skipped", name, f"the decision in {name} excludes {node.task_id}")
+        if _has_indexes_of(node, decider, found.items):
+            return {index: denial if index in policies else None for index in (None, *found.decisions)}
+        # If a mapped task has other indexes, any of its instances might be the excluded item.
+        total = 1 if node.is_mapped else len(found.decisions)
+        is_excluded = any(len(policies) >= votes_needed(policy, total) for policy in set(policies.values()))
+        return {None: denial if is_excluded else None}
 
-        name, states = parent.task_id, states_of(parent)
-        others = [state for state in states if state != "success"]
-        if not states:
-            return Denial("failed", name, f"{name} is missing")
-        # A rejection that fails an ApprovalOperator is still in its output.
-        has_rejected_item = (
-            evidence[name].failed_by_rejection and name in child.mapping.producers and not withholds(parent)
-        )
-        if others and not (states["success"] and scope is Scope.ONE and not has_rejected_item):
-            return _denial_for(name, others)
+    def _through(
+        self, parent: Node, node: Node, denied: Mapping[str, Denials], evidence: Mapping[str, Evidence]
+    ) -> Denials:
+        """Return why *parent* does not count for each instance of *node*."""
+        found = denied.get(parent.task_id, {None: None})
+        if parent.kind:
+            unmet = self._unmet(parent, node, evidence)
+            found = {index: _at(found, index) or denial for index, denial in unmet.items()}
+        if self._are_aligned(node, parent, evidence):
+            return found
+        each = [denial for index, denial in found.items() if index is not None] or [found[None]]
+        is_nested = node.shares_group_with(parent) and self.task.shares_group_with(parent)
+        if is_nested or not (
+            parent in self._needs[node.task_id][0] or self._is_in_doubt(parent, node, evidence)
+        ):
+            return {None: _unless_one_counts(each)}
+        if parent.kind and node.trigger_rule in NEED_ONE_SUCCESS and None in each:
+            # An item for which the Dag itself skipped the request is no vote against the others.
+            decisions, before = evidence[parent.task_id].decisions, denied.get(parent.task_id, {None: None})
+            each = [(_at(before, n) if one.state == NOT_ASKED else found[n]) for n, one in decisions.items()]
+        return {None: _first(sorted(filter(None, each)))}
+
+    def _unmet(self, decider: Node, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
+        """Return the instances of a deciding task that have not succeeded, or that exclude *node*."""
+        name, decisions = decider.task_id, evidence[decider.task_id].decisions
+        found: Denials = {index: _unless_successful(name, one) for index, one in decisions.items()}
+        exclusion = self._exclusion(decider, node, evidence)
+        for index, one in decisions.items() if node.trigger_rule in _EARLY else ():
+            if _at(exclusion, index) and one.excludes(self.graph, decider, node):
+                found[index] = _at(exclusion, index)
         # A summary is outdated while one of its approvals is pending again.
-        for source in self._deciders(parent) if parent.role == "summary" else ():
-            if pending := [state for state in states_of(source) if state not in _FINISHED]:
-                return _denial_for(source.task_id, pending)
-        return None
+        for source in self._over(decider) if decider.kind == "summary" else ():
+            is_aligned = self._are_aligned(decider, source, evidence)
+            for index, one in evidence[source.task_id].decisions.items():
+                if one.state not in FINISHED:
+                    outdated = found.keys() & {index} if is_aligned else found
+                    found |= dict.fromkeys(outdated, _unless_successful(source.task_id, one))
+        return {**found, None: Denial("failed", name, f"{name} is missing")}
 
-    def _exclusion(
-        self, decider: Node, found: Evidence, node: Node, scope: Scope, index: int
-    ) -> Denial | None:
-        """Return a denial if the decisions of *decider* exclude *node*."""
-        votes, total = 0, found.states.total()
-        for own_index, routing in found.routings.items():
-            excluded = _Excluded(self.graph, decider, routing)
-            if node.task_id not in excluded:
-                continue
-            relation = indexes.relation(
-                decider.mapping,
-                node.mapping,
-                withholds=routing.withholds,
-                excluded=excluded,
-                mapping_of=lambda name: self.graph.nodes[name].mapping,
-            )
-            if relation is Relation.SAME_INDEX and scope is Scope.SAME_INDEX:
-                votes, needed = int(own_index == index), 1
-            else:
-                votes += relation is not Relation.FILTERED
-                by_index = total if relation is Relation.SAME_INDEX and scope is Scope.ONE else 1
-                is_shared = relation is Relation.SHARED
-                needed = indexes.votes_needed(routing.reject_policy, total) if is_shared else by_index
-            if votes >= max(needed, 1):
-                reason = f"the decision in {decider.task_id} excludes {node.task_id}"
-                return Denial("skipped", decider.task_id, reason)
-        return None
-
-
-@dataclass(frozen=True)
-class _Excluded:
-    """The IDs of the tasks that one decision excludes."""
-
-    graph: Graph
-    decider: Node
-    routing: Routing
-
-    def __contains__(self, task_id: object) -> bool:
-        name = str(task_id)
-        if self.decider.task_id not in self.graph.deciders_of[name]:
-            return False
-        if name in self.routing.skipped:
-            return True
-        # These are omitted from every record, so they are not tasks that were added later.
-        is_exempt = self.graph.nodes[name].arguments.get("is_teardown") or (
-            name in self.graph.left_to_summaries and name not in self.decider.children
+    def _are_aligned(self, node: Node, other: Node, evidence: Mapping[str, Evidence]) -> bool:
+        """Return whether each map index refers to the same item in both tasks."""
+        return node.is_in_group_of(other) or any(
+            all(_has_indexes_of(task, one, evidence[one.task_id].items) for task in (node, other))
+            for one in self.deciders
         )
-        return not is_exempt and self.routing.excludes(name, self.decider.children)
+
+    def _is_in_doubt(self, parent: Node, node: Node, evidence: Mapping[str, Evidence]) -> bool:
+        """Return whether any instance of a parent with other indexes might be about the item of *node*."""
+        if not (parent.is_mapped and node.is_mapped):
+            return False
+        if parent.kind:
+            return node.task_id not in evidence[parent.task_id].items.results
+        related = (node.task_id in found.items.related for found in evidence.values())
+        return parent.task_id not in node.producers and any(related)
 
 
-def _inputs(graph: Graph, request: Node) -> dict[str, bool]:
-    """Return the indirect upstream tasks of an approval that have finished unless a later task was marked."""
-    if request.role != "request" or not clearing.approves_something(request, ()):
-        return {}
-    needed, found, own = {request.task_id}, {}, request.mapping
-    for node in reversed(graph.nodes.values()):
-        if node.task_id not in needed or node.trigger_rule != "all_success":
-            continue
-        for parent in (graph.nodes[name] for name in node.parents):
-            is_shared = own.shares_group_with(parent.mapping)
-            # Airflow adds setup and teardown tasks to unrelated clears. Nested groups have other indexes.
-            is_exempt = parent.arguments.get("is_setup") or parent.arguments.get("is_teardown")
-            if is_exempt or (is_shared and own.groups != parent.mapping.groups):
-                continue
-            needed.add(parent.task_id)
-            if node is not request:
-                found[parent.task_id] = is_shared
-    return found
+def _has_indexes_of(node: Node, decider: Node, items: Items) -> bool:
+    return (node is decider and node.is_mapped) or node.is_in_group_of(decider) or node.task_id in items.same
 
 
-def assumed_rejection(graph: Graph, approval: Node) -> Routing:
-    """Return the routing of a rejection whose record is gone, as far as the serialized Dag reveals it."""
-    followed = {name for name in approval.children if graph.nodes[name].role == "summary"}
-    branch = str(approval.policy_field("on_reject") or "")
-    if branch.startswith(BRANCH):
-        followed |= _named(approval.children, branch.removeprefix(BRANCH))
-    for name in list(followed):
-        followed |= graph.relatives(name, upstream=False)
-    # An approval in a mapped task group does not serialize its reject_policy.
-    policy = approval.arguments.get("reject_policy", "all" if approval.mapping.groups else "any")
-    return Routing(frozenset(), frozenset(followed), reject_policy=policy, withholds=withholds(approval))
+def _at(denials: Denials, index: int | None) -> Denial | None:
+    return denials.get(index, denials[None])
 
 
-def withholds(approval: Node) -> bool:
-    """Return whether a task has no return value after a rejection."""
-    return approval.arguments.get("_operator_name") == "@task.approval"
+def _first(denials: Iterable[Denial | None]) -> Denial | None:
+    return next(filter(None, denials), None)
 
 
-def _named(task_ids: Collection[str], name: str) -> set[str]:
-    """Match a task or task group ID, which may be relative to an enclosing group."""
-    return {task_id for task_id in task_ids if f".{name}." in f".{task_id}."}
+def _unless_one_counts(denials: list[Denial | None]) -> Denial | None:
+    """Return ``None`` if one alternative is allowed. Otherwise prefer a failure, which users notice."""
+    return None if None in denials else min(filter(None, denials), default=None)
 
 
-def _decides_on_items(parent: Node, node: Node) -> bool:
-    """Return whether *parent* is a mapped deciding task, and *node* is expanded separately."""
-    own, other = parent.mapping, node.mapping
-    return bool(parent.role and own.axes and other.axes) and not own.shares_group_with(other)
-
-
-def _scope_of(parent: Node, node: Node, scope: Scope) -> Scope:
-    """Return which instances of *parent* must be allowed for the instances of *node* in *scope*."""
-    if scope is Scope.SAME_INDEX and node.mapping.is_aligned_with(parent.mapping):
-        return scope
-    if _decides_on_items(parent, node) and not (
-        node.mapping.is_aligned_with(parent.mapping) or node.mapping.has_only_results_of(parent.mapping)
-    ):
-        return Scope.EVERY  # Any of them might decide on this item.
-    is_partial = scope is not Scope.EVERY and node.mapping.shares_group_with(parent.mapping)
-    return Scope.EVERY if node.trigger_rule == "all_success" and not is_partial else Scope.ONE
-
-
-def _denial_for(name: str, states: Collection[str | None]) -> Denial:
-    if any(state not in (*_FINISHED, MARKED) for state in states):
-        return Denial("failed", name, f"{name} is still pending")
-    if MARKED in states:
-        return Denial("failed", name, f"{name} was marked as successful and has not run")
-    if set(states) == {"skipped"}:
-        return Denial("skipped", name, f"{name} was skipped")
-    return Denial("failed", name, f"{name} has not succeeded")
+def _unless_successful(name: str, decision: Decision) -> Denial | None:
+    if decision.state == "success":
+        return None
+    is_skipped = decision.state in ("skipped", NOT_ASKED)
+    reason = _REASONS.get(decision.state or "", "is still pending")
+    return Denial("skipped" if is_skipped else "failed", name, f"{name} {reason}")

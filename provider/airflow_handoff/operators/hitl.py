@@ -31,6 +31,7 @@ from airflow_handoff._request.outcomes import (
     SkipImpossible,
     TooManyRefused,
 )
+from airflow_handoff._store import keys
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.compat.errors import AirflowProviderDeprecationWarning
 from airflow_handoff.compat.params import inherited_names, raise_invalid_value
@@ -49,6 +50,7 @@ from airflow_handoff.hitl.policy import (
     OnTimeout,
 )
 from airflow_handoff.hitl.question import COMMENT, Answer, Question
+from airflow_handoff.hitl.routing import Routing
 from airflow_handoff.hitl.values import value_reasons
 from airflow_handoff.operators import overrides
 from airflow_handoff.operators.mapping import UNKNOWN, known_instances
@@ -151,6 +153,8 @@ class HITLOperator(BaseOperator):
     kind: ClassVar[Kind] = "hitl"
     #: The state restored from the resume kwargs.
     _resumed_state: RequestState | None = None
+    #: Whether a request has been decided in this process.
+    _has_outcome = False
     #: The arguments of the runner that has recovered an answer in this process.
     _replayed: RequestArguments | None = None
     #: Whether ``execute_complete`` of the approval or branch class is running. A subclass can bypass it.
@@ -169,12 +173,14 @@ class HITLOperator(BaseOperator):
     params: ParamsDict
     #: The current request, for use by notifiers.
     current_request: RequestState | None = None
+    #: The template fields that the API server reads from the serialized Dag.
+    _read_by_server: ClassVar[Sequence[str]] = ("approval_key",)
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
-        """Keep ``approval_key`` templated, because the API server identifies Handoff tasks by it."""
+        """Keep the template fields by which the API server identifies and guards Handoff tasks."""
         super().__init_subclass__(**kwargs)
-        if "approval_key" not in cls.template_fields:
-            cls.template_fields = (*cls.template_fields, "approval_key")
+        if missing := [name for name in cls._read_by_server if name not in cls.template_fields]:
+            cls.template_fields = (*cls.template_fields, *missing)
 
     def __new__(cls, *args: Any, **kwargs: Any) -> Self:
         """Record the task's own params, because Airflow 3.1 merges in the Dag's before ``__init__``.
@@ -331,6 +337,8 @@ class HITLOperator(BaseOperator):
         for given in known:
             if given.get("approval_key") is not None:
                 dagchecks.check_key(task, HITLOperator, given["approval_key"])
+        if cls.kind in ("approval", "branch"):
+            dagchecks.warn_about_rejections(task, task.partial_kwargs)
 
     def _move_execution_timeout(self) -> None:
         warnings.warn(
@@ -355,6 +363,8 @@ class HITLOperator(BaseOperator):
             dagchecks.branch_on_reject(self, self.policy["on_reject"])
         if "distinct_from" in self.policy and arguments.is_literal(self.policy["distinct_from"]):
             self._earlier_approvals()
+        if self.kind in ("approval", "branch"):
+            dagchecks.warn_about_rejections(self, {**vars(self), **self.policy})
 
     def render_template(self, content: Any, context: Context, *args: Any, **kwargs: Any) -> Any:
         """Keep literal options and assignees as they are. Native rendering would make ``"None"`` a null."""
@@ -427,7 +437,7 @@ class HITLOperator(BaseOperator):
             answer_errors=self._answer_errors,
             outcome=self._outcome,
             value=self._value,
-            follow=self._follow,
+            follow=self._finish,
             show=self._show,
             replay=self._replay,
             on_error=self._call_error_hook,
@@ -448,6 +458,10 @@ class HITLOperator(BaseOperator):
         self.assigned_users = [user.model_dump() for user in asked.assigned_users] or None
         self.hitl_summary_extra["timeout_datetime"] = state.deadline.isoformat() if state.deadline else None
         return self._row_fields()
+
+    def _finish(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
+        self._has_outcome = True
+        self._follow(context, state, answer, value)
 
     def _replay(self, run: RequestRunner, state: RequestState, event: dict[str, Any]) -> Any:
         self._resumed_state, self._replayed = state, run.arguments
@@ -497,6 +511,12 @@ class HITLOperator(BaseOperator):
         """Let subclasses and callbacks read the answer from ``params``, as with the standard operators."""
         known = {name: self.params.get_param(name) for name in self.params}
         self.params = ParamsDict(known | {name: Param(value) for name, value in values.items()})
+
+    def post_execute(self, context: Any, result: Any = None) -> None:
+        """Tell the start check that nothing is excluded if a subclass finished without Handoff's outcome."""
+        if self.kind in ("approval", "branch") and not self._has_outcome and comms.is_running(context):
+            skipping.record_items(context)
+            comms.push_plainly(context["ti"], keys.XCom.ROUTING, Routing(frozenset()).serialize())
 
     # -- Hooks for the different request kinds
 
@@ -718,6 +738,7 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
 
     kind: ClassVar[Kind] = "approval"
     inherits_from_skipmixin = _can_skip_downstream = True
+    _read_by_server = ("approval_key", "ignore_downstream_trigger_rules", "reject_policy")
     FIXED_ARGS: ClassVar[list[str]] = ["options", "multiple"]
     APPROVE = "Approve"
     REJECT = "Reject"

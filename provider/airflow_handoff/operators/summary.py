@@ -73,6 +73,7 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         :raises HumanRejected: If there are too few and ``on_reject`` is ``"fail"``.
         """
         ti = context["ti"]
+        skipping.record_items(context)
         names = [dagchecks.upstream_task(self, name) for name in self.of] or sorted(self.upstream_task_ids)
         found = [
             record.get("outcome")

@@ -14,10 +14,11 @@ from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, get_type_hints
 from airflow.sdk import Param
 from pydantic import BaseModel, ValidationError
 
-from airflow_handoff._request import arguments, dagchecks, skipping
+from airflow_handoff._request import arguments, dagchecks
+from airflow_handoff._request.expansion import matcher_of
 from airflow_handoff._store import keys
 from airflow_handoff.compat import comms, decimals
-from airflow_handoff.compat.structure import MappedOperator, skipping_if
+from airflow_handoff.compat.structure import MappedOperator, checking_mapped
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import digest
@@ -251,6 +252,8 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
     """
 
     custom_operator_name: str = "@task.approval"
+    #: A rejected item has no return value.
+    _withholds = True
 
     def __init__(
         self,
@@ -464,13 +467,19 @@ def decorator(operator_class: Any, function: Callable[..., Any] | None, argument
     made: Any = task_decorator_factory(
         python_callable=function, decorated_operator_class=operator_class, **arguments
     )
-    if not issubclass(operator_class, ApprovalFunctionOperator):
+    if not issubclass(operator_class, (ApprovalOperator, HITLBranchOperator)):
         return made
     # A mapped task creates no operator at parse time.
     _check_on_reject(arguments.get("on_reject") or getattr(arguments.get("policy"), "on_reject", None))
     if function is None:
-        return lambda later: skipping_if(made(later), _skips_by_index)
-    return skipping_if(made, _skips_by_index)
+        return lambda later: checking_mapped(made(later), _check_mapped)
+    return checking_mapped(made, _check_mapped)
+
+
+def _check_mapped(task: MappedOperator) -> None:
+    dagchecks.warn_about_rejections(task, task.partial_kwargs)
+    if issubclass(task.operator_class, ApprovalFunctionOperator):
+        task._can_skip_downstream = _skips_by_index(task)
 
 
 def _skips_by_index(task: MappedOperator) -> bool:
@@ -479,8 +488,11 @@ def _skips_by_index(task: MappedOperator) -> bool:
     Before 0.3, a rejection also listed tasks that expand over the approved results. In a run that was started
     then, the scheduler would skip the item that moves to the rejected index.
     """
-    where = skipping.reach(task, dagchecks.downstream_of(task, all_levels=False), withholds=True)
-    return bool(where.index_wise or where.unmatched)
+    matcher, names = (
+        matcher_of(task),
+        {one.task_id for one in dagchecks.downstream_of(task, all_levels=False)},
+    )
+    return any(matcher.mapping_of(name).axes for name in names - matcher.absent(names, has_result=False))
 
 
 def call(operator: Any, context: Context) -> Any:

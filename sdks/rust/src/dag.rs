@@ -67,6 +67,7 @@ struct Step {
     inlets: Vec<Json>,
     outlets: Vec<Json>,
     branches: bool,
+    approves: bool,
     task: Task,
 }
 
@@ -244,7 +245,7 @@ impl Dag {
         id: &str,
         question: impl Fn(&Context) -> TaskResult<Question> + Send + Sync + 'static,
     ) -> DagTask<'_> {
-        self.task(id, move |context: &Context| {
+        let task = self.task(id, move |context: &Context| {
             let question = question(context)?.options(["Approve", "Reject"]);
             // A new build may have reworded the pending question.
             let answered = context.replay().answered_subject();
@@ -253,7 +254,9 @@ impl Dag {
                 context.follow(&[])?;
             }
             Ok(answer.choice().to_owned())
-        })
+        });
+        task.step(|step| step.approves = true);
+        task
     }
 
     /// Adds an approval task with a policy. It requires Handoff's `ExecutableCoordinator`.
@@ -604,6 +607,9 @@ fn task(plan: &Plan, at: usize) -> Json {
     }
     let downstream = plan.steps.iter().filter(|other| other.upstream.contains(&at)).map(|other| &other.id);
     let mut task = stored::task(&step.id, "RustTask", downstream.collect::<BTreeSet<_>>());
+    if step.approves {
+        task["_handoff_approval"] = true.into(); // for the guards of Handoff's plugin
+    }
     if !step.bindings.is_empty() {
         task["_arg_bindings"] = step.bindings.clone().into();
     }

@@ -196,6 +196,10 @@ impl Context {
     /// start in a new process, and this call returns the answer. Code before the call must therefore be cheap
     /// and safe to repeat. A resume function runs again with the same event.
     ///
+    /// Handoff's guards do not know that a task asks, so a user who marks it or a later task as successful
+    /// gets past the question. For an approval in a native Dag, use [`Dag::approval`](crate::Dag::approval) or
+    /// one of its variants.
+    ///
     /// ```
     /// # use airflow_handoff_sdk::{Context, Question, TaskResult};
     /// fn choose(ctx: &Context) -> TaskResult<String> {

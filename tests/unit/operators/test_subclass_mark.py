@@ -18,5 +18,6 @@ def test_subclass_with_custom_template_fields_is_recognized() -> None:
     class Inherits(Own):
         pass
 
-    assert tuple(Own.template_fields) == ("subject", "body", "approval_key")
-    assert tuple(Inherits.template_fields) == ("subject", "body", "approval_key")
+    assert tuple(Own.template_fields) == ("subject", "body", *ApprovalOperator._read_by_server)
+    assert "approval_key" in Own.template_fields
+    assert Inherits.template_fields == Own.template_fields

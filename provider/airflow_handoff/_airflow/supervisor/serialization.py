@@ -61,6 +61,12 @@ def task_assets(task: Any) -> dict[str, list[Asset]]:
     }
 
 
+def dump_dag(dag: Any) -> dict[str, Any]:
+    """Serialize a Dag to the ``dag`` object that the database would hold, with its ``__version``."""
+    data = json.loads(json.dumps(DagSerialization.to_dict(dag)))
+    return {**data["dag"], "__version": data["__version"]}
+
+
 def dump_task(operator: Any) -> Any:
     """Serialize an operator to plain JSON types."""
     return json.loads(json.dumps(OperatorSerialization.serialize_operator(operator)))

@@ -199,10 +199,10 @@ def health() -> models.Health:
     """Check this API server's configuration. Requires permission to read the configuration."""
     from airflow_handoff.doctor.examination import configuration
     from airflow_handoff.doctor.patches import check_unchecked_starts
-    from airflow_handoff.server.services import starts
+    from airflow_handoff.server.middleware.start_check import UNCHECKED
 
     findings, _ = configuration()
-    findings = [*findings, *check_unchecked_starts(starts.UNCHECKED)]
+    findings = [*findings, *check_unchecked_starts(UNCHECKED)]
     return models.Health(
         errors=sum(one.level == "error" for one in findings),
         warnings=sum(one.level == "warning" for one in findings),

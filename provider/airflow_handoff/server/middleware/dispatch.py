@@ -5,6 +5,8 @@ Every Airflow process imports this module with the plugin, so expensive imports 
 
 from __future__ import annotations
 
+import functools
+import importlib
 import logging
 import re
 from typing import TYPE_CHECKING, Any
@@ -47,6 +49,8 @@ class HandoffMiddleware:
     * A ``POST`` that creates Dag runs records the requester's account.
     * ``POST /execution/xcoms/...`` stores data that must outlive the attempt.
     * Requests to Handoff's endpoints get an Airflow API client.
+
+    If a module cannot be loaded, only Dags with approvals are affected; see :mod:`.fallback`.
     """
 
     def __init__(self, app: ASGIApp) -> None:
@@ -64,46 +68,65 @@ class HandoffMiddleware:
             if path.rstrip("/") == "/handoff/link":
                 # Modify the server's own scope, so that the token does not appear in access logs.
                 scope[HIDDEN_QUERY], scope["query_string"] = scope.get("query_string", b""), b""
-            await self.app(self._with_client(scope), receive, send)
+            await self._own_api(scope, receive, send)
         elif "/api/v2/" in path:
             await self._public_api(path, scope, receive, send)
-        elif scope.get("method") == "GET" and path in ("", "/"):
-            from airflow_handoff.server.middleware.login_return import leave_home_page
-
-            await leave_home_page(self.app, scope, receive, send)
+        elif (
+            scope.get("method") == "GET" and path in ("", "/") and (login := _load("middleware.login_return"))
+        ):
+            await login.leave_home_page(self.app, scope, receive, send)
         else:
             await self.app(scope, receive, send)
+
+    async def _own_api(self, scope: Scope, receive: Receive, send: Send) -> None:
+        from airflow_handoff.server.middleware.fallback import CANNOT_LOAD
+
+        if _load("api.rest"):
+            await self.app(self._with_client(scope), receive, send)
+        else:
+            await CANNOT_LOAD(scope, receive, send)
 
     async def _public_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
         method = scope["method"]
         if method == "PATCH" and _ANSWER.match(path):
             await self._answer(scope, receive, send)
-        elif method == "GET" and "/hitlDetails" in path and _is_browser(scope):
-            from airflow_handoff.server.middleware.airflow_ui import fill
-
-            await self._change(fill, {200}, scope, receive, send)
-        elif method == "POST" and _NEW_RUN.match(path):
-            from airflow_handoff.server.middleware.requester import record_requester
-
-            await record_requester(self._guarded, scope, receive, send)
+        elif (
+            method == "GET"
+            and "/hitlDetails" in path
+            and _is_browser(scope)
+            and (ui := _load("middleware.airflow_ui"))
+        ):
+            await self._change(ui.fill, {200}, scope, receive, send)
+        elif method == "POST" and _NEW_RUN.match(path) and (requester := _load("middleware.requester")):
+            await requester.record_requester(self._guarded, scope, receive, send)
         elif method not in ("GET", "HEAD", "OPTIONS") and _CHANGES_TASKS.match(path):
             await self._guarded(scope, receive, send)
         else:
             await self.app(scope, receive, send)
 
     async def _guarded(self, scope: Scope, receive: Receive, send: Send) -> None:
-        from airflow_handoff.server.middleware.marks import guard_state_changes
-
         marks, clears = self._is_on("guard_mark_success"), self._is_on("guard_partial_clears")
-        await guard_state_changes(self.app, scope, receive, send, marks=marks, partial_clears=clears)
+        if not self._is_on("guards"):
+            await self.app(scope, receive, send)
+        elif guards := _load("middleware.marks"):
+            await guards.guard_state_changes(
+                self.app, scope, receive, send, marks=marks, partial_clears=clears
+            )
+        else:
+            await self._without_module(scope, receive, send)
+
+    async def _without_module(self, scope: Scope, receive: Receive, send: Send) -> None:
+        from airflow_handoff.server.middleware.fallback import refuse_for_approvals
+
+        app = functools.partial(refuse_for_approvals, self.app) if self._is_on("guards") else self.app
+        await app(scope, receive, send)
 
     async def _execution_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
         method = scope["method"]
         xcom = path.rpartition("/")[2] if path.startswith("/execution/xcoms/") else ""
-        if method == "POST" and _UPSERT.match(path):
-            from airflow_handoff.server.middleware.refresh import refresh
-
-            await self._change(refresh, {201}, scope, receive, send)
+        is_call = (method == "GET" and xcom.startswith(CALLS)) or (method == "POST" and xcom in _PUSHES)
+        if method == "POST" and _UPSERT.match(path) and (refresh := _load("middleware.refresh")):
+            await self._change(refresh.refresh, {201}, scope, receive, send)
         elif method == "PATCH" and _START.match(path) and self._is_on("start_check"):
             from airflow_handoff.server.middleware.start_check import check_start
 
@@ -111,14 +134,11 @@ class HandoffMiddleware:
         elif method == "GET" and path == f"/execution/{START_CHECK_PROBE}" and self._is_on("start_check"):
             await send({"type": "http.response.start", "status": 204, "headers": []})
             await send({"type": "http.response.body"})
-        elif method == "GET" and xcom.startswith(CALLS):
-            from airflow_handoff.server.middleware.worker_calls import serve_read
-
-            await self._change(serve_read, {200, 404}, scope, receive, send)
-        elif method == "POST" and xcom in _PUSHES:
-            from airflow_handoff.server.middleware.worker_calls import serve_push
-
-            await self._change(serve_push, {201}, scope, receive, send)
+        elif is_call and (calls := _load("middleware.worker_calls")):
+            serve, statuses = (calls.serve_read, {200, 404}) if method == "GET" else (calls.serve_push, {201})
+            await self._change(serve, statuses, scope, receive, send)
+        elif is_call:
+            await self._without_module(scope, receive, send)
         else:
             await self.app(scope, receive, send)
 
@@ -128,7 +148,11 @@ class HandoffMiddleware:
         await change(changed, statuses, self.app, *request)
 
     async def _answer(self, scope: Scope, receive: Receive, send: Send) -> None:
-        task_key = None if scope.get(VALIDATED) or not self._is_on("guard_airflow_api") else _task_key(scope)
+        is_guarded = self._is_on("guard_airflow_api") and not scope.get(VALIDATED)
+        if is_guarded and not _load("api.airflow_answer"):
+            await self._without_module(scope, receive, send)
+            return
+        task_key = _task_key(scope) if is_guarded else None
         try:
             managed = task_key is not None and await _is_managed(task_key)
         except Exception:
@@ -141,9 +165,7 @@ class HandoffMiddleware:
         if not managed:
             await self.app(scope, receive, send)
             return
-        from airflow_handoff.server.api.airflow_answer import guarded_answer_route
-
-        await guarded_answer_route()(self._with_client(scope), receive, send)
+        await _load("api.airflow_answer").guarded_answer_route()(self._with_client(scope), receive, send)
 
     def _with_client(self, scope: Scope) -> Scope:
         from airflow_handoff.server.client import AirflowClient
@@ -156,6 +178,16 @@ class HandoffMiddleware:
 
             self._switches[name] = switch(name)
         return self._switches[name]
+
+
+@functools.cache
+def _load(name: str) -> Any:
+    """Import a module of this package, or return ``None`` if a later Airflow lacks what it needs."""
+    try:
+        return importlib.import_module(f"airflow_handoff.server.{name}")
+    except (ImportError, AttributeError):
+        log.exception("Could not load %s of the Handoff plugin. Run `handoff doctor` for details", name)
+        return None
 
 
 def _start_gauges() -> None:

@@ -2,7 +2,7 @@
 
 Airflow lets any user who can edit task instances mark an approval as successful, or run its upstream tasks
 again. A user who can edit Variables could delegate the request to themselves anyway. This module wraps
-unrelated requests too, so it loads as little as possible.
+unrelated requests too, so it loads as little as possible and identifies the user only if necessary.
 """
 
 from __future__ import annotations
@@ -14,15 +14,16 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
+from anyio import from_thread
 from fastapi import HTTPException
 from starlette.concurrency import run_in_threadpool
 from starlette.requests import Request
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from airflow_handoff._airflow import apiserver, mark_success
-from airflow_handoff._store import clears, dags, keys, marked
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._store import audit_log, changes, dags, keys, records
 from airflow_handoff.hitl import clearing
-from airflow_handoff.hitl.graph import Graph
+from airflow_handoff.hitl.graph import Graph, UnreadableDag
 from airflow_handoff.server.exchanges import BufferedResponse, hold
 from airflow_handoff.server.services import approval_keys
 
@@ -35,25 +36,31 @@ async def guard_state_changes(
     app: ASGIApp, scope: Scope, receive: Receive, send: Send, *, marks: bool, partial_clears: bool
 ) -> None:
     """Run *app* with the guards that are enabled."""
-    guard = _Guard(await apiserver.authenticated_user(scope))
-    with contextlib.ExitStack() as guards:
-        if scope["method"] == "PATCH":
-            guards.enter_context(marked.recording(guard.mark_entry))
-        if partial_clears:
-            guards.enter_context(clears.observing(guard.restricts, functools.partial(_check_clears, guard)))
-        if marks and scope["method"] == "PATCH":
-            is_bulk = _BULK_RUNS.search(scope["path"])
-            guards.enter_context(mark_success.checked_by(guard.mark_denial, atomic=bool(is_bulk)))
-            if is_bulk:
-                receive, send = await _without_denied_runs(guard, is_bulk[1], Request(scope, receive), send)
+    is_patch = scope["method"] == "PATCH"
+    is_bulk = _BULK_RUNS.search(scope["path"]) if marks and is_patch else None
+    guard = _Guard(scope, marks=marks and is_patch, partial_clears=partial_clears, is_atomic=bool(is_bulk))
+    with changes.observing(guard):
+        if is_bulk:
+            receive, send = await _without_denied_runs(guard, is_bulk[1], Request(scope, receive), send)
         await app(scope, receive, send)
 
 
 class _Guard:
-    """The checks for one HTTP request."""
+    """The checks for one HTTP request. They run in the thread of Airflow's endpoint.
 
-    def __init__(self, user: Any) -> None:
-        self.user = user
+    :param is_atomic: Whether a denial also prevents the commit. Bulk endpoints catch errors, and then commit.
+    """
+
+    def __init__(self, scope: Scope, *, marks: bool, partial_clears: bool, is_atomic: bool) -> None:
+        self.scope, self.marks, self.partial_clears = {**scope}, marks, partial_clears
+        self.is_atomic, self._denial = is_atomic, ""
+
+    @functools.cached_property
+    def user(self) -> Any:
+        """The caller, or ``None`` if they cannot be identified."""
+        with contextlib.suppress(RuntimeError):  # An endpoint that runs in the event loop cannot wait.
+            return from_thread.run(apiserver.authenticated_user, self.scope)
+        return None
 
     @functools.cached_property
     def is_exempt(self) -> bool:
@@ -63,11 +70,16 @@ class _Guard:
     def graph_of(self, dag_id: str, dag_version_id: Any) -> Graph | None:
         """Return the structure of a Dag version, or of the latest one if that is missing.
 
-        :raises HTTPException: 409 if neither is stored and the Dag is known to use Handoff.
+        :raises HTTPException: 409 if neither is stored and the Dag is known to use Handoff, or 503 if its
+            approvals cannot be read.
         """
-        for version in (dag_version_id, None):
-            with contextlib.suppress(approval_keys.DagVersionNotFound):
-                return approval_keys.read_graph(dag_id, version)
+        try:
+            for version in (dag_version_id, None):
+                with contextlib.suppress(approval_keys.DagVersionNotFound):
+                    return approval_keys.read_graph(dag_id, version)
+        except UnreadableDag as error:
+            if not self.is_exempt:
+                raise HTTPException(503, f"{error} Upgrade Handoff.") from error
         if dag_id not in approval_keys.KNOWN_DAGS or self.is_exempt:
             return None
         raise HTTPException(
@@ -76,13 +88,32 @@ class _Guard:
             "parsed again, or ask a user with permission to edit Variables.",
         )
 
-    def restricts(self, dag_id: str, dag_version_id: Any) -> bool:
+    def checks_clears(self, dag_id: str, dag_version_id: Any) -> bool:
         """Return whether the user's clears in this Dag version are checked."""
-        return self.graph_of(dag_id, dag_version_id) is not None and not self.is_exempt
+        return (
+            self.partial_clears and self.graph_of(dag_id, dag_version_id) is not None and not self.is_exempt
+        )
+
+    def check_success(self, ti: Any) -> None:
+        """Raise 403 if the user may not mark a task instance as successful."""
+        if self.marks and (reason := self.mark_denial(ti)):
+            self._denial = reason
+            raise HTTPException(403, reason)
+
+    def check_commit(self, runs: Sequence[changes.ChangedRun]) -> None:
+        """Raise 403 or 409 if a transaction must be rolled back."""
+        if self.is_atomic and self._denial:
+            raise HTTPException(403, self._denial)
+        for run in runs:
+            if graph := self.graph_of(run.dag_id, run.dag_version_id):
+                _check_clear(graph, run)
 
     def mark_denial(self, ti: Any) -> str | None:
         """Return why the user may not mark a task instance as successful, or ``None``."""
-        if not (approval_keys.is_handoff_task(ti) or self._has_decided(ti)) or self.is_exempt:
+        kind = self._kind_of(ti)
+        # The start check detects a summary or loop gate that is marked before it has started.
+        is_guarded = kind == "decision" or (kind and ti.pid is not None) or approval_keys.is_handoff_task(ti)
+        if not is_guarded or self.is_exempt:
             return None
         return (
             f"Marking {ti.task_id} as successful would run its downstream tasks without an answer. "
@@ -90,7 +121,13 @@ class _Guard:
         )
 
     def mark_entry(self, ti: Any) -> Any:
-        """Return the audit log entry for marking a request as successful, or ``None`` for any other task."""
+        """Return the audit log entry for marking a deciding task, or ``None`` for any other task."""
+        if self.scope["method"] != "PATCH":
+            return None
+        if ti.state == "skipped":
+            record = records.read_attempt(str(ti.id)) if self._kind_of(ti) else None
+            who = str(self.user.get_name()) if record and self.user else ""
+            return record and audit_log.entry(keys.Event.MARKED_SKIPPED, record, who, {})
         if not approval_keys.is_handoff_task(ti):
             return None
         from airflow_handoff.server.services import audit
@@ -104,11 +141,9 @@ class _Guard:
             reason if reason and self.user and apiserver.may_access(self.user, "PUT", "RUN", dag_id) else None
         )
 
-    def _has_decided(self, ti: Any) -> bool:
-        """Return whether this is a summary or loop gate that has started. The start check detects others."""
-        graph = self.graph_of(ti.dag_id, ti.dag_version_id) if ti.pid is not None else None
-        node = graph.nodes.get(ti.task_id) if graph else None
-        return node is not None and node.role is not None
+    def _kind_of(self, ti: Any) -> str | None:
+        graph = self.graph_of(ti.dag_id, ti.dag_version_id)
+        return graph.nodes[ti.task_id].kind if graph and ti.task_id in graph.nodes else None
 
 
 async def _without_denied_runs(
@@ -153,29 +188,26 @@ async def _without_denied_runs(
     return receive, hold(add_errors, {200}, send) if errors else send
 
 
-def _check_clears(guard: _Guard, runs: Sequence[clears.ChangedRun]) -> None:
+def _check_clear(graph: Graph, run: changes.ChangedRun) -> None:
     """Raise 409 if an approval would be applied to an input that its approvers have not seen."""
-    for run in runs:
-        graph, changed = guard.graph_of(run.dag_id, run.dag_version_id), run.cleared | run.deleted
-        if graph is None:
-            continue
-        instances = {key: clearing.Instance(*fields) for key, fields in run.before.items()}
-        kept = [one for key, one in instances.items() if key not in changed]
-        cleared = [one for key, one in instances.items() if key in changed]
-        # The remaining instances of a mapped approval would count as all of them.
-        remaining = {one.task_id for key, one in instances.items() if key not in run.deleted}
-        shortened = {instances[key].task_id for key in run.deleted & instances.keys()} & remaining
-        if names := sorted(name for name in shortened if name in graph.nodes and graph.nodes[name].role):
-            raise HTTPException(
-                409,
-                f"Deleting only some instances of {', '.join(names)} in run {run.run_id} would let "
-                "downstream tasks run without their answers. Clear them or mark them as failed instead.",
-            )
-        if names := sorted(clearing.also_needed(graph, cleared, kept)):
-            partly = {one.task_id for one in cleared}
-            listed = ", ".join(f"more instances of {name}" if name in partly else name for name in names)
-            raise HTTPException(
-                409,
-                f"Also clear {listed} in run {run.run_id}, for example by selecting Downstream. "
-                "Otherwise an approval would apply to a result that its approvers have not seen.",
-            )
+    changed = run.cleared | run.deleted
+    instances = {key: clearing.Instance(*fields) for key, fields in run.before.items()}
+    kept = [one for key, one in instances.items() if key not in changed]
+    cleared = [one for key, one in instances.items() if key in changed]
+    # The remaining instances of a mapped approval would count as all of them.
+    remaining = {one.task_id for key, one in instances.items() if key not in run.deleted}
+    shortened = {instances[key].task_id for key in run.deleted & instances.keys()} & remaining
+    if names := sorted(name for name in shortened if name in graph.nodes and graph.nodes[name].kind):
+        raise HTTPException(
+            409,
+            f"Deleting only some instances of {', '.join(names)} in run {run.run_id} would let "
+            "downstream tasks run without their answers. Clear them or mark them as failed instead.",
+        )
+    if names := sorted(clearing.also_needed(graph, cleared, kept)):
+        partly = {one.task_id for one in cleared}
+        listed = ", ".join(f"more instances of {name}" if name in partly else name for name in names)
+        raise HTTPException(
+            409,
+            f"Also clear {listed} in run {run.run_id}, for example with Downstream and without Only Failed. "
+            "Otherwise an approval would apply to a result that its approvers have not seen.",
+        )

@@ -6,25 +6,33 @@ The check runs after Airflow has accepted the start, which proves that the worke
 from __future__ import annotations
 
 import logging
+from collections import Counter
 
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
-from airflow_handoff.server.services import starts
+from airflow_handoff.server.middleware.fallback import may_have_approvals
 
 log = logging.getLogger(__name__)
+
+#: The number of errors in this process after which a task of a Dag without approvals started, by type.
+UNCHECKED: Counter[str] = Counter()
 
 
 def check_start(exchange: Exchange) -> BufferedResponse:
     """Replace the response with 409 if the task must not start, or with 503 if that is unknown."""
-    reply = exchange.reply
+    reply, path = exchange.reply, exchange.request.scope["path"]
+    context = reply.json() or {}
+    # A task that resumes passed the check when it started, and its external job may be running.
+    if context.get("next_method"):
+        return reply
     try:
-        ti_id, context = exchange.request.scope["path"].split("/")[-2], reply.json() or {}
-        # A task that resumes passed the check when it started, and its external job may be running.
-        if context.get("next_method"):
+        from airflow_handoff.server.services import starts  # This can fail with a later Airflow.
+
+        denied = starts.enforce(path.split("/")[-2])
+    except Exception as error:
+        log.exception("Could not check the approvals for %s", path)
+        if (dag_id := (context.get("dag_run") or {}).get("dag_id")) and not may_have_approvals([dag_id]):
+            UNCHECKED[type(error).__name__] += 1
             return reply
-        check = starts.check_for(ti_id, (context.get("dag_run") or {}).get("dag_id"))
-        denied = starts.enforce(check, ti_id) if check else None
-    except Exception:
-        log.exception("Could not check the approvals for %s", exchange.request.scope["path"])
         # The worker repeats the call, and Airflow accepts a duplicate start.
         return reply.with_json({"detail": "The Handoff plugin failed. Check the API server log."}, 503)
     if denied is None:

@@ -10,10 +10,11 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import inbox, stages, xcoms
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.graph import UnreadableDag
 from airflow_handoff.hitl.links import request_query
 from airflow_handoff.server.pages import timeline
 from airflow_handoff.server.pages.status import Status, final_status, status_of
-from airflow_handoff.server.services import approval_keys
+from airflow_handoff.server.services import approval_keys, starts
 from airflow_handoff.server.services.identity import account_of
 from airflow_handoff.server.services.request import OpenRequest
 
@@ -67,17 +68,22 @@ def _same_item(record: RequestRecord) -> dict[str, int]:
     Indexes move if a task expands over results and an earlier item has none, as after a rejection.
     """
     task_id, index = record.task_id, record.map_index
-    found, nodes = {task_id: index}, {}
-    with contextlib.suppress(approval_keys.DagVersionNotFound):
+    found, graph, nodes = {task_id: index}, None, {}
+    with contextlib.suppress(approval_keys.DagVersionNotFound, UnreadableDag):
         graph = approval_keys.read_graph(record.dag_id, record.dag_version_id)
         nodes = graph.nodes if graph else {}
+    requests = [node for node in nodes.values() if node.kind and node.is_mapped]
+    items = starts.recorded_items(graph, record, requests) if graph and requests else {}
     while task_id in nodes:
-        mapping = nodes[task_id].mapping
-        found |= {name: index for name, node in nodes.items() if mapping.is_aligned_with(node.mapping)}
-        source = nodes.get(mapping.axes[0].producer or "") if len(mapping.axes) == 1 else None
-        if source is None or not source.mapping.axes or source.loop:
+        own = nodes[task_id]
+        for node in requests:
+            is_matched = node.task_id in items and task_id in items[node.task_id].same
+            if is_matched or own.is_in_group_of(node) or (own.source and own.source == node.source):
+                found[node.task_id] = index
+        source = nodes.get(own.source[0]) if own.source else None
+        if own.source is None or source is None or not source.is_mapped or source.loop:
             break
-        ((task_id, key),) = mapping.axes[0].sources
+        task_id, key = own.source
         indexes = xcoms.read_indexes(record.dag_id, record.run_id, task_id, key)
         if index >= len(indexes):
             break

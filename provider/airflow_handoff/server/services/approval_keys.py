@@ -8,7 +8,7 @@ from functools import lru_cache
 from typing import Any
 
 from airflow_handoff._store import dags, keys, records
-from airflow_handoff._store.envelopes import tasks_of, unwrapped
+from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff.hitl import graph
 
 #: The template field that holds the key.
@@ -50,6 +50,7 @@ def read_graph(dag_id: str, dag_version_id: Any, dag_hash: str | None = None) ->
 
     :param dag_hash: The version's current hash, which saves a query.
     :raises DagVersionNotFound: If the version is not stored. This result is not cached.
+    :raises UnreadableDag: If it has approvals, and a format that this release does not know.
     """
     if not dag_version_id:
         return _graph(dag_id, None)
@@ -59,10 +60,10 @@ def read_graph(dag_id: str, dag_version_id: Any, dag_hash: str | None = None) ->
 def _graph(dag_id: str, dag_version_id: str | None, _dag_hash: str | None = None) -> graph.Graph | None:
     if not (serialized := dags.read_serialized(dag_id, dag_version_id)):
         raise DagVersionNotFound(f"Dag {dag_id} has no serialized version {dag_version_id}.")
-    if not any(map(graph.is_request, tasks_of(serialized))):
-        return None
-    KNOWN_DAGS.add(dag_id)
-    return graph.Graph(serialized)
+    found = graph.read(serialized)
+    if found is not None:
+        KNOWN_DAGS.add(dag_id)
+    return found
 
 
 _graph_of_version = lru_cache(maxsize=4096)(_graph)

@@ -54,6 +54,9 @@ def ask_human(
     in a new process, and this call returns. Code before the call must therefore be cheap and safe to repeat.
     A resume function runs again with the same event.
 
+    Handoff's guards do not know that a task asks, so a user who marks it or a later task as successful gets
+    past the question. For an approval in a native Dag, use ``approval``.
+
     :param options: one or more unique options.
     :param defaults: the options that are chosen if the request times out.
     :param multiple: whether the user can choose more than one option.

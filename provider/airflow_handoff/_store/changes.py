@@ -1,16 +1,16 @@
-"""Observe the task instances that a transaction clears or deletes, whichever endpoint does it."""
+"""Observe the task instances that a transaction marks, clears or deletes, whichever endpoint does it."""
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Protocol
 
 from airflow.models.taskinstance import TaskInstance
 from airflow.models.taskinstance import TaskInstance as TI
-from sqlalchemy import Text, cast, event, select
+from sqlalchemy import Text, cast, event, inspect, select
 from sqlalchemy.orm import Session, object_session
 
 from airflow_handoff._store.records import iteration_column, map_index_column
@@ -22,8 +22,8 @@ from airflow_handoff.compat.versions import HAS_REGIONS
 class ChangedRun:
     """A Dag run in which a transaction has cleared or deleted task instances.
 
-    :param before: By key, the task ID, map index, iteration, state, start date, time of the last update and
-        number of options of each instance, before the first change.
+    :param before: By key, the task ID, map index, iteration, state, start and end date, time of the last
+        update and number of options of each instance, before the first change.
     """
 
     dag_id: str
@@ -34,24 +34,34 @@ class ChangedRun:
     deleted: set[Any] = field(default_factory=set)
 
 
+class Guard(Protocol):
+    """Reacts to changes. If a method raises, the transaction is rolled back."""
+
+    def check_success(self, ti: Any) -> None:
+        """Check a task instance that is about to be marked as successful."""
+
+    def mark_entry(self, ti: Any) -> Any:
+        """Return the audit log entry for a task instance that is marked as successful or skipped, if any."""
+
+    def checks_clears(self, dag_id: str, dag_version_id: Any) -> bool:
+        """Return whether to observe clears and deletions in the runs of a Dag version."""
+
+    def check_commit(self, runs: Sequence[ChangedRun]) -> None:
+        """Check a transaction that is about to be committed."""
+
+
 @dataclass
 class _Observer:
-    is_relevant: Callable[[str, Any], bool]
-    check: Callable[[Sequence[ChangedRun]], None]
+    guard: Guard
     runs: dict[tuple[Session, str, str], ChangedRun] = field(default_factory=dict)
 
 
-_OBSERVER: ContextVar[_Observer | None] = ContextVar("airflow_handoff_clears", default=None)
+_OBSERVER: ContextVar[_Observer | None] = ContextVar("airflow_handoff_changes", default=None)
 
 
 @contextlib.contextmanager
-def observing(
-    is_relevant: Callable[[str, Any], bool], check: Callable[[Sequence[ChangedRun]], None]
-) -> Iterator[None]:
-    """Call *check* before each commit in this context. If it raises, the transaction is rolled back.
-
-    :param is_relevant: Takes a Dag ID and a Dag version, and returns whether to observe its runs.
-    """
+def observing(guard: Guard) -> Iterator[None]:
+    """Report the changes in this context. Airflow sets each row's state, also to mark a group or a run."""
     model: Any = TaskInstance
     listeners: list[tuple[Any, str, Any]] = [
         (model.state, "set", _on_state),
@@ -63,7 +73,7 @@ def observing(
     for listener in listeners:
         if not event.contains(*listener):
             event.listen(*listener)
-    token = _OBSERVER.set(_Observer(is_relevant, check))
+    token = _OBSERVER.set(_Observer(guard))
     try:
         yield
     finally:
@@ -73,6 +83,8 @@ def observing(
 def _on_state(ti: Any, state: Any, _old: Any, _initiator: Any) -> None:
     if state in (None, "restarting"):
         _note(object_session(ti), ti)
+    elif state == "success" and (observer := _OBSERVER.get()):
+        observer.guard.check_success(ti)
 
 
 def _on_archive(ti: Any, working_set: Any, _old: Any, _initiator: Any) -> None:
@@ -82,9 +94,13 @@ def _on_archive(ti: Any, working_set: Any, _old: Any, _initiator: Any) -> None:
 
 
 def _on_flush(session: Session, *_: Any) -> None:
-    for one in session.deleted if _OBSERVER.get() else ():
-        if isinstance(one, TaskInstance):
-            _note(session, one, deleted=True)
+    if (observer := _OBSERVER.get()) is None:
+        return
+    for ti in (one for one in session.deleted if isinstance(one, TaskInstance)):
+        _note(session, ti, deleted=True)
+    for ti in [one for one in session.dirty if isinstance(one, TaskInstance)]:
+        if {"success", "skipped"} & {*(inspect(ti).attrs.state.history.added or ())}:
+            session.add_all(filter(None, [observer.guard.mark_entry(ti)]))
 
 
 def _on_statement(execution: Any) -> None:
@@ -100,7 +116,7 @@ def _note(session: Session | None, ti: Any, *, deleted: bool = False) -> None:
         return
     key = (session, ti.dag_id, ti.run_id)
     if key not in observer.runs:
-        if not observer.is_relevant(ti.dag_id, ti.dag_version_id):
+        if not observer.guard.checks_clears(ti.dag_id, ti.dag_version_id):
             return
         observer.runs[key] = ChangedRun(ti.dag_id, ti.run_id, ti.dag_version_id, _read_run(*key))
     run = observer.runs[key]
@@ -115,9 +131,10 @@ def _key_columns() -> list[str]:
 def _read_run(session: Session, dag_id: str, run_id: str) -> dict[Any, tuple[Any, ...]]:
     from airflow.models.hitl import HITLDetail
 
-    columns = (TI.task_id, map_index_column(), iteration_column(), TI.state, TI.start_date, TI.updated_at)
+    columns = (TI.task_id, map_index_column(), iteration_column(), TI.state)
+    dates = (TI.start_date, TI.end_date, TI.updated_at)
     key = [getattr(TI, name).label(f"key_{name}") for name in _key_columns()]
-    query = select(*key, *columns, cast(HITLDetail.options, Text)).select_from(TI)
+    query = select(*key, *columns, *dates, cast(HITLDetail.options, Text)).select_from(TI)
     query = query.outerjoin(HITLDetail, HITLDetail.ti_id == TI.id)
     with session.no_autoflush:
         rows = session.execute(query.where(TI.dag_id == dag_id, TI.run_id == run_id))
@@ -128,5 +145,4 @@ def _on_commit(session: Session) -> None:
     if (observer := _OBSERVER.get()) is None or session.in_nested_transaction():
         return
     session.flush()
-    if runs := [observer.runs.pop(key) for key in list(observer.runs) if key[0] is session]:
-        observer.check(runs)
+    observer.guard.check_commit([observer.runs.pop(key) for key in list(observer.runs) if key[0] is session])

@@ -1,0 +1,196 @@
+"""Work out what the instances of a deciding task have decided, from the records that are left of them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from airflow_handoff._store.keys import Event, XCom
+from airflow_handoff.hitl import text
+from airflow_handoff.hitl.graph import Graph, Node, withholds
+from airflow_handoff.hitl.policy import BRANCH
+from airflow_handoff.hitl.question import APPROVE, REJECT
+from airflow_handoff.hitl.routing import Items, Routing
+
+#: A successful summary or loop gate that has not run.
+MARKED = "marked"
+#: A successful approval or branch whose decision is lost.
+UNRECORDED = "unrecorded"
+#: A request that the Dag skipped before it opened.
+NOT_ASKED = "not asked"
+FINISHED = ("success", "skipped", "failed", "upstream_failed", MARKED, UNRECORDED, NOT_ASKED)
+OUTCOME_KEYS = (XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
+
+
+@dataclass(frozen=True)
+class Records:
+    """What is stored about the current attempt of one instance.
+
+    :param is_suspended: Whether it still has the method to resume with, as after a mark.
+    :param has_request: Whether it has a HITL row.
+    :param chosen: The options that a user chose in that row.
+    :param xcoms: Its XComs by key. The value is ``None`` if only their existence matters.
+    :param entries: The details of its audit log entries, by event.
+    """
+
+    state: str | None
+    has_started: bool = True
+    is_suspended: bool = False
+    try_number: int = 1
+    has_request: bool = False
+    chosen: Collection[str] = ()
+    xcoms: dict[str, Any] = field(default_factory=dict)
+    entries: dict[str, Any] = field(default_factory=dict)
+
+    @property
+    def outcomes(self) -> list[Any]:
+        """The records of how its request ended."""
+        found = [self.xcoms[key] for key in OUTCOME_KEYS if key in self.xcoms]
+        return found + [facts for event, facts in self.entries.items() if event == Event.OUTCOME]
+
+
+class Decision(NamedTuple):
+    """The state of one instance, which may be one of the states above, and the tasks that it excludes."""
+
+    state: str | None
+    routing: Routing | None = None
+
+    def excludes(self, graph: Graph, decider: Node, node: Node) -> bool:
+        """Return whether this decision of *decider* is against a downstream task."""
+        name, routing = node.task_id, self.routing
+        if routing is None or name in routing.absent:
+            return False
+        # These are omitted from every record, so they are not tasks that were added later.
+        is_exempt = node.arguments.get("is_teardown") or (
+            name in graph.left_to_summaries and name not in decider.children
+        )
+        return name in routing.skipped or (not is_exempt and routing.excludes(name, decider.children))
+
+
+class Evidence(NamedTuple):
+    """The decisions of one task by map index, and the confirmed matches of its items."""
+
+    decisions: Mapping[int, Decision]
+    items: Items = Items()
+
+
+def decision_of(graph: Graph, node: Node, found: Records) -> Decision:
+    """Interpret the records of an instance. Marking it as failed does not undo its decision."""
+    if found.state not in ("success", "skipped", "failed"):
+        return Decision(found.state)
+    state, stored = _state_of(node, found), _stored_routing(found)
+    if (
+        found.state == "skipped"
+        and Event.MARKED_SKIPPED in found.entries
+        and node.kind in ("decision", "summary")
+    ):
+        return Decision(state, assumed_rejection(graph, node))
+    if stored is not None:
+        return Decision(state, Routing.parse({"absent": _absent(graph, node, found), **stored}))
+    if found.outcomes:
+        # A rejection with a code fails the task, which is then successful only if an Op has overridden it.
+        outcomes = [one for one in found.outcomes if isinstance(one, Mapping)]
+        is_rejected = any(one.get("outcome") == "rejected" and not one.get("code") for one in outcomes)
+    else:
+        is_rejected = node.kind == "decision" and state == "success" and REJECT in found.chosen
+    return Decision(state, assumed_rejection(graph, node) if is_rejected else None)
+
+
+def _stored_routing(found: Records) -> Mapping[str, Any] | None:
+    """Return Handoff's record, or else Airflow's, which is all that 0.2.0 and programs write."""
+    stored = (found.xcoms.get(key) for key in (XCom.ROUTING, XCom.SKIPPED))
+    return next((one for one in stored if isinstance(one, Mapping)), None)
+
+
+def _state_of(node: Node, found: Records) -> str | None:
+    if found.state == "skipped":
+        was_asked = found.has_request or found.outcomes or Event.MARKED_SKIPPED in found.entries
+        return "skipped" if was_asked else NOT_ASKED
+    if found.state != "success" or node.kind == "request":
+        return found.state
+    if node.kind != "decision":
+        return "success" if found.has_started else MARKED
+    # The Mark Success guard protects requests, so a mark is an override by an Op.
+    is_marked = not found.has_started or found.is_suspended or Event.MARKED in found.entries
+    never_asked = not found.has_request and found.try_number <= 1
+    # With a quorum, the row has only the last vote, which can be Approve although the request was rejected.
+    has_quorum = isinstance(node.arguments.get("policy"), str) or any(
+        map(node.policy_field, ("required_approvals", "required_rejections", "groups"))
+    )
+    is_answered = REJECT in found.chosen or (APPROVE in found.chosen and not has_quorum)
+    return (
+        "success" if found.xcoms or found.outcomes or is_marked or never_asked or is_answered else UNRECORDED
+    )
+
+
+def assumed_rejection(graph: Graph, approval: Node) -> Routing:
+    """Return the routing of a rejection that has no record, as far as the serialized Dag reveals it."""
+    followed = {name for name in approval.children if graph.nodes[name].kind == "summary"}
+    branch = str(approval.policy_field("on_reject") or "")
+    if is_branch := branch.startswith(BRANCH):
+        # The name of the task or group may be relative to an enclosing group.
+        followed |= {name for name in approval.children if f".{branch.removeprefix(BRANCH)}." in f".{name}."}
+    for name in list(followed):
+        followed |= graph.relatives(name, upstream=False)
+    return Routing(
+        skipped=frozenset(),
+        followed=frozenset(followed),
+        all_levels=bool(approval.arguments.get("ignore_downstream_trigger_rules")) and not is_branch,
+        reject_policy=approval.arguments.get("reject_policy") or "any",
+        absent=_over_results(graph, approval, {approval.task_id} if withholds(approval.arguments) else set()),
+    )
+
+
+def _over_results(graph: Graph, decider: Node, producers: set[str]) -> frozenset[str]:
+    """Return the tasks that expand over results of *producers*, and not also over the input of *decider*."""
+    nodes = (node for node in graph.nodes.values() if node.producers & producers)
+    return frozenset(
+        node.task_id for node in nodes if decider.is_mapped and not node.producers & decider.producers
+    )
+
+
+# -- Runs that began before tasks recorded their items
+
+
+def _absent(graph: Graph, decider: Node, found: Records) -> frozenset[str]:
+    """Derive ``absent`` for a record that lacks it."""
+    stored = _stored_routing(found) or {}
+    if "absent" in stored:
+        return frozenset()
+    empty = {
+        name for name in stored.get("skipped") or () if name in graph.nodes and graph.nodes[name].is_mapped
+    }
+    empty |= {decider.task_id} if stored.get("withholds", withholds(decider.arguments)) else set()
+    return frozenset(name for name in _over_results(graph, decider, empty) if not _is_reported(name, found))
+
+
+def _is_reported(name: str, found: Records) -> bool:
+    """Return whether the instance wrote in the run's note that it could not match a task."""
+    listed = (
+        str(found.xcoms.get(XCom.RUN_NOTE)).partition("skipped all items of ")[2].partition(", because")[0]
+    )
+    return text.escaped(name) in listed.split(", ")
+
+
+def earlier_items(graph: Graph, decider: Node, instances: Collection[Records]) -> Items:
+    """Return the matches that an earlier release applied, for a task that has no record of its items.
+
+    A task with as many instances matches if it expands over the same input, or if a decision skipped it by
+    index. Nothing matches if the XComs were deleted instead.
+    """
+    stored = [routing for one in instances if (routing := _stored_routing(one)) is not None]
+    results = _over_results(graph, decider, {decider.task_id} if withholds(decider.arguments) else set())
+    if any("absent" in one for one in stored) or not any(one.xcoms for one in instances):
+        return Items(results=results)
+    skipped = {name for one in stored for name in one.get("skipped") or ()}
+
+    def matches(node: Node) -> bool:
+        if not node.is_mapped or any(_is_reported(node.task_id, one) for one in instances):
+            return False
+        if node.task_id in decider.children:
+            return node.task_id in skipped or (node.source is not None and node.source == decider.source)
+        return node.producers == decider.producers or bool(node.producers & decider.producers)
+
+    below = graph.relatives(decider.task_id, upstream=False)
+    return Items({name: frozenset({name}) for name in below if matches(graph.nodes[name])}, results)

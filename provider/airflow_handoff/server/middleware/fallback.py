@@ -1,0 +1,54 @@
+"""Fail closed for Dags with approvals, and only for those, if a guard does not work with this Airflow.
+
+This module must load when the guards do not, so it imports none of Airflow's models.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import logging
+import re
+from collections.abc import Collection
+
+from starlette.concurrency import run_in_threadpool
+from starlette.requests import Request
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from airflow_handoff._store.sql import serialized_dags
+from airflow_handoff.hitl.graph import mentions_approvals
+from airflow_handoff.server.errors import ProblemResponse
+
+log = logging.getLogger(__name__)
+
+CANNOT_LOAD = ProblemResponse(
+    503, "The Handoff plugin cannot be loaded with this Airflow version. Run `handoff doctor` for details."
+)
+
+
+def may_have_approvals(dag_ids: Collection[str]) -> bool:
+    """Return whether any version of these Dags has a Handoff HITL task, or that cannot be ruled out."""
+    try:
+        return any(map(mentions_approvals, serialized_dags(dag_ids)))
+    except Exception:
+        log.exception("Could not read the Dags %s", dag_ids)
+        return True
+
+
+async def refuse_for_approvals(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
+    """Answer with 503 if the path or the body names a Dag with approvals, and otherwise run *app*."""
+    body = await Request(scope, receive).body()
+    named = re.findall(r"/(?:api/v2/dags|execution/xcoms)/([^/]+)", scope["path"])
+    with contextlib.suppress(
+        ValueError, RecursionError
+    ):  # Backfills and bulk requests name Dags in the body.
+        json.loads(body, object_hook=lambda one: named.append(str(one.get("dag_id", "~"))))
+    if await run_in_threadpool(may_have_approvals, set(named)):
+        await CANNOT_LOAD(scope, receive, send)
+        return
+    messages: list[Message] = [{"type": "http.request", "body": body}]
+
+    async def replay() -> Message:
+        return messages.pop() if messages else await receive()
+
+    await app(scope, replay, send)
