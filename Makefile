@@ -56,7 +56,7 @@ test-system: environments $(call ready,$(NEWEST)-fab) tools ## Run system, compa
 
 test-full: environments $(FAB) $(MINIMUM) tools ## Run all tests on all versions, databases and executors
 	@scripts/install-mysql.sh
-	@$(call TOGETHER,3) full-system full-deployments full-unit-$(NEWEST) mysql full-unit full-history
+	@$(call TOGETHER,3) full-system full-deployments full-unit-$(NEWEST) mysql full-unit full-model
 
 test-language: environments ## Test one language SDK (LANGUAGE=rust|node|java|go|...)
 	@$(BIN)/python $(TESTS) tests -k $(LANGUAGE)
@@ -106,13 +106,16 @@ mysql: $(call ready,$(NEWEST)-fab) ## Run the model-based tests on MySQL
 	@scripts/install-mysql.sh
 	@HANDOFF_DATABASE=mysql .venv-$(NEWEST)-fab/bin/python $(TESTS) -m "not full" tests/model
 
-model: $(call ready,$(NEWEST)-fab) ## Run the short model-based test and its regression tests
-	@.venv-$(NEWEST)-fab/bin/python $(TESTS) -m "not full" tests/model
+model: $(call ready,$(NEWEST)-fab) tools ## Run the short model-based tests and their regression tests on PostgreSQL
+	@HANDOFF_DATABASE=$${HANDOFF_DATABASE:-postgresql} .venv-$(NEWEST)-fab/bin/python $(TESTS) -m "not full" tests/model
 
-model-long: $(call ready,$(NEWEST)-fab) ## Run generated histories with a new seed for an hour (ARGS="--help")
+model-long: $(call ready,$(NEWEST)-fab) tools ## Run generated histories with a new seed for an hour (ARGS="--help")
 	@.venv-$(NEWEST)-fab/bin/python -m tests.model.generated $(ARGS)
 
-model-mutations: $(call ready,$(NEWEST)-fab) ## Report which deliberate bugs the generated histories find (ARGS="--help")
+compare: $(call ready,$(NEWEST)-fab) tools ## Compare with the standard provider (ARGS="--minutes 30 --seed 7")
+	@.venv-$(NEWEST)-fab/bin/python -m tests.model.reference $(ARGS)
+
+model-mutations: $(call ready,$(NEWEST)-fab) tools ## Report which deliberate bugs the generated histories find (ARGS="--help")
 	@.venv-$(NEWEST)-fab/bin/python scripts/mutations.py $(ARGS)
 
 chaos: $(call ready,$(NEWEST)) tools ## Kill components at random while requests run (ARGS="--help")
@@ -140,9 +143,11 @@ full-system: $(ALL)
 	$(BIN)/python $(TESTS) -m "shared and $(DIFFERS)" tests/system || failed=1; \
 	HANDOFF_DATABASE=postgresql $(BIN)/python $(TESTS) -m shared tests/system || failed=1; exit $$failed
 
-# Some history queries are specific to PostgreSQL.
-full-history: $(FAB)
-	@HANDOFF_DATABASE=postgresql .venv-$(NEWEST)-fab/bin/python $(TESTS) tests/model/test_history.py
+# The other targets run these tests on SQLite and MySQL.
+full-model: $(FAB)
+	@failed=0; for version in $(OLDEST) $(NEWEST); do \
+		HANDOFF_DATABASE=postgresql .venv-$$version-fab/bin/python $(TESTS) tests/model || failed=1; \
+	done; exit $$failed
 
 # These tests choose their own database and executor.
 full-deployments: $(ALL) $(FAB) $(MINIMUM)
@@ -176,5 +181,5 @@ bench-whole-dags: bench-native-dags # The former name.
 
 .PHONY: help venv environments constraints tools clean test test-system test-full test-language lint types unit \
 	compat $(COMPAT) inprocess smoke system system-shared system-separate slow fab model model-long model-mutations \
-	mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-history docs release demo features \
+	compare mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-model docs release demo features \
 	$(BENCHMARKS) bench-answers

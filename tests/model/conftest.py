@@ -5,12 +5,7 @@ from __future__ import annotations
 import os
 
 import pytest
-from dev.mysql import mysql
-from dev.services import Postgres
-
-if os.environ.get("HANDOFF_DATABASE") == "mysql":
-    # Airflow chooses this default when its models are imported, which is before the database is started.
-    os.environ["AIRFLOW__DATABASE__SQL_ENGINE_COLLATION_FOR_IDS"] = "utf8mb3_bin"
+from tests.model.databases import database
 
 pytest.importorskip("airflow.providers.fab", reason="requires an environment with the FAB auth manager")
 
@@ -18,15 +13,8 @@ pytest.importorskip("airflow.providers.fab", reason="requires an environment wit
 @pytest.fixture(scope="session")
 def database_url(tmp_path_factory):
     """An empty database of the kind that ``HANDOFF_DATABASE`` names (default: SQLite)."""
-    kind = os.environ.get("HANDOFF_DATABASE")
-    if kind == "mysql":
-        with mysql() as url:
-            yield url
-    elif kind == "postgresql":
-        with Postgres() as server:
-            yield server.create("airflow")
-    else:
-        yield f"sqlite:///{tmp_path_factory.mktemp('deployment') / 'airflow.db'}"
+    with database(os.environ.get("HANDOFF_DATABASE"), tmp_path_factory.mktemp("deployment")) as url:
+        yield url
 
 
 @pytest.fixture(scope="session")

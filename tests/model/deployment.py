@@ -217,13 +217,20 @@ class Deployment:
     def _event(ti, session):
         """Return the event with which the scheduler (3.3+) or a trigger resumes a suspended task."""
         row = session.get(HITLDetail, ti.id)
-        if row.responded_at:
-            answer = {name: getattr(row, name) for name in ("chosen_options", "params_input", "responded_at")}
-            return {**answer, "responded_by_user": row.responded_by, "timedout": False}
+        now, is_late = datetime.now(timezone.utc), False
         due = ti.trigger.kwargs.get("timeout_datetime") if ti.trigger else ti.trigger_timeout
-        if due and due < datetime.now(timezone.utc):
-            return {"error": "The response timeout has passed.", "error_type": "timeout"}
-        return None
+        if not row.responded_at:
+            if not (is_late := bool(due and due < now)):
+                return None
+            if (defaults := ti.trigger.kwargs.get("defaults") if ti.trigger else row.defaults) is None:
+                return {"error": "The response timeout has passed.", "error_type": "timeout"}
+            row.chosen_options, row.responded_at = list(defaults), now
+            row.params_input = {
+                name: param["value"] if isinstance(param, dict) else param
+                for name, param in row.params.items()
+            }
+        answer = {name: getattr(row, name) for name in ("chosen_options", "params_input", "responded_at")}
+        return {**answer, "responded_by_user": row.responded_by, "timedout": is_late}
 
     def execute(self, ti, kill_after=None, before_call=None):
         """Run one scheduled task on a worker, and return whether the worker exited without a result.

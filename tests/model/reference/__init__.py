@@ -1,0 +1,1 @@
+"""Run generated Dags with the standard provider and with Handoff, and compare what happens."""
