@@ -71,14 +71,27 @@ class Lookups:
             from airflow.configuration import ensure_secrets_loaded
         return list(ensure_secrets_loaded(default_backends=[_ENVIRONMENT_BACKEND]))
 
+    @functools.cached_property
+    def _other_backends(self) -> list[Any]:
+        """The backends without the environment's, which reads the configuration for every lookup."""
+        paths = (f"{type(one).__module__}.{type(one).__name__}" for one in self._backends)
+        return [one for one, path in zip(self._backends, paths, strict=True) if path != _ENVIRONMENT_BACKEND]
+
+    @functools.cached_property
+    def _environment(self) -> frozenset[str]:
+        return frozenset(os.environ)
+
+    def _is_in_environment(self, request: Any) -> bool:
+        is_variable = type(request).__name__ == "GetVariable"
+        name = f"AIRFLOW_VAR_{request.key}" if is_variable else f"AIRFLOW_CONN_{request.conn_id}"
+        return name.upper() in self._environment
+
     def _from_worker(self, request: Any) -> Reply | None:
         try:
-            backends = self._backends
+            backends = self._backends if self._is_in_environment(request) else self._other_backends
         except Exception as error:
             return failure(f"Cannot load the worker's secrets backend: {type(error).__name__}: {error}", None)
         for backend in backends:
-            if _is_absent_from_environment(backend, request):
-                continue
             try:
                 found = _read_secret(backend, request)
             except Exception as error:
@@ -96,16 +109,6 @@ class Lookups:
 
 def _is_missing(reply: Reply) -> bool:
     return reply.body is not None and reply.body["type"] == "XComResult" and reply.body.get("value") is None
-
-
-def _is_absent_from_environment(backend: Any, request: Any) -> bool:
-    """Return whether Airflow's environment backend would find nothing. Asking it is slow."""
-    cls = type(backend)
-    if f"{cls.__module__}.{cls.__name__}" != _ENVIRONMENT_BACKEND:
-        return False
-    is_variable = type(request).__name__ == "GetVariable"
-    name = f"AIRFLOW_VAR_{request.key}" if is_variable else f"AIRFLOW_CONN_{request.conn_id}"
-    return name.upper() not in os.environ
 
 
 def _read_secret(backend: Any, request: Any) -> Any:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import itertools
 import json
 import re
 from typing import Any
@@ -20,12 +22,10 @@ REASON_LENGTH = 500
 
 def mask_secrets(message: Any) -> None:
     """Mask a connection's password and the sensitive parts of a Variable or connection extra."""
-    from airflow.sdk.log import mask_secret
-
     if type(message).__name__ == "ConnectionResult" and message.password:
-        mask_secret(message.password)
+        _mask(message.password)
     if type(message).__name__ == "VariableResult" and message.value:
-        mask_secret(message.value, message.key)
+        _mask(message.value, message.key)
     mask_derived(message)
 
 
@@ -38,21 +38,21 @@ def mask_derived(message: Any) -> None:
     name = _STRUCTURED.get(type(message).__name__)
     if name is None:
         return
-    from airflow.sdk.log import mask_secret
-
+    text = getattr(message, name)
+    if isinstance(text, str) and text[:1] in ("{", "["):
+        with contextlib.suppress(ValueError):
+            _mask(json.loads(text), getattr(message, "key", None))
     if name == "extra" and (password := message.password):
         forms = {quote(password, safe) for safe in _UNENCODED} | {quote_plus(password)}
         forms |= {json.dumps(password, ensure_ascii=escaped)[1:-1] for escaped in (True, False)}
         for form in forms - {password}:
-            mask_secret(form)
-    text = getattr(message, name)
-    if not isinstance(text, str) or text[:1] not in ("{", "["):
-        return
-    try:
-        inside = json.loads(text)
-    except ValueError:
-        return
-    mask_secret(inside, getattr(message, "key", None))
+            _mask(form)
+
+
+def _mask(secret: Any, name: str | None = None) -> None:
+    from airflow.sdk.log import mask_secret
+
+    mask_secret(secret, name)
 
 
 def masked_reason(reason: str) -> str:
@@ -78,7 +78,15 @@ def _masked_end(text: str) -> str:
 
     secrets = [re.sub(r"\\(.)", r"\1", pattern, flags=re.DOTALL) for pattern in _secrets_masker().patterns]
     for kept in (text, _PARTIAL_CHARACTER.sub("", text)):
-        lengths = (n for secret in secrets for n in range(1, len(secret) + 1) if kept.endswith(secret[:n]))
-        if length := max(lengths, default=0):
+        if length := max((_overlap(kept, secret) for secret in secrets), default=0):
             return f"{kept[:-length]}***"
     return text
+
+
+def _overlap(text: str, secret: str) -> int:
+    """Return the length of the longest end of a text with which a secret starts."""
+    tail = text[-len(secret) :]
+    # A secret can be a large Variable, so compare only where its start matches, and the last few positions.
+    likely = (match.start() for match in re.finditer(f"(?={re.escape(secret[:16])})", tail))
+    starts = itertools.chain(likely, range(max(len(tail) - 16, 0), len(tail)))
+    return next((len(tail) - at for at in starts if secret.startswith(tail[at:])), 0)

@@ -43,9 +43,9 @@ def failure(message: str, status_code: int | None, detail: Any = None) -> Reply:
 
 def completed(body: dict[str, Any]) -> dict[str, Any]:
     """Replace values that the API server does not accept, normalize asset URIs, and mask a retry reason."""
-    if isinstance(body.get("retry_reason"), str):
+    if "retry_reason" in body and isinstance(body["retry_reason"], str):
         body["retry_reason"] = masked_reason(body["retry_reason"])
-    if isinstance(body.get("rendered_map_index"), str):
+    if "rendered_map_index" in body and isinstance(body["rendered_map_index"], str):
         body["rendered_map_index"] = body["rendered_map_index"].replace("\0", "\N{REPLACEMENT CHARACTER}")
     if body.get("type") == "SucceedTask":
         normalize_outlets(body)

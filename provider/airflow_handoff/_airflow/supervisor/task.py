@@ -183,10 +183,13 @@ class TaskSupervisor(ActivitySubprocess):
 
     def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
-        forward = functools.partial(self._forward, request_id=request_id, carrier=carrier)
-        if self._xcoms is not None:
-            forward = functools.partial(self._xcoms.answer, forward=forward)
-        return self._lookups.answer(model, forward)
+
+        def forward(request: Any) -> Reply:
+            return self._forward(request, request_id, carrier)
+
+        if self._xcoms is None:
+            return self._lookups.answer(model, forward)
+        return self._lookups.answer(model, functools.partial(self._xcoms.answer, forward=forward))
 
     def _forward(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         self._replies.clear()
