@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections import Counter
 from datetime import timedelta
 
 import pytest
@@ -11,13 +10,13 @@ from airflow.models import Log
 from airflow.models.db_callback_request import DbCallbackRequest
 from airflow.models.hitl import HITLDetail
 from airflow.models.xcom import XComModel
+from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, BaseOperator, task, task_group
 from airflow.utils.session import create_session
 from sqlalchemy import delete, func, select, table
 from tests.model.payments import Payments, invoices, pay, review, step
 
 from airflow_handoff._request import skipping
-from airflow_handoff._store import starts
 from airflow_handoff.compat.versions import HAS_GROUP_SKIP_BY_INDEX, HAS_REGIONS
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator, HITLOperator
 from airflow_handoff.server.services import approval_keys
@@ -191,9 +190,10 @@ def test_join_of_two_pending_approvals_is_denied(airflow):
     assert (run.paid, run.state("pay")) == ([], "failed")
 
 
-def test_denial_queues_the_failure_callback_and_uses_no_retry(airflow):
+def test_denial_queues_the_failure_callback_and_email_and_uses_no_retry(airflow):
     def build():
-        ask() >> step("prepare") >> pay.override(retries=3, on_failure_callback=print)("A")
+        failing = pay.override(retries=3, on_failure_callback=print, email="ops@example.org")
+        ask() >> step("prepare") >> failing("A")
 
     def queued():
         with create_session() as session:
@@ -201,21 +201,121 @@ def test_denial_queues_the_failure_callback_and_uses_no_retry(airflow):
 
     run, before = Payments(airflow, build), queued()
     run.mark("prepare")
-    assert (run.state("pay"), queued()) == ("failed", before + 1)
+    assert (run.state("pay"), queued()) == ("failed", before + 2)
 
 
-def test_error_in_the_check_stops_only_dags_that_use_handoff(airflow, monkeypatch):
-    def fail(ti_id):
-        raise ConnectionError
+def test_second_denial_keeps_the_note(airflow):
+    run = Payments(airflow, chain)
+    run.mark("prepare")
+    run.answer("ask", "Reject")
+    run.mark("prepare")
+    run.clear("pay")
+    assert (run.state("pay"), run.note("pay").count("Handoff did not start")) == ("skipped", 2)
 
-    run = Payments(airflow, lambda: ask() >> pay("A"))
-    monkeypatch.setattr(starts, "dag_version_of", fail)
-    monkeypatch.setattr("airflow_handoff.server.middleware.start_check.UNCHECKED", Counter())
-    run.answer("ask", "Approve")
-    assert (run.state("ask"), run.paid) == ("success", [])
-    assert Payments(airflow, lambda: pay("B")).paid == ["B"]
-    findings = airflow.call("admin", "GET", "/handoff/v1/health").json()["findings"]
-    assert "start-unchecked" in [finding["check"] for finding in findings]
+
+@pytest.mark.parametrize("all_levels", [False, True])
+def test_skipping_a_pending_approval_excludes_what_a_rejection_would(airflow, all_levels):
+    def build():
+        paid = ask(ignore_downstream_trigger_rules=all_levels) >> pay.override(trigger_rule="none_failed")(
+            "A"
+        )
+        paid >> step("report", trigger_rule="all_done")
+
+    run = Payments(airflow, build)
+    assert run.mark("ask", "skipped").status_code == 200
+    assert (run.paid, run.state("report")) == ([], "skipped" if all_levels else "success")
+
+
+def test_approval_that_the_dag_skips_excludes_nothing(airflow):
+    def build():
+        choose = task.branch(task_id="choose")(lambda: None)()
+        choose >> ask() >> pay.override(trigger_rule="none_failed")("A")
+
+    assert Payments(airflow, build).paid == ["A"]
+
+
+class SignOff(ApprovalOperator):
+    """A subclass that changes nothing."""
+
+
+class OnlyIfLarge(ApprovalOperator):
+    """Asks nobody."""
+
+    def execute(self, context):
+        return None
+
+
+class Survey(ApprovalOperator):
+    """Acts on no answer."""
+
+    def execute_complete(self, context, event):
+        return None
+
+
+def clean_database():
+    """Delete what ``airflow db clean`` deletes of a run that it keeps."""
+    stored = XComModel
+    if HAS_REGIONS:
+        from airflow.models.xcom import XComModelV2 as stored
+    with create_session() as session:
+        session.execute(delete(stored))
+        session.execute(delete(Log))
+
+
+@pytest.mark.parametrize(
+    ("option", "arguments", "state"),
+    [
+        ("Approve", {}, "success"),
+        ("Reject", {}, "skipped"),
+        ("Reject", {"on_reject": "continue"}, "skipped"),
+        (None, {"on_timeout": "reject", "response_timeout": timedelta(hours=1)}, "failed"),
+    ],
+    ids=["approved", "rejected", "continued", "timed out"],
+)
+def test_rejection_of_a_subclass_holds_after_db_clean(airflow, option, arguments, state):
+    run = Payments(airflow, lambda: SignOff(task_id="ask", subject="Pay?", **arguments) >> pay("A"))
+    if option:
+        run.answer("ask", option)
+    airflow.clock.shift(timedelta(hours=2))
+    airflow.advance(run.dag_id)
+    clean_database()
+    run.clear("pay")
+    assert run.state("pay") == state
+
+
+@pytest.mark.parametrize("operator", [OnlyIfLarge, Survey])
+def test_subclass_that_decides_by_itself_is_followed(airflow, operator):
+    run = Payments(airflow, lambda: operator(task_id="ask", subject="Pay?") >> pay("A"))
+    for paid in (["A"], ["A", "A"]):
+        if operator is Survey:
+            run.answer("ask", "Reject")
+        assert run.paid == paid
+        run.clear("ask", include_downstream=True)
+
+
+def test_marked_teardown_does_not_start_the_payment(airflow):
+    def build():
+        create = step("create")
+        ask() >> create >> step("work") >> step("drop").as_teardown(setups=create) >> pay("A")
+
+    run = Payments(airflow, build)
+    run.mark("drop")
+    assert (run.paid, run.state("pay")) == ([], "failed")
+
+
+def test_rejected_first_item_does_not_get_past_an_empty_operator(airflow):
+    def build():
+        @task_group(prefix_group_id=False)
+        def each(item):
+            EmptyOperator(task_id="begin") >> pay.override(trigger_rule="none_skipped")(item)
+
+        found = invoices()
+        classic(found) >> each.expand(item=found)
+
+    run = Payments(airflow, build)
+    for index, option in enumerate(("Reject", "Approve", "Approve")):
+        run.answer("review", option, index=index)
+    assert sorted(run.paid) == ["B", "C"]
 
 
 def test_missing_serialized_dag_does_not_count_as_having_no_approval(airflow, monkeypatch):
@@ -324,6 +424,10 @@ def decorated(found):
     return review.expand(invoice=found)
 
 
+def subjects(found, missing):
+    return task(task_id="subjects")(lambda item: None if item == missing else item).expand(item=found)
+
+
 #: What is paid if only B of the items A, B and C is rejected. Nothing is if the indexes cannot be matched.
 MAPPINGS = {
     "same input": (lambda found: decorated(found) >> pay.expand(value=found), "AC"),
@@ -357,6 +461,15 @@ MAPPINGS = {
     "reordered literal": (lambda _: decorated([*"ABC"]) >> pay.expand(value=[*"BCA"]), ""),
     "results zipped with the input": (lambda found: pay.expand(value=decorated(found).zip(found)), ""),
     "cross product": (lambda found: decorated(found) >> pay.expand(value=found, copy=[1, 2]), ""),
+    "subjects from a mapped task": (
+        lambda found: classic(subjects(found, "")) >> pay.expand(value=found),
+        "AC",
+    ),
+    "values from a mapped task": (
+        lambda found: classic(found) >> pay.expand(value=subjects(found, "")),
+        "AC",
+    ),
+    "values with a gap": (lambda found: classic(found) >> pay.expand(value=subjects(found, "A")), ""),
     "group upstream": (
         lambda found: in_group(found) >> pay.expand(value=found),
         "AC" if HAS_GROUP_SKIP_BY_INDEX else "",
@@ -373,7 +486,20 @@ def test_exactly_the_rejected_item_is_skipped(airflow, skips, shape):
     if shape == "group upstream" and not skips:
         expected = "AC"
     assert sorted(run.paid) == [*expected]
-    assert ("cannot be matched" in (run.run_note() or "")) == (skips and not expected)
+    is_known = skips and not expected and shape != "values with a gap"  # Only the start check counts those.
+    assert ("cannot be matched" in (run.run_note() or "")) == is_known
+
+
+def test_nothing_is_paid_if_a_subject_is_missing(airflow, skips):
+    def build():
+        found = invoices()
+        load = pay.override(task_id="load", trigger_rule="none_failed").expand(value=found)
+        classic(subjects(found, "A")) >> load >> pay_any.expand(value=found)
+
+    run = Payments(airflow, build)
+    for index, option in enumerate(("Reject", "Approve")):
+        run.answer("review", option, index=index)
+    assert run.paid == []
 
 
 def test_a_version_that_airflow_updates_in_place_is_read_again(airflow):

@@ -10,6 +10,7 @@ import re
 import subprocess
 import sys
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import httpx
@@ -41,10 +42,10 @@ def build_rust(example: str = "sales") -> None:
 
 
 @functools.cache
-def build_go(example: str = "sales") -> None:
+def build_go(example: str = "sales", parent: Path = SDKS / "go" / "examples") -> None:
     """Pack the example with ``handoff bundle pack``."""
-    folder, program = SDKS / "go" / "examples" / example, CACHE / f"{example}_go"
-    built([tool("go"), "build", "-o", program, "."], folder, CGO_ENABLED="0")
+    folder, program = parent / example, CACHE / f"{example}_go"
+    built([tool("go"), "build", "-o", program, folder / "main.go"], SDKS / "go", CGO_ENABLED="0")
     metadata = program.with_suffix(".yaml")
     metadata.write_text(built([program, "--airflow-metadata"], CACHE))
     handoff = [sys.executable, "-c", "from airflow_handoff.cli import main; main()", "bundle", "pack"]
@@ -181,3 +182,19 @@ def test_two_of_three_approve_by_email(stack: Any) -> None:
             assert run.xcom("pay") == 4200
             assert run.hitl()[0]["params_input"]["account"] == "operations"
         stack.client().delete("/api/v2/connections/smtp_default")
+
+
+@pytest.mark.run("go_approval", writes=lambda: build_go("go_approval", SDKS.parent / "tests" / "languages"))
+def test_approval_that_a_program_runs_is_guarded(run: Any) -> None:
+    """A User cannot get past ``dag.Approval`` by marking it or the next task, or clear only its input."""
+    alice, success = run.stack.client("alice"), {"new_state": "success"}
+    assert [request["subject"] for request in run.hitl()] == ["Pay?"]
+    clear = {"dag_run_id": run.run_id, "task_ids": ["total"], "only_failed": False, "dry_run": False}
+    assert alice.post(f"/api/v2/dags/{run.dag_id}/clearTaskInstances", json=clear).status_code == 409
+    assert alice.patch(f"{run.api}/taskInstances/approve", json=success).status_code == 403
+    assert alice.patch(f"{run.api}/taskInstances/prepare", json=success).status_code == 200
+    assert "approve is still pending" in run.wait_tasks({"pay": "failed"})["pay"]["note"]
+    assert run.answer("approve", "Approve").status_code == 200
+    run.wait_tasks({"approve": "success"})
+    run.clear(["pay"])
+    assert run.wait_run() == "success", run.describe()

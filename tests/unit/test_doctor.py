@@ -450,14 +450,44 @@ def test_documented_codes_exist():
 
 
 @pytest.mark.parametrize(
-    ("setting", "subject"), [("start_check", "start-check"), ("guard_partial_clears", "partial-clears")]
+    ("setting", "subjects"),
+    [
+        ("start_check", ["start-check"]),
+        ("guard_partial_clears", ["partial-clears"]),
+        ("guard_mark_success", ["mark-success"]),
+        ("guard_airflow_api", ["answer-endpoint", "mark-success"]),
+        ("guards", ["answer-endpoint", "mark-success", "partial-clears", "start-check"]),
+    ],
 )
-def test_disabled_guard_is_a_warning(monkeypatch, setting, subject):
-    """The other guard stays enabled. The health endpoint runs this check too."""
+def test_disabled_guard_is_a_warning(monkeypatch, setting, subjects):
+    """The other guards stay enabled. The health endpoint runs this check too."""
     monkeypatch.setenv(f"AIRFLOW__HANDOFF__{setting.upper()}", "False")
     assert [(one.level, one.subject) for one in examination.server() if one.check == "guard-off"] == [
-        ("warning", subject)
+        ("warning", subject) for subject in subjects
     ]
+
+
+@pytest.mark.parametrize("change", ["version", "edges", "import"])
+def test_guards_are_checked_with_a_small_dag(monkeypatch, change):
+    """A later Airflow may serialize Dags differently, or lack a name."""
+    from airflow_handoff._airflow.supervisor import serialization
+
+    def found():
+        return [
+            (one.level, one.subject) for one in examination.server() if one.check == "airflow-incompatible"
+        ]
+
+    assert found() == []
+    dump = serialization.dump_dag
+    if change == "import":
+        monkeypatch.setitem(sys.modules, "airflow_handoff.server.services.starts", None)
+    elif change == "version":
+        monkeypatch.setattr(serialization, "dump_dag", lambda dag: {**dump(dag), "__version": 4})
+    else:
+        # Nothing in the Dag looks like an edge any longer.
+        text = lambda dag: re.sub(r'"downstream_task_ids": \[.*?]', '"next": 1', json.dumps(dump(dag)))  # noqa: E731
+        monkeypatch.setattr(serialization, "dump_dag", lambda dag: json.loads(text(dag)))
+    assert found() == [("error", "guards")]
 
 
 @pytest.mark.parametrize(

@@ -682,6 +682,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_an_approval_is_marked_for_the_guards() {
+        let dag = Dag::new("payment");
+        let approve = dag.approval("approve", |_| Ok(Question::new("Pay?")));
+        dag.task("pay", |_: &Context| Ok(())).after(approve);
+        let marks =
+            [0, 1].map(|at| task(&dag.plan.borrow(), at).to_string().contains("\"_handoff_approval\":true"));
+        assert_eq!(marks, [true, false]);
+    }
+
+    #[test]
     fn definition_errors_include_their_line() {
         let nothing = |_: &Context| Ok(());
         let (one, other) = (Dag::new("one").schedule("@dayly"), Dag::new("other"));

@@ -781,3 +781,15 @@ def test_revise_accepts_the_decorator_question(driver: Driver) -> None:
     task = ask(revise=lambda context, comment: Question(subject="Less?", assigned_users=["ada"]))
     failed = driver.answer(task, "Reject", comment="No")
     assert "not assigned_users" in str(failed.error)
+
+
+@pytest.mark.parametrize(("subject", "kept"), [("Go?", ["ada"]), ("Go now?", [])])
+def test_votes_survive_an_answer_that_airflow_cannot_deliver(driver: Driver, subject: str, kept: Any) -> None:
+    """Airflow then resumes the task without its state. The votes do not count for another question."""
+    task = ask(required_approvals=2, assigned_users=THREE)
+    vote(driver, task, driver.start(task), ADA)
+    fail = {"error": "Could not resume the task: the event payload could not be serialized", "traceback": []}
+    task = ask(subject=subject, required_approvals=2, assigned_users=THREE)
+    again = driver.resume_with(task, fail, method="__fail__")
+    assert [one["respondent"]["name"] for one in again.handoff.get("votes", ())] == kept
+    assert vote(driver, task, again, BOB).state == ("success" if kept else SUSPENDED)

@@ -1,0 +1,135 @@
+"""If the guards do not work, only Dags with approvals stop. One setting turns them off."""
+
+from __future__ import annotations
+
+import sys
+from collections import Counter
+
+import pytest
+from tests.model.payments import Payments, pay, step
+
+import airflow_handoff
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._store import dags, starts
+from airflow_handoff.operators.hitl import ApprovalOperator
+from airflow_handoff.server.middleware import dispatch, fallback
+from airflow_handoff.server.services import approval_keys
+
+
+def guarded(**arguments):
+    (
+        step("total")
+        >> ApprovalOperator(task_id="ask", subject="Pay?", **arguments)
+        >> step("prepare")
+        >> pay("A")
+    )
+
+
+def unguarded():
+    step("prepare") >> pay("B")
+
+
+def fail(*_):
+    raise ConnectionError
+
+
+@pytest.fixture
+def configure(airflow, monkeypatch):
+    """Set options as if the API server had been restarted."""
+    middleware = airflow.client.app.middleware_stack
+    while not isinstance(middleware, dispatch.HandoffMiddleware):
+        middleware = middleware.app
+    monkeypatch.setattr(middleware, "_switches", {})
+    return lambda name, value: monkeypatch.setenv(f"AIRFLOW__HANDOFF__{name.upper()}", value)
+
+
+@pytest.fixture
+def move_model(monkeypatch):
+    """Return a function that makes the plugin load again, with an Airflow that has moved a model."""
+
+    def unload():
+        prefixes = ("airflow_handoff._store", "airflow_handoff._airflow", "airflow_handoff.server")
+        dispatch._load.cache_clear()
+        return {name: sys.modules.pop(name) for name in list(sys.modules) if name.startswith(prefixes)}
+
+    def move(name):
+        for package in ("_store", "_airflow", "server"):
+            monkeypatch.setattr(airflow_handoff, package, getattr(airflow_handoff, package))
+        loaded.update(unload())
+        monkeypatch.delattr(name)
+
+    loaded = {}
+    yield move
+    if loaded:
+        unload()
+        sys.modules.update(loaded)
+
+
+def test_moved_model_stops_only_dags_with_approvals(airflow, move_model):
+    ours = Payments(airflow, guarded)
+    airflow.call("olaf", "PATCH", f"{ours.path}/taskInstances/ask", json={"new_state": "success"})
+    move_model("airflow.jobs.job.Job")
+    other = Payments(airflow, unguarded)
+    assert (other.clear("pay").status_code, other.mark("pay", "failed").status_code) == (200, 200)
+    assert other.paid == ["B", "B"]
+    airflow.advance(ours.dag_id)
+    assert (ours.state("prepare"), ours.paid) == ("failed", [])
+    backfill = airflow.call("bob", "POST", "/api/v2/backfills", json={"dag_id": ours.dag_id})
+    health = airflow.call("admin", "GET", "/handoff/v1/health")
+    for response in (ours.mark("prepare"), ours.clear("total"), backfill, health):
+        assert (response.status_code, "handoff doctor" in response.json()["detail"]) == (503, True)
+
+
+def test_dag_with_approvals_runs_without_its_guards_after_a_model_has_moved(airflow, move_model, configure):
+    configure("guards", "False")
+    run = Payments(airflow, guarded)
+    move_model("airflow.jobs.job.Job")
+    assert (run.mark("ask").status_code, run.paid) == (200, ["A"])
+
+
+def test_error_in_the_check_stops_only_dags_with_approvals_also_after_a_restart(airflow, monkeypatch):
+    run = Payments(airflow, guarded)
+    monkeypatch.setattr(starts, "dag_version_of", fail)
+    monkeypatch.setattr(approval_keys, "KNOWN_DAGS", set())
+    monkeypatch.setattr("airflow_handoff.server.middleware.start_check.UNCHECKED", Counter())
+    run.answer("ask", "Approve")
+    assert (run.state("ask"), run.paid) == ("success", [])
+    assert Payments(airflow, unguarded).paid == ["B"]
+    findings = airflow.call("admin", "GET", "/handoff/v1/health").json()["findings"]
+    assert "start-unchecked" in [finding["check"] for finding in findings]
+
+
+def test_task_does_not_start_while_the_database_fails(airflow, monkeypatch):
+    run = Payments(airflow, guarded)
+    monkeypatch.setattr(starts, "dag_version_of", fail)
+    monkeypatch.setattr(fallback, "serialized_dags", fail)
+    run.answer("ask", "Approve")
+    assert (run.state("prepare"), run.paid) == ("failed", [])
+
+
+def test_unknown_dag_format_stops_only_dags_with_approvals(airflow, monkeypatch):
+    run, read = Payments(airflow, guarded), dags.read_serialized
+    approval_keys._graph_of_version.cache_clear()
+    monkeypatch.setattr(dags, "read_serialized", lambda *key: {**read(*key), "__version": 4})
+    assert (run.clear("total").status_code, run.mark("ask").status_code) == (503, 503)
+    assert (run.mark("prepare", user="olaf").status_code, run.paid) == (200, [])
+    assert Payments(airflow, unguarded).paid == ["B"]
+
+
+def test_one_setting_turns_off_the_guards_but_not_the_calls_of_workers(airflow, configure):
+    configure("guards", "False")
+    run = Payments(airflow, lambda: guarded(note_on_run=True))
+    assert (run.clear("total").status_code, run.mark("prepare").status_code, run.paid) == (200, 200, ["A"])
+    run.answer("ask", "Approve")
+    assert "approved by" in run.run_note()
+    findings = airflow.call("admin", "GET", "/handoff/v1/health").json()["findings"]
+    assert sum(finding["check"] == "guard-off" for finding in findings) == 4
+
+
+def test_users_are_authenticated_again_only_for_handoff_tasks(airflow, monkeypatch, configure):
+    configure("guard_mark_success", "False")
+    configure("guard_partial_clears", "False")
+    ours, other = Payments(airflow, guarded), Payments(airflow, unguarded)
+    monkeypatch.setattr(apiserver, "authenticated_user", fail)
+    responses = [other.clear("pay"), other.mark("pay", "failed"), ours.clear("total"), ours.mark("prepare")]
+    assert [one.status_code for one in responses] == [200] * 4
