@@ -1,5 +1,6 @@
-"""Break one line of a copy of the provider at a time, and report whether the generated histories notice.
+"""Break one line of a copy of the provider at a time, and report whether the tests notice.
 
+The rules of the guards are judged by the tests in ``TESTS``, and all others by the generated histories.
 Other options, such as --minutes and --seed, are passed to ``python -m tests.model.generated``. The unchanged
 provider must pass with the same options.
 """
@@ -60,6 +61,65 @@ MUTATIONS = {
     "summary-needs-one": ("approved >= self._needed(total)", "approved >= 1"),
 }
 
+_TABLES = ("tests/unit/guards",)
+_STARTS = ("tests/model/test_start_check.py", "-k")
+_FAILURES = ("tests/model/test_guard_failures.py", "-k")
+#: Mutations that particular tests must notice, with the arguments for pytest.
+TESTS = {
+    # Matching items
+    "swapped-literals-match": ("by_length <= 1", "True", _TABLES),
+    "moved-literals-match": (" and not any(moved)", "", _TABLES),
+    "mapped-inputs-not-followed": ("while task.needs_all and len(", "while False and len(", _TABLES),
+    "gaps-not-counted": ("all(counts.get(n) == expected for n in names)", "True", _TABLES),
+    "zipped-results-match": ("if _zipped(task) & (gaps", "if False and (gaps", _TABLES),
+    "edited-dag-keeps-matches": ("self.results & other.results", "self.results | other.results", _TABLES),
+    "approved-results-excluded": (
+        "if routing is None or name in routing.absent:",
+        "if routing is None:",
+        _TABLES,
+    ),
+    "unmatched-items-not-reported": ("if names := unmatched_tasks(task):", "if names := []:", _TABLES),
+    "reported-task-matches": ('return text.escaped(name) in listed.split(", ")', "return False", _TABLES),
+    "deleted-xcoms-match": (" or not any(one.xcoms for one in instances)", "", _TABLES),
+    # Starting a task
+    "list-of-items-counts": (
+        "listing = node.producers - by_item if by_item else ()",
+        "listing = ()",
+        _TABLES,
+    ),
+    "unmatched-needs-one-item": ("if not (parent.is_mapped and node.is_mapped):", "if True:", _TABLES),
+    "later-step-needs-one-item": ("not in node.producers and any(related)", "is None", _TABLES),
+    "unasked-item-is-a-veto": ("if one.state == NOT_ASKED else", "if False else", _TABLES),
+    "late-rejection-excludes": ("has_run = node is not self.task and", "has_run = False and", _TABLES),
+    "late-rejection-counts": ("if node.trigger_rule in _EARLY else ():", "if False else ():", _TABLES),
+    "teardown-counts": ("[] if node is self.task else [one", "[] if True else [one", _TABLES),
+    "indirect-setups-ignored": ("if not self._setups:", "if True:", _TABLES),
+    "one-index-is-enough": ("all(_has_indexes_of(node, decider, items) for node in below)", "True", _TABLES),
+    "index-0-left-to-empty-operator": (
+        "one.inherits_from_empty_operator or ",
+        "",
+        (*_STARTS, "empty_operator"),
+    ),
+    # Evidence
+    "success-needs-no-record": ("never_asked = not found.has_request and", "never_asked = True or", _TABLES),
+    "reject-in-row-ignored": ('state == "success" and REJECT in found.chosen', "False", _TABLES),
+    "last-vote-is-the-outcome": ("found.chosen and not has_quorum", "found.chosen", _TABLES),
+    "marked-skip-not-recorded": ('if ti.state == "skipped":', "if False:", (*_STARTS, "skipping_a_pending")),
+    "subclass-leaves-no-record": ("and not self._has_outcome", "and False", (*_STARTS, "decides_by_itself")),
+    # Clears and failures
+    "failed-input-needs-more": ("rerun.state in _WITHOUT_RESULT and not had_result", "False", _TABLES),
+    "marked-input-needs-nothing": (" and not had_result", "", _TABLES),
+    "unknown-version-is-read": ('if serialized.get("__version") not in _VERSIONS:', "if False:", _TABLES),
+    "unknown-edges-are-read": ("if not any(parents.values()) and", "if False and", _TABLES),
+    "error-allows-start": ("and not may_have_approvals(", "and bool(", (*_FAILURES, "after_a_restart")),
+    "switch-keeps-guards": (
+        'if name in GUARDS and not switch("guards"):',
+        "if False:",
+        (*_FAILURES, "one_setting"),
+    ),
+}
+MUTATIONS |= {name: (pattern, replacement) for name, (pattern, replacement, _) in TESTS.items()}
+
 #: Patterns for the plans in which a mutation can have an effect. Without an entry, that is most of them.
 RELEVANT = {
     "correction-keeps-votes": ("'required_approvals': (2|'all')",),
@@ -107,17 +167,17 @@ def mutate(name: str, directory: Path) -> Path:
     return file
 
 
-def search(name: str | None, options: list[str]) -> str | None:
-    """Run the histories against a mutation, or the unchanged provider, and return the first failure."""
+def search(name: str | None, command: list[str]) -> str | None:
+    """Run the tests against a mutation, or the unchanged provider, and return the first failure."""
     with tempfile.TemporaryDirectory(prefix="handoff-mutation-") as directory:
         if name:
             mutate(name, Path(directory))
-        command = [sys.executable, "-m", "tests.model.generated", *options]
+        command = [sys.executable, "-m", *command]
         environment = os.environ | {"PYTHONPATH": directory}
         done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
-    failure = re.search(r"\d+ s, history \d+ .*FAILED.*", done.stdout)
+    failure = re.search(r"\d+ s, history \d+ .*FAILED.*|^FAILED tests/.*", done.stdout, re.MULTILINE)
     if done.returncode and not failure:
-        raise RuntimeError(f"The search did not finish:\n{done.stderr}")
+        raise RuntimeError(f"The search did not finish:\n{done.stdout[-2000:]}{done.stderr}")
     return failure and failure[0]
 
 
@@ -130,13 +190,21 @@ def main() -> int:
         "--all-plans", action="store_true", help="also run plans that lack the mutated feature"
     )
     arguments, options = parser.parse_known_args()
-    options = ["--seed", "0", "--histories", "50", *options]
-    if not arguments.no_baseline and (failure := search(None, options)):
-        sys.exit(f"The unchanged provider fails: {failure}")
+
+    def command(name: str, *, narrow: bool) -> list[str]:
+        if name in TESTS:
+            return ["pytest", "-q", "-x", *TESTS[name][2]]
+        having = RELEVANT.get(name, ()) if narrow and not arguments.all_plans else ()
+        histories = ["tests.model.generated", "--seed", "0", "--histories", "50", *options]
+        return [*histories, *(("--having", *having) if having else ())]
+
+    baselines = dict.fromkeys(tuple(command(name, narrow=False)) for name in arguments.mutations)
+    for one in () if arguments.no_baseline else baselines:
+        if failure := search(None, list(one)):
+            sys.exit(f"The unchanged provider fails: {failure}")
     missed = 0
     for name in arguments.mutations:
-        having = () if arguments.all_plans else RELEVANT.get(name, ())
-        failure = search(name, [*options, *(("--having", *having) if having else ())])
+        failure = search(name, command(name, narrow=True))
         missed += failure is None
         print(f"{name}: {failure or 'MISSED'}", flush=True)
     print(f"{len(arguments.mutations) - missed} of {len(arguments.mutations)} mutations were noticed.")
