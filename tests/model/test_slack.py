@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
+
 import pytest
 from airflow.sdk import Param
 from tests.model.run import Run
@@ -120,6 +122,21 @@ def test_slack_requires_the_comment_only_if_every_answer_needs_it(airflow, slack
     view = slack.deliver(slack.click("UADA", slack.buttons(CHANNEL)["Approve"]))
     (block,) = [block for block in view["blocks"] if block.get("block_id") == "comment"]
     assert block["optional"] == (comment != "required")
+
+
+@pytest.mark.parametrize("name", ["comment", "why"])
+def test_a_modal_has_one_place_for_a_reason(airflow, slack, name):
+    """The message says what happens at the deadline."""
+    run = Run(
+        airflow, APPROVAL, params={name: ""}, comment=None, defaults="Reject", response_timeout=timedelta(1)
+    )
+    run.advance()
+    assert "“Reject” is chosen automatically" in str(slack.message(CHANNEL))
+    view = slack.deliver(slack.click("UADA", slack.buttons(CHANNEL)["Approve"]))
+    assert [block["block_id"] for block in view["blocks"] if "element" in block] == ["field-0", "option"]
+    assert "saved." in slack.answer("UADA", CHANNEL, "Approve", {name.title(): "Fine"})
+    [entry] = run.ok("admin", "GET", f"/handoff/v1/audit?dag_id={run.dag_id}")["entries"]
+    assert entry["params_input"] == {name: "Fine"}
 
 
 def test_choices_and_a_required_comment(airflow, slack):

@@ -671,6 +671,7 @@ def test_email_names_logical_date_run_deadline_and_values(monkeypatch: pytest.Mo
     for part in ("plain", "html"):
         shared, personal = (message.get_body((part,)).get_content() for message in sent)
         assert "2026-01-01 13:00" in personal
+        assert "If there is no decision by then, the Dag run fails." in personal
         assert ("1,234,567.8" in personal, "1,234,567.8" in shared, "hunter2" in personal) == (
             True,
             False,
