@@ -9,7 +9,13 @@ from airflow.sdk import DAG, task
 from tests.model.payments import Payments, pay, step
 
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.operators.hitl import Answer, ApprovalOperator, ApprovalPolicy, HITLOperator
+from airflow_handoff.operators.hitl import (
+    Answer,
+    ApprovalOperator,
+    ApprovalPolicy,
+    HITLBranchOperator,
+    HITLOperator,
+)
 
 CONTINUE = {"task_id": "ask", "subject": "Go?", "on_reject": "continue"}
 
@@ -53,6 +59,19 @@ def test_the_next_task_receives_a_rejection_by_timeout(airflow, arguments):
     [answer] = map(Answer.model_validate, run.paid)
     assert (answer.outcome, answer.timedout, answer.respondent) == ("rejected", True, None)
     assert answer.responded_at is not None
+
+
+def test_a_subclass_that_chooses_its_own_branch_runs_only_that_one(airflow):
+    class Inverted(HITLBranchOperator):
+        def do_branch(self, context, branches_to_execute):
+            return super().do_branch(context, "two")
+
+    run = Payments(
+        airflow,
+        lambda: Inverted(task_id="ask", subject="?", options=["one", "two"]) >> [step("one"), step("two")],
+    )
+    run.answer("ask", "one")
+    assert (run.state("one"), run.state("two")) == ("skipped", "success")
 
 
 def test_nothing_runs_while_the_request_is_pending(airflow):

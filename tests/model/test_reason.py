@@ -11,7 +11,7 @@ from airflow.sdk import Param, task
 from pydantic import BaseModel
 from tests.model.payments import Payments, pay
 
-from airflow_handoff.compat.versions import HAS_REGIONS
+from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS
 from airflow_handoff.operators import hitl
 
 HOUR = timedelta(hours=1)
@@ -141,7 +141,9 @@ def test_the_page_shows_the_default_and_what_happens_at_the_deadline(
 ):
     shown = page(asking(airflow, response_timeout=HOUR, **arguments))
     assert re.findall(r'name="option" value="(\w+)"[^>]*class="primary"', shown) == [highlighted]
-    assert f"If there is no decision by then, {sentence}" in shown
+    # The deadline of a deferred standard task is only in its trigger.
+    knows_deadline = HAS_AWAITING_INPUT or arguments.get("cls") is not standard.HITLOperator
+    assert (f"If there is no decision by then, {sentence}" in shown) is knows_deadline
 
 
 @pytest.mark.parametrize("cls", [standard.ApprovalOperator, hitl.ApprovalOperator])
