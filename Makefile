@@ -161,6 +161,10 @@ docs: $(call ready,$(NEWEST)) ## Build docs/_build/html; warnings are errors
 release: $(call ready,$(NEWEST)) ## Build dist/ and test it with the oldest and latest Airflow
 	@$(BIN)/python scripts/release.py $(if $(GO_MODULE),--go-module $(GO_MODULE))
 
+check-tag: # Fails unless the commit has the tag of the next release.
+	@$(PYTHON) -c "from scripts.version import NEXT, version; \
+		raise SystemExit(0 if version() == NEXT else f'Expected the tag v{NEXT} on this commit.')"
+
 demo: $(call ready,$(NEWEST)) ## Run an approval demo (KEEP=1 leaves Airflow running)
 	@$(BIN)/python scripts/demo.py $(if $(KEEP),--keep)
 
@@ -181,5 +185,5 @@ bench-whole-dags: bench-native-dags # The former name.
 
 .PHONY: help venv environments constraints tools clean test test-system test-full test-language lint types unit \
 	compat $(COMPAT) inprocess smoke system system-shared system-separate slow fab model model-long model-mutations \
-	compare mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-model docs release demo features \
+	compare mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-model docs release check-tag demo features \
 	$(BENCHMARKS) bench-answers

@@ -1,0 +1,31 @@
+name: Full test suite
+
+on:
+  schedule:
+    - cron: "17 2 * * 1"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  test-full:
+    runs-on: ubuntu-latest
+    # scripts/install-tools.sh uses the names of Debian's packages.
+    container:
+      image: python:3.11-bookworm
+      options: --init --user root
+    timeout-minutes: 300
+    env:
+      # The workspace belongs to the runner's user.
+      GIT_CONFIG_COUNT: 1
+      GIT_CONFIG_KEY_0: safe.directory
+      GIT_CONFIG_VALUE_0: "*"
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/toolchains
+      - uses: mamba-org/setup-micromamba@v2 # Installs MySQL.
+      - run: make test-full
