@@ -46,6 +46,7 @@ REVOKED_LINKS = Format("list of revoked links", 1)
 EARLY_CALLBACKS = Format("queue of early callbacks", 1)
 ONCE_RESULT = Format("result of once()", 1)
 OUTCOME = Format("outcome XCom", 1)
-#: Version 2 replaces ``withholds`` with ``absent``. ``hitl/evidence.py`` derives it for version 1.
+#: Version 2 replaces ``withholds`` with ``absent``, and is written only if that lists a task.
+#: ``hitl/evidence.py`` derives it for records that lack it.
 ROUTING = Format("routing XCom", 2)
 ITEMS = Format("items XCom", 1)

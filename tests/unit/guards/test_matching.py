@@ -144,8 +144,14 @@ def test_records_of_an_edited_dag_match_only_what_both_match():
     assert [set(merged.confirmed({"load": count}, 3).same) for count in (3, 2)] == [{"pay"}, set()]
 
 
-@pytest.mark.parametrize("record", [Items(), Routing(frozenset())], ids=["items", "routing"])
+@pytest.mark.parametrize(
+    "record", [Items(), Routing(frozenset(), absent=frozenset({"pay"}))], ids=["items", "routing"]
+)
 def test_record_of_a_later_release_is_refused(record):
     stored = record.serialize()
     with pytest.raises(FormatTooNew):
         record.parse({**stored, "version": stored["version"] + 1})
+
+
+def test_plain_rejection_can_be_read_by_earlier_api_servers():
+    assert Routing(frozenset({"pay"})).serialize()["version"] == 1

@@ -54,6 +54,8 @@ class _Guard:
     def __init__(self, scope: Scope, *, marks: bool, partial_clears: bool, is_atomic: bool) -> None:
         self.scope, self.marks, self.partial_clears = {**scope}, marks, partial_clears
         self.is_atomic, self._denial = is_atomic, ""
+        #: Marking a run asks for each of its task instances.
+        self.graph_of = functools.cache(self._read_graph)
 
     @functools.cached_property
     def user(self) -> Any:
@@ -67,7 +69,7 @@ class _Guard:
         """Whether the user may edit Variables."""
         return self.user is not None and apiserver.may_edit_variable(self.user, keys.Variable.DELEGATIONS)
 
-    def graph_of(self, dag_id: str, dag_version_id: Any) -> Graph | None:
+    def _read_graph(self, dag_id: str, dag_version_id: Any) -> Graph | None:
         """Return the structure of a Dag version, or of the latest one if that is missing.
 
         :raises HTTPException: 409 if neither is stored and the Dag is known to use Handoff, or 503 if its

@@ -73,7 +73,7 @@ def _same_item(record: RequestRecord) -> dict[str, int]:
         graph = approval_keys.read_graph(record.dag_id, record.dag_version_id)
         nodes = graph.nodes if graph else {}
     requests = [node for node in nodes.values() if node.kind and node.is_mapped]
-    items = starts.recorded_items(graph, record, requests) if graph and requests else {}
+    items = starts.recorded_items(graph, record, requests) if graph and task_id in nodes else {}
     while task_id in nodes:
         own = nodes[task_id]
         for node in requests:
