@@ -293,6 +293,20 @@ def test_subclass_that_decides_by_itself_is_followed(airflow, operator):
         run.clear("ask", include_downstream=True)
 
 
+def test_late_rejection_does_not_undo_a_task_that_has_run(airflow):
+    def build():
+        deputy = ApprovalOperator(task_id="deputy", subject="Pay?")
+        paid = [ask(), deputy] >> pay.override(trigger_rule="one_success")("A")
+        paid >> retrying() >> step("book")
+
+    run = Payments(airflow, build)
+    run.answer("ask", "Approve")
+    run.answer("deputy", "Reject")
+    airflow.clock.shift(timedelta(hours=2))
+    airflow.advance(run.dag_id)
+    assert (run.paid, run.state("pay"), run.state("book")) == (["A"], "success", "success")
+
+
 def test_marked_teardown_does_not_start_the_payment(airflow):
     def build():
         create = step("create")

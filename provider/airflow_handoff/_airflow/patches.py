@@ -92,7 +92,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "start-check",
-            ("server.middleware.start_check", "_store.starts"),
+            ("server.middleware.start_check", "server.middleware.fallback", "_store.starts"),
             "Checks `PATCH /execution/task-instances/.../run`. In other Dags, this adds one query.",
             "Stops a task whose approval is pending, missing or rejected.",
             setting="start_check",

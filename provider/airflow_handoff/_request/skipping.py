@@ -21,7 +21,7 @@ from airflow_handoff._store import keys
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.comms import count_instances, pull_of_all_indexes
 from airflow_handoff.compat.errors import DownstreamTasksSkipped
-from airflow_handoff.compat.versions import HAS_GROUP_SKIP_BY_INDEX
+from airflow_handoff.compat.versions import HAS_GROUP_SKIP_BY_INDEX, HAS_SAFE_SKIP
 from airflow_handoff.hitl import indexes, text
 from airflow_handoff.hitl.routing import Routing, votes_needed
 
@@ -202,6 +202,13 @@ def skip_instances(
         instances += _instances(ti, name, expanded=name in where.expanded, shared=index >= 0)
     if where.own_index:
         _wait_for_expansion(ti, where.own_index, index)
+    if not HAS_SAFE_SKIP and count_instances(ti, names, states=_UNTOUCHABLE):
+        # A task with one_success may have run before this decision.
+        instances = [
+            (name, n)
+            for name, n in instances
+            if not count_instances(ti, [name], map_index=n, states=_UNTOUCHABLE)
+        ]
     log.info("Skipping %s", instances)
     raise DownstreamTasksSkipped(tasks=instances)  # type: ignore[no-untyped-call]
 
@@ -219,7 +226,7 @@ def _instances(
     ti: RuntimeTaskInstanceProtocol, name: str, *, expanded: bool, shared: bool
 ) -> list[tuple[str, int]]:
     """List every instance of a task, which may already have been expanded."""
-    # Airflow 3.1 also skips running and finished tasks, and another map index may have let this one start.
+    # Another map index may have let this task start.
     if shared and count_instances(ti, [name], states=_UNTOUCHABLE):
         log.warning("Not skipping %s because it has already started", name)
         return []

@@ -79,12 +79,12 @@ class HandoffMiddleware:
             await self.app(scope, receive, send)
 
     async def _own_api(self, scope: Scope, receive: Receive, send: Send) -> None:
-        from airflow_handoff.server.middleware.fallback import CANNOT_LOAD
+        from airflow_handoff.server.middleware.fallback import refuse
 
         if _load("api.rest"):
             await self.app(self._with_client(scope), receive, send)
         else:
-            await CANNOT_LOAD(scope, receive, send)
+            await refuse(scope, receive, send)
 
     async def _public_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
         method = scope["method"]

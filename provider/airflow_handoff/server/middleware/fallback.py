@@ -21,9 +21,11 @@ from airflow_handoff.server.errors import ProblemResponse
 
 log = logging.getLogger(__name__)
 
-CANNOT_LOAD = ProblemResponse(
-    503, "The Handoff plugin cannot be loaded with this Airflow version. Run `handoff doctor` for details."
-)
+
+async def refuse(scope: Scope, receive: Receive, send: Send) -> None:
+    """Answer with 503 and the reason."""
+    text = "The Handoff plugin cannot be loaded with this Airflow version. Run `handoff doctor` for details."
+    await ProblemResponse(503, text)(scope, receive, send)
 
 
 def may_have_approvals(dag_ids: Collection[str]) -> bool:
@@ -44,7 +46,7 @@ async def refuse_for_approvals(app: ASGIApp, scope: Scope, receive: Receive, sen
     ):  # Backfills and bulk requests name Dags in the body.
         json.loads(body, object_hook=lambda one: named.append(str(one.get("dag_id", "~"))))
     if await run_in_threadpool(may_have_approvals, set(named)):
-        await CANNOT_LOAD(scope, receive, send)
+        await refuse(scope, receive, send)
         return
     messages: list[Message] = [{"type": "http.request", "body": body}]
 
