@@ -31,7 +31,7 @@ class Comparison:
         self.nodes = {}
         #: The tasks with an allowed difference and the tasks after them, until the runs are equal again.
         self.diverged = set()
-        #: Those of them that Handoff has only decided earlier. The next step compares them again.
+        #: Those of them that one run has only decided earlier. The next step compares them again.
         self._ahead = set()
         #: The state before and after each mark, by task and index.
         self.marks = {}
@@ -94,7 +94,7 @@ class Comparison:
                 )
                 self._allow(found, "{1} instead of {0}".format(*next(iter(found.changes.values()))), name)
                 added = self._diverge(name)
-                if all(state is None for state, _ in found.changes.values()):
+                if all(None in states for states in found.changes.values()):
                     self._ahead |= added
 
     def _allow(self, difference, kind, details):

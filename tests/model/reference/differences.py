@@ -95,7 +95,10 @@ def rejected_item(task):
         return False
     if task.comparison.standard.state() != "running" and "scheduled" in task.expected.values():
         return True  # Airflow has ended the other run before the approved items started.
-    return task.node.items != "unmatched" and task.is_only("skipped") and task.changes.keys() <= rejected
+    # Handoff can also skip the first item later, when it is about to start.
+    return (
+        task.node.items != "unmatched" and task.is_only("skipped", None) and task.changes.keys() <= rejected
+    )
 
 
 def unasked_item(task):

@@ -4,7 +4,7 @@
 rejected_item:
   situation: One instance of a mapped approval is rejected.
   standard: Later tasks of a chain still run for that item. On some Airflow versions, so do the tasks of a mapped group. If it is the first item, the run can end before the others start.
-  handoff: The item is skipped at once, and in every later task that needs it.
+  handoff: The item is skipped in every later task that needs it.
   reason: "[Mapped approvals](../hitl/operators.md#mapped-approvals)"
 
 unasked_item:

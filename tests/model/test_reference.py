@@ -1,0 +1,41 @@
+"""A seeded selection of comparisons with the standard provider. ``make compare`` runs more."""
+
+from __future__ import annotations
+
+import functools
+import itertools
+from collections import Counter
+from pathlib import Path
+
+import pytest
+from tests.model.reference import differences, search
+from tests.model.reference.actions import ACTIONS
+from tests.model.reference.plans import SHAPES
+
+SEED = 1
+SELECTION = list(itertools.islice(search.plans_for(SEED, short=True), len(SHAPES)))
+PAGE = Path(__file__).parents[2] / "docs" / "getting-started" / "standard-provider.md"
+
+
+@pytest.fixture(scope="module")
+def result(airflow):
+    """Returns the result of a history, which runs only once."""
+    return functools.cache(lambda number: search.run(airflow, SELECTION[number]))
+
+
+@pytest.mark.parametrize("plan", SELECTION, ids=lambda plan: plan.shape)
+def test_handoff_behaves_like_the_standard_provider(result, plan):
+    if result(plan.number).failure:
+        pytest.fail(result(plan.number).report, pytrace=False)
+
+
+def test_the_selection_reaches_every_action_and_checks_items_by_value(result):
+    reached = sum((result(plan.number).reached for plan in SELECTION), Counter())
+    assert {*ACTIONS, "checked item", "checked rejection"} - reached.keys() == set()
+
+
+@pytest.mark.parametrize("name", differences.ALLOWED)
+def test_the_migration_page_shows_each_allowed_difference(name):
+    table, entry = PAGE.with_name("_task-states.md"), differences.ALLOWED[name]
+    assert f"{{include}} {table.name}" in PAGE.read_text()
+    assert "| {situation} | {standard} | {handoff} | {reason} |".format(**entry) in table.read_text()
