@@ -23,6 +23,7 @@ class Call:
     def __init__(self, send):
         self.result, self._events, self._waiting = Future(), queue.Queue(), None
         self._thread = threading.Thread(target=self._run, args=(send,), daemon=True)
+        self.delays = 0
 
     def _run(self, send):
         try:
@@ -34,6 +35,7 @@ class Call:
     def _sleep(self, delay, *arguments):
         if not sys._getframe(1).f_globals["__name__"].startswith("airflow_handoff."):
             return _sleep(delay, *arguments)
+        self.delays += 1
         self._events.put(resumed := Future())
         return asyncio.wrap_future(resumed)
 

@@ -19,7 +19,8 @@ _RUNS = {
     "all_failed": lambda states: states == {"failed"},
     "one_failed": lambda states: "failed" in states,
     "all_skipped": lambda states: states == {"skipped"},
-    **dict.fromkeys(("all_done", "always", "all_done_setup_success"), lambda states: True),
+    **dict.fromkeys(("all_done", "always"), lambda states: True),
+    "all_done_setup_success": lambda states: "success" in states,
 }
 
 
@@ -35,7 +36,8 @@ class RunModel:
         #: Requests by task name and index. The index is the map index or the loop iteration, or else -1.
         self.requests = {}
         #: The outcomes of summaries and of requests whose state was set, by the same keys. An Op's success is
-        #: ``marked``. Another state makes an approval ``overruled``, and a rejection a ``veto``.
+        #: ``marked``. Another state makes an approval ``overruled``, and a rejection a ``veto``. Skipping a
+        #: pending approval is a ``veto`` too.
         self.verdicts = {}
         #: The items that each HITL task has ever approved.
         self.approved = defaultdict(set)
@@ -67,7 +69,8 @@ class RunModel:
     def set_state(self, node, index, state, *, by_op):
         """Discard the decision of an instance that was cleared, marked or deleted."""
         before = self.outcomes(node.name, index)
-        self.requests.pop((node.name, index), None)
+        request = self.requests.pop((node.name, index), None)
+        is_dismissed = request is not None and before == {None} and state == "skipped"
         self.verdicts.pop((node.name, index), None)
         if state == "success" and by_op:
             self.has_gap = True
@@ -77,7 +80,7 @@ class RunModel:
             if before & {"yes", "overruled"}:
                 # A summary's trigger rule lets it run, and it may still count the approval that was given.
                 self.verdicts[node.name, index] = {"overruled"}
-            elif before <= {"no", "veto"} and node.kind in APPROVALS:
+            elif node.kind in APPROVALS and (before <= {"no", "veto"} or is_dismissed):
                 self.verdicts[node.name, index] = {"veto"}
 
     def summarize(self, node):
@@ -110,7 +113,7 @@ class RunModel:
             if node.mapping == "result" and not self.has_gap:
                 is_rejected = (result or {}).get("chosen_options") == ["Reject"]
                 require(not is_rejected, "ran although rejected", f"{node.name}[{index}] received {result}")
-            if self._depends_on(decider, node):
+            if node.kind != "teardown" and self._depends_on(decider, node):
                 require(self._is_reachable(decider, node, own), "ran without approval", details)
                 self._check_value(decider, node, own, item, result)
 
@@ -176,7 +179,10 @@ class RunModel:
         parents = [
             is_open(node) if name == decider.name else self._can_run(self.plan.nodes[name], decider, is_open)
             for name in node.parents
+            if node.kind != "teardown" or self.plan.nodes[name].kind == "setup"
         ]
+        if node.kind == "teardown":
+            return any(parents)
         return all(parents) if node.rule == "all_success" else node.rule not in NEEDS_ONE or any(parents)
 
     def _check_value(self, decider, node, own, item, result):

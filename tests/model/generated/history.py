@@ -314,9 +314,9 @@ class History:
         if after_calls is not None:
             self.step(during=lambda _: next(calls) == after_calls and call.resume())
         while not call.resume():
-            self.reached["delayed answer"] += 1
             self.log.append("    the answer is delayed")
             self.step()
+        self.reached["delayed answer"] += call.delays
         status, text = call.result.result()
         self.log.append(f"{ti.run_id} {ti.task_id}[{ti.map_index}]: {answer} -> {status}")
         require(status < 500, "server error", text)

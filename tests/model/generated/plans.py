@@ -371,6 +371,14 @@ def _setup(make):
     yield Node("disconnect", "teardown", ("pay", "ask", "connect"), "all_done_setup_success")
 
 
+def _teardown_between(make):
+    yield make.ask("ask", APPROVALS)
+    yield Node("connect", "setup", ("ask",))
+    yield _work("load", "connect", reads=False)
+    yield Node("disconnect", "teardown", ("load", "connect"), "all_done_setup_success")
+    yield _work("pay", "disconnect", reads=False)
+
+
 SHAPES = {
     "chain": _chain,
     "form": lambda make: _chain(make, FORMS),
@@ -400,6 +408,7 @@ SHAPES = {
     "loop": _loop,
     "setup": _setup,
     "teardowns": _teardowns,
+    "teardown_between": _teardown_between,
 }
 #: These have more variants than the others.
 _TWICE = ("joins", "unmatched", "form", "sequence_form")

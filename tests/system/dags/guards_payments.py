@@ -31,7 +31,8 @@ def deploy(region, app=None, application=None):
     return f"{region}/{app or application}"
 
 
-@task.sensor(mode="reschedule", poke_interval=5)
+# Airflow 3.1 fails a sensor that is scheduled again before its worker has exited.
+@task.sensor(mode="reschedule", poke_interval=20)
 def settled(run_id=None):
     return Path(os.environ["AIRFLOW_HOME"], f"settled_{run_id}").exists()
 
