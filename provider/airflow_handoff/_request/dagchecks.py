@@ -55,18 +55,26 @@ def warn_about_rejections(task: Operator, given: Mapping[str, Any]) -> None:
     if given.get("fail_on_reject") or on_reject in ("fail", "continue"):
         return
     if names := unmatched_tasks(task):
-        warnings.warn(
+        _warn(
+            task,
             f"The items of {', '.join(names)} cannot be matched with those of {task.task_id!r}, so a "
             "decision against one item skips all of them. Expand over the same lists in the same order of "
             "arguments, or over the output of @task.approval.",
-            stacklevel=2,
         )
     if task.outlets and getattr(getattr(task, "operator_class", task), "kind", None) == "approval":
-        warnings.warn(
+        _warn(
+            task,
             f"The approval {task.task_id!r} has outlets, and emits their asset events after a rejection too. "
             "Move them to a downstream task.",
-            stacklevel=2,
         )
+
+
+def _warn(task: Operator, message: str) -> None:
+    """Attribute a warning to the Dag's file. These checks run after its code, so no frame refers to it."""
+    dag = task.get_dag()
+    warnings.warn_explicit(
+        f"Dag {task.dag_id!r}: {message}", UserWarning, dag.fileloc if dag else __file__, 1
+    )
 
 
 def branch_targets(task: Operator, names: Iterable[str]) -> dict[str, list[str]]:

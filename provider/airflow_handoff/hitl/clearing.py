@@ -62,6 +62,9 @@ def also_needed(graph: Graph, cleared: Collection[Instance], kept: Collection[In
                     affected = [*_affected(source, rerun, graph.nodes[task_id], by_task)]
                     # A request that opens later, or again, would quote the old results of these tasks.
                     affected = [one for one in affected if is_open or one.started_at is not None]
+                    affected = [
+                        one for one in affected if task_id not in between or one.state not in _WITHOUT_RESULT
+                    ]
                     if not _is_renewed(source, graph.nodes[task_id], affected, is_cleared):
                         needed.add(task_id)
     return needed

@@ -26,6 +26,8 @@ CLEARS = {
     "result in an open request": (ran("total", "success", 1, 2), DESCRIBED, PENDING, BOTH),
     "result in a later request": (ran("total", "success", 1, 2), DESCRIBED, WAITING, {"describe"}),
     "result that nothing has read": (ran("total", "success", 1, 2), ran("describe", None), WAITING, set()),
+    "next task failed": (ran("total", "success", 1, 2), ran("describe", "failed", 3, 4), WAITING, set()),
+    "next task skipped": (ran("total", "success", 1, 2), ran("describe", "skipped", 3, 3), PENDING, {"ask"}),
     "failed before the others": (ran("total", "failed", 1, 2), DESCRIBED, PENDING, set()),
     "failed, and nothing was asked": (ran("total", "failed", 1, 2), DESCRIBED, WAITING, set()),
     "failed after the others started": (ran("total", "failed", 1, 9), DESCRIBED, PENDING, set()),

@@ -133,7 +133,7 @@ def test_later_task_is_reported_only_if_it_uses_the_same_lists():
         load >> [pay(ONE, x=REGIONS[::-1]), each("notify", ONE, team=["a", "b", "c"])]
 
     (warning,) = parsed(build)[1]
-    assert warning.startswith("The items of pay cannot")
+    assert warning.startswith("Dag 'guards': The items of pay cannot")
 
 
 def test_records_of_an_edited_dag_match_only_what_both_match():
