@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
+import airflow
 import yaml
 from tests.model.generated.plans import NEEDS_ONE
 from tests.model.reference.plans import Node
@@ -13,6 +14,8 @@ if TYPE_CHECKING:
     from tests.model.reference.comparison import Comparison
 
 ALLOWED = yaml.safe_load(Path(__file__).with_suffix(".yaml").read_text())
+#: With these trigger rules, a task can run before all its parents have finished.
+_EARLY = ("always", "one_success", "one_done", "one_failed")
 
 
 class Status(NamedTuple):
@@ -134,6 +137,14 @@ def stays_skipped(task):
     return is_new and task.is_only("skipped") and any(map(excludes, task.upstream()))
 
 
+def finished_task(task):
+    """On Airflow 3.1, a rejection by the standard provider overwrites the state of a task that has run."""
+    is_overwritten = set(task.changes.values()) <= {("skipped", "success"), ("skipped", "failed")}
+    is_early = any(one.rule in _EARLY for one in (task.node, *task.upstream()))
+    is_rejected = any(task.rejected(one) and task.is_target_of(one) for one in task.upstream())
+    return airflow.__version__.startswith("3.1.") and is_overwritten and is_early and is_rejected
+
+
 def start_check(task):
     """A user marked a task that never ran as successful, or a request as skipped."""
     comparison = task.comparison
@@ -180,6 +191,7 @@ _CHECKS = {
         unasked_item,
         shared_or_unmatched,
         stays_skipped,
+        finished_task,
         start_check,
         new_request,
     ),

@@ -43,6 +43,12 @@ stays_skipped:
   handoff: It is skipped.
   reason: "[Changing the task state](../operations/security.md#changing-the-task-state)"
 
+finished_task:
+  situation: On Airflow 3.1, a rejection arrives after a downstream task has finished, as `one_success` allows.
+  standard: The task becomes skipped, and so do the tasks that wait for it.
+  handoff: It keeps its state, as on later versions.
+  reason: "[The start check](../operations/security.md#the-start-check)"
+
 new_request:
   situation: During a run, an edit of the Dag adds or renames a request before tasks that have finished.
   standard: The tasks after those continue.
