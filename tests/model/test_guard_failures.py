@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import sys
+import traceback
 from collections import Counter
+from pathlib import Path
 
 import pytest
+from airflow import settings
+from sqlalchemy import event
 from tests.model.payments import Payments, pay, step
 
 import airflow_handoff
@@ -133,3 +137,24 @@ def test_users_are_authenticated_again_only_for_handoff_tasks(airflow, monkeypat
     monkeypatch.setattr(apiserver, "authenticated_user", fail)
     responses = [other.clear("pay"), other.mark("pay", "failed"), ours.clear("total"), ours.mark("prepare")]
     assert [one.status_code for one in responses] == [200] * 4
+
+
+@pytest.mark.parametrize("build", [guarded, unguarded])
+def test_listeners_take_no_second_connection(airflow, build):
+    """Concurrent requests that each wait for a second connection would exhaust the pool."""
+    taken = []
+
+    def note(*_):
+        frames = {(Path(frame.filename).name, frame.name) for frame in traceback.extract_stack()}
+        listeners = {name for file, name in frames if file in ("changes.py", "requesters.py")}
+        if any(name.startswith("_on_") for name in listeners) and "_within" not in listeners:
+            taken.append(listeners)
+
+    event.listen(settings.engine, "checkout", note)
+    try:
+        run = Payments(airflow, build)
+        responses = [run.clear("prepare"), run.mark("pay", "skipped"), run.mark("pay")]
+        responses += [run.mark("ask", user="olaf")] if build is guarded else []
+    finally:
+        event.remove(settings.engine, "checkout", note)
+    assert ({one.status_code for one in responses}, taken) == ({200}, [])

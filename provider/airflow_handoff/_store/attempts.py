@@ -14,11 +14,11 @@ from typing import Any
 from uuid import UUID
 
 from airflow.models.taskinstance import TaskInstance as TI
-from airflow.utils.session import create_session
 from sqlalchemy import JSON, select, type_coerce
 
 from airflow_handoff._store import dags, envelopes, keys
 from airflow_handoff._store.records import RequestRecord, RequestRow, as_row, native, row_columns
+from airflow_handoff._store.sql import reading
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 
@@ -65,7 +65,7 @@ def read(record: RequestRecord) -> Attempts:
         *(["region_id", "region_index"] if HAS_REGIONS else ["map_index"]),
     ]
     live, found = TI.__table__.c, list[Attempt]()
-    with create_session(scoped=False) as session:
+    with reading() as session:
         key = session.execute(
             select(*(live[name] for name in names)).where(live.id == native(TI.id, record.ti_id))
         ).one_or_none()
@@ -100,7 +100,7 @@ def _is_retry(record: RequestRecord, previous: Attempt, attempt: Attempt) -> boo
 def run_created_at(dag_id: str, run_id: str) -> datetime:
     """Return when a Dag run was created. Airflow 3.1 has no column for it."""
     ids: list[Any] = []
-    with create_session(scoped=False) as session:
+    with reading() as session:
         for column in _id_columns():
             ids += session.scalars(select(column).filter_by(dag_id=dag_id, run_id=run_id))
     return keys.created_at(ids)
@@ -114,7 +114,7 @@ def latest_row(record: RequestRecord, attempts: Iterable[Attempt]) -> RequestRow
         return record.row
     columns = HITLDetail.__table__.c
     query = select(*row_columns(columns)).where(columns.ti_id.in_([UUID(one.id) for one in attempts]))
-    with create_session(scoped=False) as session:
+    with reading() as session:
         return max(map(as_row, session.execute(query)), key=lambda row: row.created_at, default=None)
 
 

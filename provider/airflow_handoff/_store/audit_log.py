@@ -25,7 +25,7 @@ from airflow_handoff._store.records import (
     iteration_column,
     native,
 )
-from airflow_handoff._store.sql import MYSQL_MAX_BYTES, equals, fetch, within
+from airflow_handoff._store.sql import MYSQL_MAX_BYTES, equals, fetch, reading, within
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 #: The fields that are dropped from an oversized entry, in this order. They are listed in ``omitted``.
@@ -109,7 +109,7 @@ def append(
 
 def reaches_back_to(at: datetime) -> bool:
     """Return whether the log is complete from *at*. ``airflow db clean`` deletes the oldest entries."""
-    with create_session(scoped=False) as session:
+    with reading() as session:
         return session.scalar(select(Log.id).where(Log.dttm <= at).limit(1)) is not None
 
 
@@ -132,7 +132,7 @@ def decrypt(text: str) -> Any:
 def read_audited_dags(events: Sequence[str]) -> set[str]:
     """Return the IDs of the Dags that have entries of *events*."""
     query = select(Log.dag_id).where(Log.event.in_(events), Log.dag_id.is_not(None)).distinct()
-    with create_session(scoped=False) as session:
+    with reading() as session:
         return set(session.scalars(query))
 
 

@@ -14,7 +14,7 @@ from sqlalchemy import Text, cast, event, inspect, select
 from sqlalchemy.orm import Session, object_session
 
 from airflow_handoff._store.records import iteration_column, map_index_column
-from airflow_handoff._store.sql import parse_json
+from airflow_handoff._store.sql import borrowing, parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 
@@ -84,7 +84,8 @@ def _on_state(ti: Any, state: Any, _old: Any, _initiator: Any) -> None:
     if state in (None, "restarting"):
         _note(object_session(ti), ti)
     elif state == "success" and (observer := _OBSERVER.get()):
-        observer.guard.check_success(ti)
+        with _within(object_session(ti)):
+            observer.guard.check_success(ti)
 
 
 def _on_archive(ti: Any, working_set: Any, _old: Any, _initiator: Any) -> None:
@@ -100,7 +101,8 @@ def _on_flush(session: Session, *_: Any) -> None:
         _note(session, ti, deleted=True)
     for ti in [one for one in session.dirty if isinstance(one, TaskInstance)]:
         if {"success", "skipped"} & {*(inspect(ti).attrs.state.history.added or ())}:
-            session.add_all(filter(None, [observer.guard.mark_entry(ti)]))
+            with _within(session):
+                session.add_all(filter(None, [observer.guard.mark_entry(ti)]))
 
 
 def _on_statement(execution: Any) -> None:
@@ -116,11 +118,16 @@ def _note(session: Session | None, ti: Any, *, deleted: bool = False) -> None:
         return
     key = (session, ti.dag_id, ti.run_id)
     if key not in observer.runs:
-        if not observer.guard.checks_clears(ti.dag_id, ti.dag_version_id):
-            return
+        with _within(session):
+            if not observer.guard.checks_clears(ti.dag_id, ti.dag_version_id):
+                return
         observer.runs[key] = ChangedRun(ti.dag_id, ti.run_id, ti.dag_version_id, _read_run(*key))
     run = observer.runs[key]
     (run.deleted if deleted else run.cleared).add(tuple(getattr(ti, name) for name in _key_columns()))
+
+
+def _within(session: Session | None) -> contextlib.AbstractContextManager[None]:
+    return borrowing(None if session is None else session.connection())
 
 
 def _key_columns() -> list[str]:

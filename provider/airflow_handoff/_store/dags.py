@@ -13,14 +13,13 @@ from airflow.models.dag_version import DagVersion
 from airflow.models.dagrun import DagRun
 from airflow.models.serialized_dag import SerializedDagModel
 from airflow.models.taskinstance import TaskInstance as TI
-from airflow.utils.session import create_session
 from sqlalchemy import select
 
 from airflow_handoff._store.envelopes import tasks_of
 from airflow_handoff._store.records import (
     native,
 )
-from airflow_handoff._store.sql import equals, fetch
+from airflow_handoff._store.sql import borrowing, equals, fetch, reading
 
 
 def read_dag(dag_id: str, dag_version_id: str | None = None) -> dict[str, dict[str, Any]]:
@@ -35,7 +34,7 @@ def read_serialized(dag_id: str, dag_version_id: str | None) -> dict[str, Any]:
     if dag_version_id is not None:
         column = SerializedDagModel.dag_version_id
         query = query.where(column == native(column, dag_version_id))
-    with create_session(scoped=False) as session:
+    with reading() as session:
         model = session.scalar(query.order_by(SerializedDagModel.created_at.desc()).limit(1))
         data = None if model is None else model.data
     return {**data.get("dag", data), "__version": data.get("__version")} if data else {}
@@ -75,7 +74,7 @@ def read_task(attempt: str) -> Any:
     query = select(TI.task_id, SerializedDagModel).where(
         TI.id == native(TI.id, attempt), SerializedDagModel.dag_version_id == TI.dag_version_id
     )
-    with create_session(scoped=False) as session:
+    with reading() as session:
         task_id, model = session.execute(query).one()
         return model.dag.get_task(task_id)
 
@@ -86,14 +85,14 @@ def read_params(attempt: str) -> dict[str, Any]:
     params = {**task.dag.params.dump(), **task.params.dump()}
     if conf.getboolean("core", "dag_run_conf_overrides_params"):
         query = select(DagRun.conf).join(TI.dag_run).where(TI.id == native(TI.id, attempt))
-        with create_session(scoped=False) as session:
+        with reading() as session:
             params.update(session.scalar(query.select_from(TI)) or {})
     return params
 
 
 def read_all_tasks() -> list[Any]:
     """Return the deserialized tasks of the latest version of every Dag."""
-    with create_session(scoped=False) as session:
+    with reading() as session:
         return [
             task for dag in SerializedDagModel.read_all_dags(session=session).values() for task in dag.tasks
         ]
@@ -102,7 +101,7 @@ def read_all_tasks() -> list[Any]:
 def any_instance(dag_id: str, run_id: str, task_id: str, matches: Callable[[Any], bool]) -> bool:
     """Return whether any instance of a task in a Dag run matches. This does not need the HITL models."""
     query = select(TI).where(TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id)
-    with create_session(scoped=False) as session:
+    with reading() as session, borrowing(session.connection()):
         return any(map(matches, session.scalars(query).unique()))
 
 
@@ -111,7 +110,7 @@ def first_of_instances(
 ) -> str | None:
     """Return the first text that *read* gives for the task instances of a run that are in these states."""
     query = select(TI).where(equals(TI.dag_id, dag_id), equals(TI.run_id, run_id), TI.state.in_(states))
-    with create_session(scoped=False) as session:
+    with reading() as session, borrowing(session.connection()):
         return next(filter(None, map(read, session.scalars(query).unique())), None)
 
 

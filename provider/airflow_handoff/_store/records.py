@@ -18,11 +18,10 @@ from airflow.jobs.job import Job
 from airflow.models.dag import DagModel
 from airflow.models.dagrun import DagRun
 from airflow.models.taskinstance import TaskInstance as TI
-from airflow.utils.session import create_session
 from pydantic import TypeAdapter
 from sqlalchemy import JSON, Text, and_, case, cast, false, literal_column, null, or_, select, tuple_
 
-from airflow_handoff._store.sql import parse_json
+from airflow_handoff._store.sql import parse_json, reading
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 #: States in which a request is open.
@@ -351,7 +350,7 @@ def read_request(
     query = request_columns().where(
         TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id, _is_at(map_index, iteration)
     )
-    with create_session(scoped=False) as session:
+    with reading() as session:
         # IDs are ordered by time. Sorting in SQL would exceed MySQL's sort buffer for a large request.
         found = max(session.execute(query), key=lambda row: row.id, default=None)
         return None if found is None else as_record(found)
@@ -361,14 +360,14 @@ def read_requests(keys: Sequence[TaskKey]) -> list[RequestRecord]:
     """Read several task instances, including all of their loop iterations."""
     key = tuple_(TI.dag_id, TI.run_id, TI.task_id, map_index_column())
     query = request_columns().where(key.in_([task_key[:4] for task_key in keys]))
-    with create_session(scoped=False) as session:
+    with reading() as session:
         return [as_record(found) for found in session.execute(query)] if keys else []
 
 
 def read_attempt(ti_id: str) -> RequestRecord | None:
     """Read a task instance by the ID of its current attempt."""
     query = request_columns().where(TI.id == native(TI.id, ti_id))
-    with create_session(scoped=False) as session:
+    with reading() as session:
         found = session.execute(query).one_or_none()
         return None if found is None else as_record(found)
 
@@ -382,7 +381,7 @@ def read_run_requests(dag_id: str, run_id: str, task_ids: Sequence[str] = ()) ->
         .where(TI.dag_id == dag_id, TI.run_id == run_id)
         .where(or_(HITLDetail.ti_id.is_not(None), TI.task_id.in_(task_ids)))
     )
-    with create_session(scoped=False) as session:
+    with reading() as session:
         found = [as_record(row) for row in session.execute(query)]
     return sorted(
         found, key=lambda one: (not one.row, one.row and one.row.created_at, one.task_id, one.map_index)
@@ -394,7 +393,7 @@ def read_instances(dag_id: str, run_id: str) -> dict[str, tuple[int, int | None]
     query = select(TI.id, map_index_column(), iteration_column()).where(
         TI.dag_id == dag_id, TI.run_id == run_id
     )
-    with create_session(scoped=False) as session:
+    with reading() as session:
         return {str(ti_id): (index, iteration) for ti_id, index, iteration in session.execute(query)}
 
 
@@ -405,7 +404,7 @@ def read_runs(run_id: str, dag_id: str | None = None) -> list[RunRecord]:
     ).where(DagRun.run_id == run_id)
     if dag_id is not None:
         query = query.where(DagRun.dag_id == dag_id)
-    with create_session(scoped=False) as session:
+    with reading() as session:
         return [
             RunRecord(
                 found.dag_id,
@@ -421,7 +420,7 @@ def read_runs(run_id: str, dag_id: str | None = None) -> list[RunRecord]:
 
 def read_conf(dag_id: str, run_id: str) -> Any:
     """Read the configuration of a run."""
-    with create_session(scoped=False) as session:
+    with reading() as session:
         return session.scalar(select(DagRun.conf).where(DagRun.dag_id == dag_id, DagRun.run_id == run_id))
 
 
@@ -429,7 +428,7 @@ def read_run_version(dag_id: str, run_id: str) -> str | None:
     """Return the Dag version of the run's most recently started task, if any."""
     query = select(TI.dag_version_id).where(TI.dag_id == dag_id, TI.run_id == run_id)
     query = query.where(TI.dag_version_id.is_not(None), TI.start_date.is_not(None))
-    with create_session(scoped=False) as session:
+    with reading() as session:
         found = session.scalar(query.order_by(TI.start_date.desc()).limit(1))
         return None if found is None else str(found)
 

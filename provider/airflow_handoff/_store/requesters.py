@@ -16,13 +16,13 @@ from typing import Any
 from airflow.models.backfill import Backfill, BackfillDagRun
 from airflow.models.dagrun import DagRun
 from airflow.models.log import Log
-from airflow.utils.session import create_session
 from sqlalchemy import event, select, update
 from sqlalchemy.orm import Session
 
 from airflow_handoff._store import audit_log
 from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import RequestRecord
+from airflow_handoff._store.sql import borrowing, reading
 
 _AIRFLOW_EVENTS = ("trigger_dag_run", "create_backfill", "materialize_asset")
 
@@ -60,7 +60,7 @@ def recording(
 def _on_new_run(_mapper: Any, connection: Any, run: Any) -> None:
     if (current := _RECORDING.get()) is not None:
         current.inserted.add(run.id)
-        if _applies(current, run):
+        if _applies(current, run, connection):
             _append(connection, run, run.triggering_user_name, current.account())
 
 
@@ -75,7 +75,7 @@ def _on_backfilled_run(_mapper: Any, connection: Any, link: Any) -> None:
     ).join_from(DagRun, Backfill, DagRun.backfill_id == Backfill.id)
     run = connection.execute(query.where(DagRun.id == link.dag_run_id)).one()
     # A backfill without a configuration keeps the run's, and so does any backfill on Airflow 3.1.
-    if run.dag_run_conf is not None and run.conf == run.dag_run_conf and _applies(current, run):
+    if run.dag_run_conf is not None and run.conf == run.dag_run_conf and _applies(current, run, connection):
         name = run.triggering_user_name
         connection.execute(
             update(DagRun).where(DagRun.id == link.dag_run_id).values(triggering_user_name=name)
@@ -83,9 +83,10 @@ def _on_backfilled_run(_mapper: Any, connection: Any, link: Any) -> None:
         _append(connection, run, name, current.account())
 
 
-def _applies(current: _Recording, run: Any) -> bool:
+def _applies(current: _Recording, run: Any, connection: Any) -> bool:
     version = run.created_dag_version_id and str(run.created_dag_version_id)
-    return current.applies(run.dag_id, None) or current.applies(run.dag_id, version)
+    with borrowing(connection):
+        return current.applies(run.dag_id, None) or current.applies(run.dag_id, version)
 
 
 def _append(connection: Any, run: Any, name: str | None, account: Mapping[str, str]) -> None:
@@ -109,7 +110,7 @@ def recorded(record: RequestRecord) -> Mapping[str, str] | None:
     query = select(Log.id, Log.owner_display_name, Log.extra).filter_by(
         dag_id=record.dag_id, task_id=None, run_id=record.run_id, event=Event.RUN_TRIGGERED
     )
-    with create_session(scoped=False) as session:
+    with reading() as session:
         latest = max(session.execute(query), key=lambda row: row.id, default=None)
     # An entry with another name belongs to a deleted run with the same ID.
     if latest is None or latest.owner_display_name != record.started_by:
@@ -123,5 +124,5 @@ def usernames_once_called(name: str) -> set[str]:
     query = select(Log.owner).where(
         Log.event.in_((Event.RUN_TRIGGERED, *_AIRFLOW_EVENTS)), Log.owner_display_name == name
     )
-    with create_session(scoped=False) as session:
+    with reading() as session:
         return set(filter(None, session.scalars(query.distinct())))

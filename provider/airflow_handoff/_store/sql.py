@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import zlib
 from collections.abc import Collection, Iterator
+from contextvars import ContextVar
 from datetime import datetime
 from typing import Any
 
@@ -12,6 +14,7 @@ from pydantic_core import from_json
 
 #: The size of text columns such as ``log.extra`` on MySQL.
 MYSQL_MAX_BYTES = 65_535
+_BORROWED: ContextVar[Any] = ContextVar("airflow_handoff_connection", default=None)
 _KEYS = (
     *("body", "values", "types", "body_is_result", "truncated", "value", "description", "source", "schema"),
     *("type", "title", "format", "const", "items", "properties", "required", "comment"),
@@ -31,11 +34,32 @@ def dialect() -> str:
     return str(settings.engine.dialect.name) if settings.engine else ""
 
 
-def fetch(query: Any) -> list[Any]:
-    """Return all rows of a query, using a separate session."""
+@contextlib.contextmanager
+def borrowing(connection: Any) -> Iterator[None]:
+    """Make the reads in this context use the connection of a transaction that is open.
+
+    Concurrent requests that each hold one connection and wait for a second would exhaust the pool.
+    """
+    token = _BORROWED.set(connection)
+    try:
+        yield
+    finally:
+        _BORROWED.reset(token)
+
+
+def reading() -> Any:
+    """Return a separate session for reads, as a context manager; see :func:`borrowing`."""
+    from airflow import settings
     from airflow.utils.session import create_session
 
-    with create_session(scoped=False) as session:
+    new_session: Any = settings.NonScopedSession
+    connection = _BORROWED.get()
+    return create_session(scoped=False) if connection is None else new_session(bind=connection)
+
+
+def fetch(query: Any) -> list[Any]:
+    """Return all rows of a query, using a separate session."""
+    with reading() as session:
         return list(session.execute(query).all())
 
 

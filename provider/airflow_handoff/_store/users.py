@@ -7,7 +7,7 @@ from collections.abc import Collection
 from datetime import datetime
 from typing import Any
 
-from airflow_handoff._store.sql import fetch
+from airflow_handoff._store.sql import fetch, reading
 
 #: The ID, username, full name and email address of a user.
 UserRow = tuple[str, ...]
@@ -17,10 +17,9 @@ _MAX_ID = 2**31 - 1
 
 def load(names: Collection[str]) -> list[Any]:
     """Return FAB's user objects, with their permissions, for IDs, usernames or email addresses."""
-    from airflow.utils.session import create_session
     from sqlalchemy import select
 
-    with create_session(scoped=False) as session:
+    with reading() as session:
         users = list(session.scalars(select(_models().User).where(_identified_by(names))).unique())
         for user in users:
             _ = user.perms  # Load them while the session is open.
@@ -64,12 +63,11 @@ def with_role(role: str) -> list[UserRow]:
 
 def permissions_by_role() -> dict[str, set[tuple[str, str]]]:
     """Return the actions and resources of each role that an active user has."""
-    from airflow.utils.session import create_session
     from sqlalchemy import select
 
     models = _models()
     used = select(models.Role).join(models.User.roles).where(models.User.active)
-    with create_session(scoped=False) as session:
+    with reading() as session:
         return {
             role.name: {(one.action.name, one.resource.name) for one in role.permissions}
             for role in session.scalars(used).unique()

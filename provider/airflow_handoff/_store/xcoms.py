@@ -10,7 +10,6 @@ from uuid import UUID
 
 from airflow.models.taskinstance import TaskInstance as TI
 from airflow.models.xcom import XComModel
-from airflow.utils.session import create_session
 from sqlalchemy import Text, cast, func, select, tuple_
 
 from airflow_handoff._store.records import (
@@ -19,7 +18,7 @@ from airflow_handoff._store.records import (
     iteration_column,
     map_index_column,
 )
-from airflow_handoff._store.sql import fetch
+from airflow_handoff._store.sql import fetch, reading
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 
@@ -65,7 +64,7 @@ def read_indexes(dag_id: str, run_id: str, task_id: str, key: str) -> list[int]:
 
 
 def _by_task_instance(xcoms: Any, read: Callable[[Any], Any]) -> dict[TaskKey, Any]:
-    with create_session(scoped=False) as session:
+    with reading() as session:
         return {
             TaskKey(row.dag_id, row.run_id, row.task_id, row.map_index, row.iteration): read(row.value)
             for row in session.execute(xcoms)
@@ -103,5 +102,5 @@ def xcom_size(dag_id: str, run_id: str, key: str, task_ids: Sequence[str]) -> in
         XComModel.key == key,
         XComModel.task_id.in_(task_ids),
     )
-    with create_session(scoped=False) as session:
+    with reading() as session:
         return int(session.scalar(query) or 0)

@@ -39,6 +39,10 @@ async def guard_state_changes(
     is_patch = scope["method"] == "PATCH"
     is_bulk = _BULK_RUNS.search(scope["path"]) if marks and is_patch else None
     guard = _Guard(scope, marks=marks and is_patch, partial_clears=partial_clears, is_atomic=bool(is_bulk))
+    dag_id = scope["path"].partition("/api/v2/dags/")[2].partition("/")[0]
+    if (guard.marks or partial_clears) and dag_id in approval_keys.KNOWN_DAGS:
+        # The auth manager may need a connection, which it should not wait for while Airflow holds one.
+        await run_in_threadpool(lambda: guard.is_exempt)
     with changes.observing(guard):
         if is_bulk:
             receive, send = await _without_denied_runs(guard, is_bulk[1], Request(scope, receive), send)
