@@ -293,6 +293,18 @@ def test_subclass_that_decides_by_itself_is_followed(airflow, operator):
         run.clear("ask", include_downstream=True)
 
 
+def test_rejection_holds_if_a_subclass_wraps_skip(airflow):
+    class Logged(ApprovalOperator):
+        def skip(self, ti, tasks):
+            super().skip(ti=ti, tasks=tasks)
+
+    run = Payments(airflow, lambda: Logged(task_id="ask", subject="Pay?") >> step("prepare") >> pay("A"))
+    run.answer("ask", "Reject")
+    run.mark("prepare")
+    run.clear("pay")
+    assert (run.paid, run.state("pay")) == ([], "skipped")
+
+
 def test_late_rejection_does_not_undo_a_task_that_has_run(airflow):
     def build():
         deputy = ApprovalOperator(task_id="deputy", subject="Pay?")

@@ -98,9 +98,14 @@ def decision_of(graph: Graph, node: Node, found: Records) -> Decision:
 
 
 def _stored_routing(found: Records) -> Mapping[str, Any] | None:
-    """Return Handoff's record, or else Airflow's, which is all that 0.2.0 and programs write."""
-    stored = (found.xcoms.get(key) for key in (XCom.ROUTING, XCom.SKIPPED))
-    return next((one for one in stored if isinstance(one, Mapping)), None)
+    """Return Handoff's record, unless it excludes nothing and Airflow's does.
+
+    Only Airflow's is written by 0.2.0, by programs, and by subclasses that override ``skip``.
+    """
+    stored = [one for key in (XCom.ROUTING, XCom.SKIPPED) if isinstance(one := found.xcoms.get(key), Mapping)]
+    return max(
+        stored, key=lambda one: bool(one.get("skipped")) or one.get("followed") is not None, default=None
+    )
 
 
 def _state_of(node: Node, found: Records) -> str | None:

@@ -34,6 +34,11 @@ RECORDS = {
         "success",
         False,
     ),
+    "skip by a subclass": (
+        asked(xcoms={"handoff_routing": NOTHING, "skipmixin_key": {"skipped": ["pay"]}}),
+        "success",
+        True,
+    ),
     "outcome": (asked(xcoms={"handoff": REJECTED}), "success", True),
     "outcome beside a backend": (
         asked(xcoms={"handoff": None, "handoff_outcome": REJECTED}),
