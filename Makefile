@@ -115,7 +115,7 @@ model-long: $(call ready,$(NEWEST)-fab) tools ## Run generated histories with a 
 compare: $(call ready,$(NEWEST)-fab) tools ## Compare with the standard provider (ARGS="--minutes 30 --seed 7")
 	@.venv-$(NEWEST)-fab/bin/python -m tests.model.reference $(ARGS)
 
-model-mutations: $(call ready,$(NEWEST)-fab) tools ## Report which deliberate bugs the generated histories find (ARGS="--help")
+model-mutations: $(call ready,$(NEWEST)-fab) tools ## Report which deliberate bugs the tests find (ARGS="--help")
 	@.venv-$(NEWEST)-fab/bin/python scripts/mutations.py $(ARGS)
 
 chaos: $(call ready,$(NEWEST)) tools ## Kill components at random while requests run (ARGS="--help")

@@ -118,7 +118,12 @@ def unasked_item(task):
 
 def shared_or_unmatched(task):
     """A rejection of one item skips the whole task."""
-    is_whole = (not task.node.is_mapped or task.node.items == "unmatched") and task.is_only("skipped")
+    # A task that is cleared before it was ever expanded is skipped again only when the last request ends.
+    is_waiting = task.actual == {-1: None} and any(
+        one.state == "pending" for one in task.comparison.handoff.requests("ask").values()
+    )
+    is_skipped = task.is_only("skipped") or (task.node.items == "unmatched" and is_waiting)
+    is_whole = (not task.node.is_mapped or task.node.items == "unmatched") and is_skipped
     return is_whole and any(
         one.is_mapped and task.rejected(one) and task.is_target_of(one) for one in task.upstream()
     )
