@@ -132,6 +132,9 @@ class Comparison:
             is_allowed = item in approved or (is_unasked and node.rule != "all_success")
         if "ask" in node.expand.values() and self.marks:
             return  # A marked request has no output, which moves the later items. This is a documented limit.
+        has_failed = any(one.state in FAILED for one in requests.values())
+        if has_failed and node.rule not in ("all_success", *NEEDS_ONE):
+            return  # Its trigger rule asks for it to run after a failure, with either provider.
         self.reached["checked item"] += 1
         require(
             is_allowed, "item ran without approval", f"{node.name} received {item!r}, but ask is {requests}"

@@ -110,7 +110,8 @@ def unasked_item(task):
         return False
     requests = task.comparison.handoff.requests("ask")
     return all(
-        (index in requests and requests[index].state == "skipped")
+        # A request that is skipped before it is expanded stands for all items.
+        any(one in requests and requests[one].state == "skipped" for one in (index, -1))
         or index in task.rejected(task.comparison.nodes["ask"])
         for index in task.changes
     )
