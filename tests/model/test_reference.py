@@ -36,6 +36,5 @@ def test_the_selection_reaches_every_action_and_checks_items_by_value(result):
 
 @pytest.mark.parametrize("name", differences.ALLOWED)
 def test_the_migration_page_shows_each_allowed_difference(name):
-    table, entry = PAGE.with_name("_task-states.md"), differences.ALLOWED[name]
-    assert f"{{include}} {table.name}" in PAGE.read_text()
-    assert "| {situation} | {standard} | {handoff} | {reason} |".format(**entry) in table.read_text()
+    entry = differences.ALLOWED[name]
+    assert "| {situation} | {standard} | {handoff} | {reason} |".format(**entry) in PAGE.read_text()
