@@ -106,7 +106,9 @@ mysql: $(call ready,$(NEWEST)-fab) ## Run the model-based tests on MySQL
 	@scripts/install-mysql.sh
 	@HANDOFF_DATABASE=mysql .venv-$(NEWEST)-fab/bin/python $(TESTS) -m "not full" tests/model
 
-model: $(call ready,$(NEWEST)-fab) tools ## Run the short model-based tests and their regression tests on PostgreSQL
+# With tools as a prerequisite, a parallel make would start this long target last.
+model: $(call ready,$(NEWEST)-fab) ## Run the short model-based tests and their regression tests on PostgreSQL
+	@scripts/install-tools.sh
 	@HANDOFF_DATABASE=$${HANDOFF_DATABASE:-postgresql} .venv-$(NEWEST)-fab/bin/python $(TESTS) -m "not full" tests/model
 
 model-long: $(call ready,$(NEWEST)-fab) tools ## Run generated histories with a new seed for an hour (ARGS="--help")

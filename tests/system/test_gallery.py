@@ -171,6 +171,8 @@ def test_keys_alone_answer_without_any_script(gallery: dict[str, Any], browser: 
         browser.press("2", "0")
         walk(browser, "[name=field-7][type=radio], select[name=field-7]")
         browser.press(DOWN)
+        walk(browser, "details.aside summary")  # The form has a text field, so the comment is collapsed.
+        browser.press(ENTER)
         walk(browser, "[name=comment]")
         browser.press(*"By keys")
         walk(browser, "button[name=option][value=Publish]")
