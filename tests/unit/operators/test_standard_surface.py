@@ -15,6 +15,7 @@ from airflow.sdk import DAG, BaseOperator, Param
 from dev.harness import SUSPENDED, TIMEOUT, event, supervised
 
 from airflow_handoff.compat.params import ParamValidationError
+from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_SDK_SERDE
 from airflow_handoff.operators import hitl as ours
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*execution_timeout")
@@ -362,6 +363,9 @@ CASES = {
         option="timeout",
     ),
 }
+# On Airflow 3.2, the standard operators cannot defer with these options.
+if HAS_SDK_SERDE and not HAS_AWAITING_INPUT:
+    del CASES["options as keys"]
 
 
 @pytest.mark.parametrize("name", CASES)
