@@ -94,7 +94,7 @@ def test_dag_with_approvals_runs_without_its_guards_after_a_model_has_moved(airf
 def test_error_in_the_check_stops_only_dags_with_approvals_also_after_a_restart(airflow, monkeypatch):
     run = Payments(airflow, guarded)
     monkeypatch.setattr(starts, "dag_version_of", fail)
-    monkeypatch.setattr(approval_keys, "KNOWN_DAGS", set())
+    monkeypatch.setattr(fallback, "KNOWN_DAGS", set())
     monkeypatch.setattr("airflow_handoff.server.middleware.start_check.UNCHECKED", Counter())
     run.answer("ask", "Approve")
     assert (run.state("ask"), run.paid) == ("success", [])
@@ -106,9 +106,20 @@ def test_error_in_the_check_stops_only_dags_with_approvals_also_after_a_restart(
 def test_task_does_not_start_while_the_database_fails(airflow, monkeypatch):
     run = Payments(airflow, guarded)
     monkeypatch.setattr(starts, "dag_version_of", fail)
+    monkeypatch.setattr(fallback, "KNOWN_DAGS", set())
     monkeypatch.setattr(fallback, "serialized_dags", fail)
     run.answer("ask", "Approve")
     assert (run.state("prepare"), run.paid) == ("failed", [])
+
+
+def test_task_does_not_start_if_no_version_of_its_dag_is_stored(airflow, monkeypatch):
+    run = Payments(airflow, guarded)
+    approval_keys._graph_of_version.cache_clear()
+    monkeypatch.setattr(dags, "read_serialized", lambda *_: {})
+    monkeypatch.setattr(fallback, "serialized_dags", lambda _: ())
+    assert run.mark("prepare", user="olaf").status_code == 200
+    assert (run.paid, run.state("pay")) == ([], "failed")
+    assert Payments(airflow, unguarded).paid == ["B"]
 
 
 def test_unknown_dag_format_stops_only_dags_with_approvals(airflow, monkeypatch):

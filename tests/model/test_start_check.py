@@ -348,8 +348,8 @@ def test_missing_serialized_dag_does_not_count_as_having_no_approval(airflow, mo
     run = Payments(airflow, chain)
     approval_keys._graph_of_version.cache_clear()
     monkeypatch.setattr("airflow_handoff._store.dags.read_serialized", lambda *_: {})
-    run.mark("prepare")
-    assert run.paid == []
+    assert run.mark("prepare", user="olaf").status_code == 200
+    assert (run.paid, run.state("pay")) == ([], "failed")
 
 
 def test_item_of_a_mapped_group_does_not_wait_for_the_others(airflow):

@@ -18,6 +18,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from airflow_handoff._store.sql import serialized_dags
 from airflow_handoff.hitl.graph import mentions_approvals
 from airflow_handoff.server.errors import ProblemResponse
+from airflow_handoff.server.known_dags import KNOWN_DAGS
 
 log = logging.getLogger(__name__)
 
@@ -30,6 +31,8 @@ async def refuse(scope: Scope, receive: Receive, send: Send) -> None:
 
 def may_have_approvals(dag_ids: Collection[str]) -> bool:
     """Return whether any version of these Dags has a Handoff HITL task, or that cannot be ruled out."""
+    if not KNOWN_DAGS.isdisjoint(dag_ids):  # Their serialized versions may have been deleted.
+        return True
     try:
         return any(map(mentions_approvals, serialized_dags(dag_ids)))
     except Exception:
@@ -41,9 +44,8 @@ async def refuse_for_approvals(app: ASGIApp, scope: Scope, receive: Receive, sen
     """Answer with 503 if the path or the body names a Dag with approvals, and otherwise run *app*."""
     body = await Request(scope, receive).body()
     named = re.findall(r"/(?:api/v2/dags|execution/xcoms)/([^/]+)", scope["path"])
-    with contextlib.suppress(
-        ValueError, RecursionError
-    ):  # Backfills and bulk requests name Dags in the body.
+    # Backfills and bulk requests name Dags in the body.
+    with contextlib.suppress(ValueError, RecursionError):
         json.loads(body, object_hook=lambda one: named.append(str(one.get("dag_id", "~"))))
     if await run_in_threadpool(may_have_approvals, set(named)):
         await refuse(scope, receive, send)

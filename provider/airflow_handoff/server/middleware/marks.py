@@ -25,6 +25,7 @@ from airflow_handoff._store import audit_log, changes, dags, keys, records
 from airflow_handoff.hitl import clearing
 from airflow_handoff.hitl.graph import Graph, UnreadableDag
 from airflow_handoff.server.exchanges import BufferedResponse, hold
+from airflow_handoff.server.known_dags import KNOWN_DAGS
 from airflow_handoff.server.services import approval_keys
 
 _BULK_RUNS = re.compile(r"/api/v2/dags/([^/]+)/dagRuns$")
@@ -40,7 +41,7 @@ async def guard_state_changes(
     is_bulk = _BULK_RUNS.search(scope["path"]) if marks and is_patch else None
     guard = _Guard(scope, marks=marks and is_patch, partial_clears=partial_clears, is_atomic=bool(is_bulk))
     dag_id = scope["path"].partition("/api/v2/dags/")[2].partition("/")[0]
-    if (guard.marks or partial_clears) and dag_id in approval_keys.KNOWN_DAGS:
+    if (guard.marks or partial_clears) and dag_id in KNOWN_DAGS:
         # The auth manager may need a connection, which it should not wait for while Airflow holds one.
         await run_in_threadpool(lambda: guard.is_exempt)
     with changes.observing(guard):
@@ -86,7 +87,7 @@ class _Guard:
         except UnreadableDag as error:
             if not self.is_exempt:
                 raise HTTPException(503, f"{error} Upgrade Handoff.") from error
-        if dag_id not in approval_keys.KNOWN_DAGS or self.is_exempt:
+        if dag_id not in KNOWN_DAGS or self.is_exempt:
             return None
         raise HTTPException(
             409,

@@ -10,13 +10,12 @@ from typing import Any
 from airflow_handoff._store import dags, keys, records
 from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff.hitl import graph
+from airflow_handoff.server.known_dags import KNOWN_DAGS
 
 #: The template field that holds the key.
 MARK = "approval_key"
 #: A version changes if all of its runs are deleted. Lists need the keys too often to check its hash.
 _CACHE_SECONDS = 30
-#: The Dags in which this process has seen a Handoff HITL task.
-KNOWN_DAGS: set[str] = set()
 
 
 class DagVersionNotFound(LookupError):
