@@ -226,6 +226,13 @@ def test_skipping_a_pending_approval_excludes_what_a_rejection_would(airflow, al
     assert (run.paid, run.state("report")) == ([], "skipped" if all_levels else "success")
 
 
+def test_skipping_an_approval_that_continues_excludes_nothing(airflow):
+    run = Payments(
+        airflow, lambda: ask(on_reject="continue") >> pay.override(trigger_rule="none_failed")("A")
+    )
+    assert (run.mark("ask", "skipped").status_code, run.paid) == (200, ["A"])
+
+
 def test_approval_that_the_dag_skips_excludes_nothing(airflow):
     def build():
         choose = task.branch(task_id="choose")(lambda: None)()

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from airflow_handoff._store.keys import Event, XCom
 from airflow_handoff.hitl import text
 from airflow_handoff.hitl.graph import Graph, Node, withholds
-from airflow_handoff.hitl.policy import BRANCH
+from airflow_handoff.hitl.policy import BRANCH, CONTINUE
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.routing import Items, Routing
 
@@ -80,12 +80,9 @@ def decision_of(graph: Graph, node: Node, found: Records) -> Decision:
     if found.state not in ("success", "skipped", "failed"):
         return Decision(found.state)
     state, stored = _state_of(node, found), _stored_routing(found)
-    if (
-        found.state == "skipped"
-        and Event.MARKED_SKIPPED in found.entries
-        and node.kind in ("decision", "summary")
-    ):
-        return Decision(state, assumed_rejection(graph, node))
+    if found.state == "skipped" and Event.MARKED_SKIPPED in found.entries:
+        can_exclude = node.kind in ("decision", "summary") and node.policy_field("on_reject") != CONTINUE
+        return Decision(state, assumed_rejection(graph, node) if can_exclude else None)
     if stored is not None:
         return Decision(state, Routing.parse({"absent": _absent(graph, node, found), **stored}))
     if found.outcomes:
