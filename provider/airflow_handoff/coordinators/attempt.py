@@ -199,9 +199,8 @@ def _warn_about_ignored(
     if ignored is None and not supervisor.is_gone:
         with contextlib.suppress(Exception):
             ignored = ask_limit(task["client"], task["what"])[1]
-    ignored = [
-        name for name in ignored or () if name not in (MAPPED_ARGUMENTS, TEMPLATES)
-    ]  # Reported at startup.
+    # These are reported at startup.
+    ignored = [name for name in ignored or () if name not in (MAPPED_ARGUMENTS, TEMPLATES)]
     if getattr(report, "task_outlets", None):  # The program emitted the asset events itself.
         ignored = [name for name in ignored if name != "outlets"]
     if ignored:

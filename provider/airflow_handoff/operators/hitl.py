@@ -508,12 +508,12 @@ class HITLOperator(BaseOperator):
         return run.finish(decided)
 
     def _store_values(self, values: Mapping[str, Any]) -> None:
-        """Let subclasses and callbacks read the answer from ``params``, as with the standard operators."""
+        """Store the answer in ``params`` for subclasses and callbacks, as the standard operators do."""
         known = {name: self.params.get_param(name) for name in self.params}
         self.params = ParamsDict(known | {name: Param(value) for name, value in values.items()})
 
     def post_execute(self, context: Any, result: Any = None) -> None:
-        """Tell the start check that nothing is excluded if a subclass finished without Handoff's outcome."""
+        """Record that nothing is excluded if a subclass finished without Handoff's outcome."""
         if self.kind in ("approval", "branch") and not self._has_outcome and comms.is_running(context):
             skipping.record_items(context)
             comms.push_plainly(context["ti"], keys.XCom.ROUTING, Routing(frozenset()).serialize())

@@ -488,10 +488,8 @@ def _skips_by_index(task: MappedOperator) -> bool:
     Before 0.3, a rejection also listed tasks that expand over the approved results. In a run that was started
     then, the scheduler would skip the item that moves to the rejected index.
     """
-    matcher, names = (
-        matcher_of(task),
-        {one.task_id for one in dagchecks.downstream_of(task, all_levels=False)},
-    )
+    matcher = matcher_of(task)
+    names = {one.task_id for one in dagchecks.downstream_of(task, all_levels=False)}
     return any(matcher.mapping_of(name).axes for name in names - matcher.absent(names, has_result=False))
 
 

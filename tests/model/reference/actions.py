@@ -74,7 +74,7 @@ def answer(comparison):
 
 
 def time_out(comparison):
-    """Let the deadline of the pending requests pass."""
+    """Advance the clock past the deadline of the pending requests."""
     pending = [comparison.nodes[name] for name, *_ in _instances(comparison, "pending")]
     if is_due := any("response_timeout" in node.arguments for node in pending):
         comparison.log.append("a day passes")
@@ -83,7 +83,7 @@ def time_out(comparison):
 
 
 def let_data_arrive(comparison):
-    """Let the waiting sensors succeed."""
+    """Satisfy the waiting sensors."""
     if waiting := _instances(comparison, "up_for_reschedule"):
         comparison.log.append("the data arrives")
         comparison.world.has_arrived = True

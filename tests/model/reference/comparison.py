@@ -67,7 +67,7 @@ class Comparison:
         return actual.is_success
 
     def advance(self):
-        """Let the workers of both runs catch up, and compare the states."""
+        """Run the ready tasks of both runs, and compare the states."""
         order = self.random.random()
         self.reached["worker"] += len(list(self.standard.advance(order)))
         for name, index, has_started in self.handoff.advance(order):
