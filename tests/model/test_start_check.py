@@ -210,7 +210,8 @@ def test_second_denial_keeps_the_note(airflow):
     run.answer("ask", "Reject")
     run.mark("prepare")
     run.clear("pay")
-    assert (run.state("pay"), run.note("pay").count("Handoff did not start")) == ("skipped", 2)
+    starts = [paragraph[:21] for paragraph in run.note("pay").split("\n\n")]
+    assert (run.state("pay"), starts) == ("skipped", ["Handoff did not start"] * 2)
 
 
 @pytest.mark.parametrize("all_levels", [False, True])
