@@ -30,6 +30,24 @@ class Change(NamedTuple):
         return f"{self.label}: {self.before} \N{RIGHTWARDS ARROW} {self.after}"
 
 
+class Difference(NamedTuple):
+    """A corrected value.
+
+    :param path: Field names and row numbers. Only a new row has its number in the corrected list.
+    """
+
+    path: tuple[str | int, ...]
+    labels: tuple[str, ...]
+    kind: FieldType
+    before: Any
+    after: Any
+
+    def shown(self, formats: Formats) -> Change:
+        """Format it for display."""
+        sides = (_shown(self.kind, value, formats) for value in (self.before, self.after))
+        return Change(", ".join(self.labels), *sides)
+
+
 def _record(form: Form) -> Record:
     return Record({}, members={name: field_type(field) for name, field in form.items()})
 
@@ -56,30 +74,33 @@ def changes(
         kind = record.member(name)
         if not kind.same(before[name], after[name]):
             old, new = (redact({name: side[name]})[name] for side in (before, after))
-            shown = _changes(kind, old, new, (kind.label(name),), formats)
-            found += list(shown) or [Change(kind.label(name), "***", "***")]
+            shown = [one.shown(formats) for one in differences(kind, old, new, (name,), (kind.label(name),))]
+            found += shown or [Change(kind.label(name), "***", "***")]
     return found
 
 
-def _changes(
-    kind: FieldType, old: Any, new: Any, path: tuple[str, ...], formats: Formats
-) -> Iterator[Change]:
+def differences(
+    kind: FieldType, old: Any, new: Any, path: tuple[str | int, ...], labels: tuple[str, ...] = ()
+) -> Iterator[Difference]:
+    """Yield the smallest parts of a value that differ. An added or removed row is one part."""
     if kind.same(old, new):
         return
     if isinstance(kind, Record) and isinstance(old, Mapping) and isinstance(new, Mapping):
         for name in kind.names(old, new):
             member = kind.member(name)
-            yield from _changes(member, old.get(name), new.get(name), (*path, member.label(name)), formats)
+            yield from differences(
+                member, old.get(name), new.get(name), (*path, name), (*labels, member.label(name))
+            )
     elif (row := _row_type(kind, old)) and _row_type(kind, new):
         # Align the rows, so that removing one does not show all later rows as changed.
         matcher = SequenceMatcher(None, [*map(to_json, old)], [*map(to_json, new)])
         for _, start, end, new_start, new_end in matcher.get_opcodes():
-            for number, (was, now) in enumerate(
-                zip_longest(old[start:end], new[new_start:new_end]), start + 1
-            ):
-                yield from _changes(row, was, now, (*path, f"row {number}" if was else "new row"), formats)
+            for index, (was, now) in enumerate(zip_longest(old[start:end], new[new_start:new_end]), 1):
+                number = index + (start if was else new_start)
+                label = f"row {number}" if was else "new row"
+                yield from differences(row, was, now, (*path, number), (*labels, label))
     else:
-        yield Change(", ".join(path), _shown(kind, old, formats), _shown(kind, new, formats))
+        yield Difference(path, labels, kind, old, new)
 
 
 def _shown(kind: FieldType, value: Any, formats: Formats) -> str:
