@@ -415,6 +415,14 @@ def is_waiting(one: Waiting) -> bool:
         return task is not None and str(task.state) == SUSPENDED
 
 
+def read_file(waiting: Waiting, sha256: str) -> bytes | None:
+    """Return a file of a waiting task's request."""
+    from airflow_handoff._store import files, records
+
+    record = records.read_attempt(waiting.ti_id)
+    return files.from_xcom(record, sha256) if record else None
+
+
 def read_xcom(run: RunEnd, task_id: str, key: str, map_index: int, iteration: int | None = None) -> Any:
     """Return a deserialized XCom value, or ``None`` if it does not exist.
 

@@ -43,6 +43,7 @@ class RequestArguments:
     note_on_run: bool
     retries: int | None
     do_xcom_push: bool
+    attachments: Any = None
 
     @property
     def written(self) -> Written:

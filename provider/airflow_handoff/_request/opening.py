@@ -7,10 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk.timezone import utcnow
 
-from airflow_handoff._request import arguments, assignees, exclusions, policy
+from airflow_handoff._request import arguments, assignees, exclusions, files, policy
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff.compat.params import inherited_names
-from airflow_handoff.hitl.digest import of_question
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.state import RequestState
 
@@ -52,12 +51,12 @@ def new_state(given: RequestArguments, context: Context, *, may_approve: bool) -
         assigned_users=users,
     )
     ti: Any = context["ti"]
-    return RequestState(
+    state = RequestState(
         approval_key=arguments.key(given.approval_key) if given.approval_key else given.task_id,
         kind=given.kind,
         question=question,
         defaults=None if defaults is None else tuple(defaults),
-        digest=of_question(question),
+        attachments=files.attach(ti, given.attachments),
         try_number=ti.try_number,
         ti_id=str(ti.id),
         deadline=given.deadline(),
@@ -66,3 +65,4 @@ def new_state(given: RequestArguments, context: Context, *, may_approve: bool) -
         signed_links=given.signed_links,
         dag_params=inherited_names(context.get("dag")) if given.form and rules is None else (),
     )
+    return state.asking(question)

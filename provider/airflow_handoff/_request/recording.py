@@ -32,14 +32,16 @@ def record_outcome(
     record = outcomes.record(state, outcome, code, pushed_answer, timedout=timedout)
     record["voters"] = outcomes.voters(state, answer)
     # For the audit log. The API server knows only the result of a pending request, before any correction.
-    if state.result is not None and (state.result.edited or outcome.endswith("_by_rule")):
-        record["result"] = state.result.model_dump(mode="json")
+    if state.result is not None and (state.result.edited or state.table or outcome.endswith("_by_rule")):
+        record["result"] = state.result.model_dump(mode="json", exclude=None if state.table else {"table"})
+    if state.attachments:
+        record["attachments"] = [file.model_dump() for file in state.attachments]
     # An ApprovalOperator that fails on a rejection still returns the answer.
     has_result = outcome == "rejected" and not getattr(context.get("task"), "_withholds", False)
     skipping.record_items(context, has_failed_with_result=has_result and code is not None)
     ti.xcom_push(key=keys.XCom.OUTCOME, value=record)
     if comms.keeps_xcoms_elsewhere():
-        names = ("approval_key", "outcome", "code", "subject", "timedout", "voters", "result")
+        names = ("approval_key", "outcome", "code", "subject", "timedout", "voters", "result", "attachments")
         facts = {name: record[name] for name in names if name in record}
         comms.push_plainly(ti, keys.XCom.OUTCOME_SUMMARY, facts)
     if given.note_on_run:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
 
+from airflow_handoff.hitl.digest import V2
 from airflow_handoff.hitl.question import COMMENT, Answer, Respondent
 from airflow_handoff.hitl.state import Delegation, RequestState
 from airflow_handoff.hitl.verdict import Accepted, Counted, decide
@@ -74,7 +75,13 @@ class RecoveredAnswer:
             "level": level,
             "channel": self.answer.channel,
         }
-        return state.model_copy(update=changed)
+        return self.with_its_digest(state).model_copy(update=changed)
+
+    def with_its_digest(self, state: RequestState) -> RequestState:
+        """Return *state* with this answer's digest, if the request began under the previous formula."""
+        digest = self.answer.digest or ""
+        is_earlier = digest.startswith(V2) and state.is_about(digest)
+        return state.model_copy(update={"digest": digest}) if is_earlier else state
 
     def is_about(self, state: RequestState) -> bool:
         """Return whether this answer belongs to the current question."""

@@ -18,6 +18,7 @@ from airflow_handoff._airflow import plugin_calls, traces
 from airflow_handoff._request import (
     arguments,
     exclusions,
+    files,
     opening,
     outcomes,
     policy,
@@ -76,6 +77,9 @@ class QuestionChange(Protocol):
     def changing(self, asked: Question) -> Question:
         """Apply the change to *asked*."""
 
+    def said(self) -> dict[str, Any]:
+        """Return the fields that are set, by name."""
+
 
 @dataclass(frozen=True, kw_only=True)
 class Hooks:
@@ -97,7 +101,7 @@ class Hooks:
     new_state: Callable[[RequestRunner], RequestState]
     revision: Callable[[RequestRunner, RequestState, Any], RequestState]
     with_corrections: Callable[[RequestRunner, RequestState, Mapping[str, Any]], RequestState]
-    answer_errors: Callable[[RequestRunner, Answer], Sequence[str]]
+    answer_errors: Callable[[RequestRunner, RequestState, Answer], Sequence[str]]
     outcome: Callable[[RequestState, Answer], tuple[str, str | None]]
     value: Callable[[RequestRunner, RequestState, Answer, dict[str, Any]], Any]
     follow: Callable[[Context, RequestState, Answer, Any], None]
@@ -161,7 +165,7 @@ class RequestRunner:
             decided = self.evaluate_recovered(state, found)
             if not isinstance(decided, Counted):
                 continue
-            vote = decided.vote
+            vote, state = decided.vote, found.with_its_digest(state)
             self.log.info("Recovered an earlier vote: %s %s.", vote.counts_for.name, vote.verb)
             if isinstance(decided, Revised):
                 state = self._revised(state, decided)
@@ -222,7 +226,7 @@ class RequestRunner:
         """Run the checks that only the task can make."""
         unverifiable = exclusions.unverifiable(state, answer, self.context)
         reason = unverifiable or exclusions.undecided(self.arguments, self.context["ti"])
-        return [reason] if reason else self.hooks.answer_errors(self, answer)
+        return [reason] if reason else self.hooks.answer_errors(self, state, answer)
 
     def ask_unless_answered(self, state: RequestState) -> Any:
         """Resume with a recovered answer if there is one, and otherwise open the request."""
@@ -352,7 +356,7 @@ class RequestRunner:
             reasons = (
                 verdict.reasons
                 if isinstance(verdict, Refused)
-                else self.hooks.answer_errors(self, verdict.answer)
+                else self.hooks.answer_errors(self, state, verdict.answer)
             )
             if isinstance(verdict, Accepted) and not reasons:
                 at = events.answer_from(event).responded_at or utcnow()
@@ -474,6 +478,9 @@ class RequestRunner:
         :raises InvalidQuestion: If it returns an invalid question.
         """
         returned = self.policy.called["revise"](self.context, verdict.vote.comment)
+        if isinstance(returned, QuestionChange) and "attachments" in (given := returned.said()):
+            attachments = files.attach(self.context["ti"], given["attachments"])
+            state = state.model_copy(update={"attachments": attachments})
         revised = self.hooks.revision(self, state, returned)
         changed, options, users = revised.question, state.question.options, state.question.assigned_users
         if changed.options != options or changed.multiple:
@@ -483,8 +490,12 @@ class RequestRunner:
             raise InvalidQuestion(" ".join(problems))
         state = after(state, replace(verdict, question=question), utcnow())
         if revised.held is not None:
-            update = {"result": revised.result, "result_round": state.round}
-            state = state.asking(question, held=revised.held).model_copy(update=update)
+            update = {
+                "result": revised.result,
+                "result_round": state.round,
+                "attachments": revised.attachments,
+            }
+            state = state.model_copy(update=update).asking(question, held=revised.held)
         self.log.info("Changes were requested. Starting round %d.", state.round)
         return state.model_copy(update={"deadline": self.arguments.deadline()})
 

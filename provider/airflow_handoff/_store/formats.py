@@ -31,7 +31,8 @@ class Format(NamedTuple):
 #: Version 2 adds business hours, superseding and Slack members. Requests without them stay at version 1.
 #: Version 3 adds ``result`` and ``result_round``. It is written only if an earlier release would release a
 #: result that it has not shown: one that was revised, or that is not in the body.
-REQUEST_STATE = Format("request state", 3)
+#: Version 4 adds attachments and tables, and is written only for requests that have them.
+REQUEST_STATE = Format("request state", 4)
 #: Version 2 adds the attempt ID to every entry, and the requester and the question to answers.
 #: The history searches the JSON text, so the spacing of ``json.dumps`` and the key order are part of it:
 #: ``question`` starts with ``subject``, and the text from there to ``responded_at`` is searched.
@@ -50,3 +51,4 @@ OUTCOME = Format("outcome XCom", 1)
 #: ``hitl/evidence.py`` derives it for records that lack it.
 ROUTING = Format("routing XCom", 2)
 ITEMS = Format("items XCom", 1)
+FILE = Format("file XCom", 1)

@@ -31,6 +31,8 @@ class Event:
     UNKNOWN_ASSIGNEE = "handoff_unknown_assignee"
     ONCE = "handoff_once"
     START_DENIED = "handoff_start_denied"
+    #: A part of a table or an attachment.
+    FILE = "handoff_file"
 
 
 class Variable:
@@ -49,6 +51,10 @@ class XCom:
     #: Pushed in addition if a custom XCom backend stores the outcome where the API server cannot read it.
     OUTCOME_SUMMARY = "handoff_outcome"
     PENDING_RESULT = "handoff_result"
+    #: The rows that the pending result replaces.
+    BEFORE = "handoff_before"
+    #: A prefix, followed by the SHA-256 of a table or an attachment.
+    FILE = "handoff_file_"
     VOTES = "votes"
     #: The digest of the question that these votes are for.
     VOTED_ON = "handoff_voted_on"
@@ -89,13 +95,20 @@ class Call:
 
 CALLS = tuple(key for name, key in vars(Call).items() if name.isupper())
 #: The XComs that tasks push in the ordinary way. The others are read from the database.
-_THROUGH_BACKEND = (XCom.OUTCOME, XCom.PENDING_RESULT, XCom.VOTES, XCom.INVALID_ANSWERS, XCom.SKIP_VOTES)
+_THROUGH_BACKEND = (
+    XCom.OUTCOME,
+    XCom.PENDING_RESULT,
+    XCom.BEFORE,
+    XCom.VOTES,
+    XCom.INVALID_ANSWERS,
+    XCom.SKIP_VOTES,
+)
 _DIRECT = {*CALLS, *(key for name, key in vars(XCom).items() if name.isupper())} - {*_THROUGH_BACKEND}
 
 
 def bypasses_xcom_backend(key: str) -> bool:
     """Return whether an XCom is read and written without a custom XCom backend."""
-    return key in _DIRECT or any(call.endswith("_") and key.startswith(call) for call in CALLS)
+    return key in _DIRECT or any(prefix.endswith("_") and key.startswith(prefix) for prefix in _DIRECT)
 
 
 def created_at(ids: Iterable[object]) -> datetime:

@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from airflow_handoff.hitl.question import Respondent
 
 if TYPE_CHECKING:
-    from airflow.sdk import Context, XComArg
+    import os
+
+    from airflow.sdk import Context, ObjectStoragePath, XComArg
 
 #: A string, a Jinja template or the result of an upstream task.
 Text: TypeAlias = "str | XComArg"
@@ -24,5 +26,7 @@ Notifier: TypeAlias = "Callable[[Context], object]"
 Notifiers: TypeAlias = "Notifier | Sequence[Notifier]"
 UserResolver: TypeAlias = "Callable[[str, str], Users] | Mapping[str, Users] | str"
 Condition: TypeAlias = "Callable[[Context], object] | bool | Text"
+#: Maps file names to their content, or to a path object.
+Attachments: TypeAlias = "Mapping[str, bytes | Text | os.PathLike[str] | ObjectStoragePath] | XComArg"
 #: Takes the context and the comment of the rejection, and returns a ``Question``.
 Revise: TypeAlias = "Callable[[Context, Any], object]"

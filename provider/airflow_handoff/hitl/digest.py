@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import json
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pydantic import BaseModel
@@ -18,8 +18,8 @@ from pydantic_core import to_jsonable_python
 if TYPE_CHECKING:
     from airflow_handoff.hitl.question import Question
 
-#: Prefix of the current formula. Older digests have no prefix.
-CURRENT = "v2:"
+#: The prefixes of the formulas. Requests with a result or files use the second. Older digests have none.
+V2, V3 = "v2:", "v3:"
 #: The fields that every formula covers.
 _FIELD = {"name", "schema", "description", "has_default", "value"}
 _ASKED: dict[str, Any] = {
@@ -36,7 +36,17 @@ def of_question(question: Question, result_digest: str | None = None) -> str:
     :param result_digest: The digest of that result, from :func:`of_value`.
     """
     asked = question.model_dump(mode="json", include=_ASKED)
-    return CURRENT + _sha256(_plain(asked if result_digest is None else {**asked, "held": result_digest}))
+    return V2 + _sha256(_plain(asked if result_digest is None else {**asked, "held": result_digest}))
+
+
+def of_content(question: Question, result_digest: str | None, files: Sequence[tuple[str, str]]) -> str:
+    """Return the digest of a question, its result and its files. It does not depend on any layout.
+
+    :param question: Its body must be the Dag's own text, and not a presentation of the result.
+    :param files: The name and SHA-256 of each file.
+    """
+    asked = question.model_dump(mode="json", include=_ASKED)
+    return V3 + _sha256(_plain({**asked, "held": result_digest, "files": files}))
 
 
 def names(digest: str, question: Question, result_digest: str | None = None) -> bool:
@@ -44,7 +54,7 @@ def names(digest: str, question: Question, result_digest: str | None = None) -> 
 
     The unprefixed formulas do not cover *result_digest*.
     """
-    if digest.startswith(CURRENT):
+    if digest.startswith(V2):
         return digest == of_question(question, result_digest)
     asked = question.model_dump(mode="json", include=_ASKED)
     users = question.model_dump(mode="json", include={"assigned_users": {"__all__": {"id", "name"}}})

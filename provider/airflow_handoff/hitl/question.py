@@ -25,6 +25,8 @@ COMMENT, SEEN, RESUMES = "comment", "handoff:seen", "handoff:resumes"
 FORBIDDEN_FIELDS = frozenset({"_options", SEEN, RESUMES})
 #: Keys of a result whose form fields get a prefix. In particular, a result never has the comment.
 RESERVED_FIELDS = FORBIDDEN_FIELDS | {"map_index", COMMENT}
+#: The form fields that correct the cells of a table and exclude its rows.
+PATCH_FIELDS = ("row_changes", "excluded_rows")
 MAX_COMMENT_CHARS = 4_096
 MAX_DEPTH = 32
 #: The integer range of MessagePack. A larger number in an answer crashes Airflow's supervisor.

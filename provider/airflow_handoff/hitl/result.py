@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from airflow_handoff.hitl.fields import Formats, tables
+from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.markdown import MAX_CHARS
-from airflow_handoff.hitl.question import field_name
-from airflow_handoff.hitl.state import RequestState, ShownResult
+from airflow_handoff.hitl.question import PATCH_FIELDS, field_name
+from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
+from airflow_handoff.hitl.text import escaped, visible
 
 #: For readers whose locale is unknown.
 ENGLISH = Formats("en")
@@ -26,9 +28,11 @@ def rendered(result: ShownResult, formats: Formats, omit: Collection[str] = ()) 
     value = json.loads(result.value)
     if result.markdown:
         return str(value)
-    if result.is_outdated and result.edited:
+    if result.is_outdated and result.is_correctable:
         omit = {*omit, *result.edited, *computed(result)}
-    if omit and not (value := {key: item for key, item in value.items() if key not in omit}):
+    if (omit or result.table) and not (
+        value := {key: item for key, item in value.items() if key not in omit}
+    ):
         return ""
     return tables.of_value(value, formats, json.loads(result.types))
 
@@ -45,11 +49,44 @@ def description(state: RequestState) -> str:
     return (state.question.body or "") if result is None or result.is_private else result.notice
 
 
+def counts(table: ShownTable) -> str:
+    """Summarize a table, as in ``1,998 rows (2,000 proposed)``."""
+    rows = f"{table.released_rows:,} row{'' if table.released_rows == 1 else 's'}"
+    notes = [f"{table.rows:,} proposed"] if table.rows != table.released_rows else []
+    kinds = ("changed", "added", "removed") if table.before else ()
+    notes += [f"{table.differences.get(kind, 0):,} {kind}" for kind in kinds]
+    return f"{rows} ({', '.join(notes)})" if notes else rows
+
+
+def _table_summary(table: ShownTable | None, *, with_rows: bool) -> str:
+    if table is None:
+        return ""
+    more = table.change_count - len(table.changes)
+    changes = [*map(escaped, table.changes), *([f"and {more:,} more changes"] if more else [])]
+    parts = [f"**{escaped(table.label)}:** {counts(table)}", "\n".join(f"- {line}" for line in changes)]
+    if with_rows and table.preview_rows < table.released_rows:
+        parts.append(
+            f"**Only the first {table.preview_rows} rows are shown here.** Open the request from the "
+            "Requests menu to review all of them."
+        )
+    return "\n\n".join(filter(None, (*parts, table.preview if with_rows else "")))
+
+
+def _file_list(files: Sequence[File], *, with_hashes: bool) -> str:
+    lines = [
+        f"- {escaped(visible(file.name))} ({file.readable_size}{f', SHA-256 `{file.sha256}`' * with_hashes})"
+        for file in files
+    ]
+    return "\n".join(("**Files**\n", *lines)) if lines else ""
+
+
 def in_full(state: RequestState, formats: Formats = ENGLISH) -> str | None:
-    """Return the body and the whole result, for the HITL row and the inbox."""
+    """Return the body, the result and the files, for the HITL row and the inbox."""
+    files = _file_list(state.files, with_hashes=True)
     if state.result is None:
-        return state.question.body
-    body, result = description(state), rendered(state.result, formats)
+        return "\n\n".join(filter(None, (state.question.body, files))) if files else state.question.body
+    parts = (rendered(state.result, formats), _table_summary(state.table, with_rows=True), files)
+    body, result = description(state), "\n\n".join(filter(None, parts))
     if not body:
         return result
     # An unclosed comment or code block in the body would swallow what follows it.
@@ -60,10 +97,14 @@ def in_full(state: RequestState, formats: Formats = ENGLISH) -> str | None:
 
 def in_messages(state: RequestState) -> str:
     """Return the body for emails and chat messages, which list the form's values separately."""
-    result = state.result
-    if result is None or is_withheld(state):
-        return description(state)
-    return "\n\n".join(filter(None, (result.notice, rendered(result, ENGLISH, only_in_form(state)))))
+    result, files = state.result, _file_list(state.attachments, with_hashes=False)
+    parts = [description(state)]
+    if result is not None and not is_withheld(state):
+        parts += [
+            rendered(result, ENGLISH, only_in_form(state)),
+            _table_summary(result.table, with_rows=False),
+        ]
+    return "\n\n".join(filter(None, (*parts, files)))
 
 
 def only_in_form(state: RequestState) -> tuple[str, ...]:
@@ -79,7 +120,8 @@ def is_withheld(state: RequestState) -> bool:
 
 def editing_fields(state: RequestState) -> set[str]:
     """Return the names of the form fields that correct the result."""
-    return set(map(field_name, state.result.edited if state.result else ()))
+    patch = (name for name in PATCH_FIELDS if state.table and name in state.question.form)
+    return {*map(field_name, state.result.edited if state.result else ()), *patch}
 
 
 def by_field(result: ShownResult, corrections: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
@@ -90,9 +132,10 @@ def by_field(result: ShownResult, corrections: Mapping[str, Any]) -> tuple[dict[
     if result.value is None:
         return {}, {}
     value, schema = json.loads(result.value), json.loads(result.types)
-    if not isinstance(value, dict) or not value:
+    if not isinstance(value, dict) or not (value or result.table):
         return {"result": value}, {"result": schema}
     changed = {key: corrections[field_name(key)] for key in result.edited if field_name(key) in corrections}
-    outdated = computed(result) if changed else ()
+    is_patched = result.table is not None and not corrections.keys().isdisjoint(PATCH_FIELDS)
+    outdated = computed(result) if changed or is_patched else ()
     values = {key: item for key, item in (value | changed).items() if key not in outdated}
     return values, schema.get("properties", {})

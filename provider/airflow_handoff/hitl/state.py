@@ -13,7 +13,8 @@ from pydantic_core import to_jsonable_python
 from airflow_handoff._store import formats, keys
 from airflow_handoff._store.envelopes import content, unwrapped
 from airflow_handoff.exceptions import UnknownStateVersion
-from airflow_handoff.hitl.digest import names, of_question
+from airflow_handoff.hitl import digest as digests
+from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import FormField, Question, Respondent, Vote
 from airflow_handoff.hitl.values import value_reasons
@@ -140,6 +141,45 @@ class CallbackSettings(_Part):
         return tuple(value_reasons(FormField(name=PAYLOAD, schema=self.schema_), payload))
 
 
+class ShownTable(_Part):
+    """The table in a result. Its rows are files, each a JSON list of objects with secrets masked.
+
+    :param field: The field of the result that has the rows, or ``None`` if the result is the list itself.
+    :param key: The column that identifies each row. If ``None``, rows are numbered.
+    :param columns: The JSON Schema of each column by name, as JSON text.
+    :param before: The rows that the proposed ones replace.
+    :param before_digest: The digest of those rows with their secrets, like :attr:`RequestState.held`.
+    :param released: The rows after applying *patch*, a file with the form values that correct them.
+    :param differences: The number of ``changed``, ``added`` and ``removed`` rows, relative to *before*.
+    :param changes: The first of the *change_count* corrections and exclusions, in English.
+    :param preview: The first *preview_rows* released rows, in Markdown.
+    """
+
+    label: str
+    field: str | None = None
+    key: str | None = None
+    columns: str
+    editable: tuple[str, ...] = ()
+    allow_exclude: bool = False
+    proposed: File
+    before: File | None = None
+    before_digest: str | None = None
+    released: File
+    patch: File | None = None
+    rows: int
+    released_rows: int = 0
+    differences: dict[str, int] = Field(default_factory=dict)
+    changes: tuple[str, ...] = ()
+    change_count: int = 0
+    preview: str = ""
+    preview_rows: int = 0
+
+    @property
+    def files(self) -> tuple[File, ...]:
+        """All files of the table."""
+        return tuple(filter(None, (self.proposed, self.before, self.released, self.patch)))
+
+
 class ShownResult(_Part):
     """The result that an approval releases, as approvers see it.
 
@@ -152,6 +192,7 @@ class ShownResult(_Part):
     :param markdown: Whether the result is text to render as Markdown.
     :param is_outdated: Whether a vote has corrected the form since the task computed *value*.
     :param notice: Why the request was opened again, in Markdown.
+    :param table: The result's table, whose rows are not in *value*.
     """
 
     value: str | None = None
@@ -162,6 +203,12 @@ class ShownResult(_Part):
     markdown: bool = False
     is_outdated: bool = False
     notice: str = ""
+    table: ShownTable | None = None
+
+    @property
+    def is_correctable(self) -> bool:
+        """Whether approvers can change the result."""
+        return bool(self.edited or (self.table and (self.table.editable or self.table.allow_exclude)))
 
 
 class RequestState(_Part):
@@ -238,6 +285,17 @@ class RequestState(_Part):
     threads: dict[str, str] = Field(default_factory=dict)
     slack_members: tuple[tuple[str, str], ...] = ()
     dag_params: tuple[str, ...] = ()
+    attachments: tuple[File, ...] = ()
+
+    @property
+    def table(self) -> ShownTable | None:
+        """The table under review, if there is one."""
+        return self.result.table if self.result else None
+
+    @property
+    def files(self) -> tuple[File, ...]:
+        """The attachments and the files of the table."""
+        return (*self.attachments, *(self.table.files if self.table else ()))
 
     def to_kwargs(self) -> dict[str, Any]:
         """Return the resume kwargs: JSON values only, under the key ``handoff``."""
@@ -245,13 +303,17 @@ class RequestState(_Part):
         # Write the oldest version that fits. Earlier releases can read it, and reject what they would ignore.
         version = 2 if self.slack_members or (rules and (rules.business_hours or rules.supersede)) else 1
         unset = {"result_round": self.result_round == 1, "result": self.result is None}
-        unset["dag_params"] = not self.dag_params
-        if self.result_round > 1 or (self.result and self.result.is_private):
+        unset |= {"dag_params": not self.dag_params, "attachments": not self.attachments}
+        omitted: dict[str, Any] = {} if self.table else {"result": {"table"}}
+        omitted |= {name: True for name in unset if unset[name]}
+        if self.files:
+            version = 4
+        elif self.result_round > 1 or (self.result and self.result.is_private):
             version = 3
         # PostgreSQL does not keep the order of a mapping.
         return {
             HANDOFF_KEY: {
-                **self.model_dump(mode="json", exclude={name for name in unset if unset[name]}),
+                **self.model_dump(mode="json", exclude=omitted),
                 "version": version,
                 "fields": list(self.question.form),
             }
@@ -319,13 +381,25 @@ class RequestState(_Part):
 
     def asking(self, question: Question, *, held: str | None = None) -> RequestState:
         """Return a copy with a new question and, optionally, a new digest of the pending result."""
-        held = held or self.held
-        digest = of_question(question, held)
-        return self.model_copy(update={"question": question, "held": held, "digest": digest})
+        changed = self.model_copy(update={"question": question, "held": held or self.held})
+        # A request keeps the formula with which it began.
+        began_earlier = self.held is not None and not self.digest.startswith(digests.V3)
+        is_v3 = bool(self.files) or (changed.held is not None and not began_earlier)
+        digest = changed._content_digest() if is_v3 else digests.of_question(question, changed.held)
+        return changed.model_copy(update={"digest": digest})
 
     def is_about(self, digest: str) -> bool:
-        """Return whether *digest* matches the current question under any formula."""
-        return names(digest, self.question, self.held)
+        """Return whether *digest* matches the current question under any formula that covers its files."""
+        if digest.startswith(digests.V3) or self.files:
+            return digest == self._content_digest()
+        return digests.names(digest, self.question, self.held)
+
+    def _content_digest(self) -> str:
+        question, result, table = self.question, self.result, self.table
+        if result is not None and not result.is_private:  # The body only presents the result.
+            question = question.model_copy(update={"body": result.notice or None})
+        files = (*self.attachments, *filter(None, (table.proposed, table.before) if table else ()))
+        return digests.of_content(question, self.held, [(file.name, file.sha256) for file in files])
 
     def with_event(self, event: Event) -> RequestState:
         """Return a copy with *event* appended."""

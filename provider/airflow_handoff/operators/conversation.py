@@ -347,8 +347,8 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
                 del overrides[name]
         return run.state_for(with_overrides(self, run.arguments, overrides))
 
-    def _answer_errors(self, run: RequestRunner, answer: Answer) -> Sequence[str]:
-        reasons, current = super()._answer_errors(run, answer), _CURRENT.get()
+    def _answer_errors(self, run: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
+        reasons, current = super()._answer_errors(run, state, answer), _CURRENT.get()
         if reasons or current is None or current.model is None:
             return reasons
         return arguments.errors_from(modelform.validated, current.model, answer.params_input)

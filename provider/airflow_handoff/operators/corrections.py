@@ -8,7 +8,8 @@ return annotation if there is one, and otherwise from the values. An unannotated
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterable, Mapping, Sequence
+import functools
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
@@ -23,6 +24,7 @@ from pydantic_core import to_jsonable_python
 from typing_extensions import NotRequired, Required, is_typeddict
 
 from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.fields.alignment import aligned
 from airflow_handoff.hitl.fields.base import Path, to_json
 from airflow_handoff.hitl.question import field_name
 from airflow_handoff.hitl.text import titled
@@ -47,11 +49,11 @@ class _Shape:
     values: Sequence[Any]
     hint: Any = None
 
-    @property
+    @functools.cached_property
     def present(self) -> list[Any]:
         return [value for value in self.values if value is not None]
 
-    @property
+    @functools.cached_property
     def bare_hint(self) -> Any:
         """The annotation without ``Optional``, ``Annotated`` and similar wrappers."""
         hint = self.hint
@@ -60,7 +62,7 @@ class _Shape:
             hint = inner[0] if len(inner) == 1 or get_origin(hint) is Annotated else None
         return hint
 
-    @property
+    @functools.cached_property
     def leaf(self) -> Any:
         """The type that Pydantic validates, or ``None`` for containers and mixed types."""
         bare, types = self.bare_hint, {_leaf_type(type(value)) for value in self.present}
@@ -72,7 +74,7 @@ class _Shape:
             return Decimal if Decimal in types else float
         return types.pop() if len(types) == 1 else None
 
-    @property
+    @functools.cached_property
     def members(self) -> dict[str, _Shape]:
         rows = [_members(value) for value in self.present]
         if not all(rows):
@@ -90,7 +92,7 @@ class _Shape:
             for name in names
         }
 
-    @property
+    @functools.cached_property
     def item(self) -> _Shape | None:
         is_declared = get_origin(self.bare_hint) in (*_COLLECTIONS, Sequence)
         if not all(isinstance(value, _COLLECTIONS) for value in self.present) or not (
@@ -179,14 +181,15 @@ class _Shape:
 
     def _restore_items(self, item: _Shape, new: list[Any], old: Any, path: Path) -> Any:
         before = list(old or ())
+        plain = [to_json_value(value) for value in before]
         # Rows may have moved, so unchanged ones are found by value.
-        unchanged = {to_json(to_json_value(value)): value for value in before}
-        restored = []
-        for index, value in enumerate(new):
-            previous = before[index] if index < len(before) else None
-            if to_json_value(previous) != value:
-                previous = unchanged.get(to_json(value), previous)
-            restored.append(item.restore(value, previous, (*path, index)))
+        unchanged, restored = dict(zip(map(to_json, plain), before, strict=True)), []
+        for was, now in aligned(plain, new):
+            if now is not None:
+                previous = None if was is None else before[was]
+                if was is None or plain[was] != new[now]:
+                    previous = unchanged.get(to_json(new[now]), previous)
+                restored.append(item.restore(new[now], previous, (*path, now)))
         return next((cls for cls in _COLLECTIONS if self.present and isinstance(self.present[0], cls)), list)(
             restored
         )
@@ -272,20 +275,78 @@ def _param(shape: _Shape) -> Param:
     return Param(to_json_value(shape.values[0]), **schema)
 
 
-def corrected(value: Any, form: Mapping[str, Any], fields: Sequence[str], hint: Any = None) -> Any:
+def corrected(
+    value: Any,
+    form: Mapping[str, Any],
+    fields: Sequence[str],
+    hint: Any = None,
+    rows: Mapping[str, Any] | None = None,
+) -> Any:
     """Apply the reviewer's corrections to *value*.
 
     :param fields: The form fields that edit the value. Other fields are ignored.
+    :param rows: The corrected rows of a table, under the name of its field.
     :raises ValueError: If a correction is not valid for its type.
     """
     keys = {field_name(key): key for key in _by_field(value)}
     changes = {keys.get(name, name): form[name] for name in fields if name in form}
     if isinstance(value, BaseModel):
-        return _corrected_model(value, changes)
+        return _corrected_model(value, {**changes, **(rows or {})})
     shape, shown = _Shape([value], hint), to_json_value(value)
-    if is_edited_by_field(value, fields):
-        return shape.restore(shown | changes, value, ())
-    return shape.restore(changes.get(VALUE_FIELD, shown), value, (VALUE_FIELD,))
+    if not is_edited_by_field(value, fields):
+        return shape.restore(changes.get(VALUE_FIELD, shown), value, (VALUE_FIELD,))
+    value = shape.restore(shown | changes, value, ())
+    if not rows:
+        return value
+    return {**value, **rows} if isinstance(value, Mapping) else dataclasses.replace(value, **rows)
+
+
+def fields_of(value: Any) -> Mapping[str, Any]:
+    """Return the fields of a model, dataclass or mapping. A model's aliases are included too."""
+    if isinstance(value, BaseModel):
+        return {key: item for name, item in value for key in (name, json_key(value, name))}
+    return _members(value)
+
+
+def json_key(value: Any, name: str) -> str:
+    """Return the key that a field of *value* has in JSON."""
+    field = type(value).model_fields.get(name) if isinstance(value, BaseModel) else None
+    return (field and (field.serialization_alias or field.alias)) or name
+
+
+def editable_names(value: Any) -> list[str]:
+    """Return the fields of a model, dataclass or mapping that are not calculated."""
+    return list(modelform.model_params(type(value)) if isinstance(value, BaseModel) else _members(value))
+
+
+def row_hint(result: Any, field: str | None, hint: Any) -> Any:
+    """Return the annotation of the rows of a result, or of its *field*."""
+    shape = _Shape([result], hint)
+    rows = shape.members.get(field) if field else shape
+    return rows.item.hint if rows and rows.item else None
+
+
+def column_schemas(rows: Sequence[Any], hint: Any) -> dict[str, dict[str, Any]]:
+    """Return the JSON Schema for the input of each column that is not calculated."""
+    shape = _Shape(rows, hint)
+    if rows and isinstance(rows[0], BaseModel):
+        params = modelform.model_params(type(rows[0]))
+    else:
+        params = {name: _param(column) for name, column in shape.members.items() if column.values}
+    # Nothing tells the type of a column that is empty and has no annotation.
+    empty = {name for name, column in shape.members.items() if not column.present}
+    text = {"type": ["string", "null"]}
+    return {name: dict(one.schema or (text if name in empty else {})) for name, one in params.items()}
+
+
+def row_corrector(rows: Sequence[Any], hint: Any) -> Callable[[Any, Mapping[str, Any]], Any]:
+    """Return a function that applies JSON values to one of *rows*, with the types of their columns."""
+    shape = _Shape(rows, hint)
+    return lambda row, cells: (
+        _corrected_model(row, cells)
+        if isinstance(row, BaseModel)
+        else shape.restore({**to_json_value(row), **cells}, row, ())
+    )
 
 
 def difference(before: Any, after: Any) -> dict[str, dict[str, Any]]:

@@ -135,6 +135,8 @@ class HITLOperator(BaseOperator):
         answer as its recipient. Requires ``[handoff] secret_key``.
     :param note_on_run: Whether to append the outcome to the Dag run's note, for example "approve: approved by
         ada".
+    :param attachments: Files for approvers to review, by name: ``bytes``, a string (the content) or a path
+        object. At most 10 files of 5 MB each, and 10 MB in all. (templated)
     :raises InvalidQuestion: If a literal argument is invalid. Templated arguments are validated at run time,
         before the request opens.
     """
@@ -148,6 +150,7 @@ class HITLOperator(BaseOperator):
         "response_timeout",
         "approval_key",
         "policy",
+        "attachments",
     )
     operator_extra_links: Collection[BaseOperatorLink] = (AnswerPageLink(),)
     kind: ClassVar[Kind] = "hitl"
@@ -171,6 +174,9 @@ class HITLOperator(BaseOperator):
     response_timeout: Any
     form: dict[str, FormField]
     params: ParamsDict
+    attachments: Any = None
+    #: Whether the argument was passed. A subclass may use an attribute of this name for something else.
+    _has_attachments = False
     #: The current request, for use by notifiers.
     current_request: RequestState | None = None
     #: The template fields that the API server reads from the serialized Dag.
@@ -233,6 +239,7 @@ class HITLOperator(BaseOperator):
         event_notifiers: types.Notifiers | None = None,
         signed_links: bool = False,
         note_on_run: bool = False,
+        attachments: types.Attachments | None = None,
         **kwargs: Unpack[TaskArguments],
     ) -> None:
         # Policy fields passed as arguments. They are listed in the signature so that `default_args` works.
@@ -249,6 +256,8 @@ class HITLOperator(BaseOperator):
         )
         self.subject, self.body, self.options, self.defaults, self.approval_key = templated
         self.multiple = multiple
+        if attachments is not None:
+            self.attachments, self._has_attachments = attachments, True
         self.assigned_users = [assigned_users] if isinstance(assigned_users, Mapping) else assigned_users
         self._has_assignees = assigned_users is not None
         self.response_timeout = response_timeout
@@ -406,6 +415,7 @@ class HITLOperator(BaseOperator):
             distinct_from={
                 name: bool(groups) and mapping_of(task).groups == groups for name, task in earlier.items()
             },
+            attachments=self.attachments if self._has_attachments else None,
             fail_on_reject=getattr(self, "fail_on_reject", False),
             notifiers=policies.with_event_notifiers(
                 self.notifiers, self._policy.called if self._policy else {}
@@ -539,7 +549,7 @@ class HITLOperator(BaseOperator):
         """Return *state* with the result that these form values would release, if it has one."""
         return state
 
-    def _answer_errors(self, run: RequestRunner, answer: Answer) -> Sequence[str]:
+    def _answer_errors(self, run: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
         """Run a subclass's validation on an otherwise valid answer and return the errors."""
         mine = type(self)
         try:

@@ -112,6 +112,7 @@ class CallbackArguments(RequestOptions, total=False):
     """The arguments that ``ExternalCallbackOperator`` passes on."""
 
     body: types.Text | None
+    attachments: types.Attachments | None
 
 
 class _QuestionArguments(CallbackArguments, total=False):
@@ -156,6 +157,8 @@ class ApprovalTaskArguments(ApprovalArguments, total=False):
 
     form: Form | None
     edit: bool | str | Sequence[str]
+    row_key: str | None
+    allow_exclude: bool
     markdown: bool
     ignore_downstream_trigger_rules: bool
     fail_on_reject: bool

@@ -17,7 +17,7 @@ from airflow_handoff.compat import comms, secrets
 from airflow_handoff.hitl.markdown import MAX_CHARS
 from airflow_handoff.hitl.question import field_name
 from airflow_handoff.hitl.result import ENGLISH, rendered
-from airflow_handoff.hitl.state import ShownResult
+from airflow_handoff.hitl.state import ShownResult, ShownTable
 from airflow_handoff.hitl.text import visible
 from airflow_handoff.operators import corrections
 
@@ -26,33 +26,46 @@ _FORMATS = {Decimal: "decimal", datetime: "date-time", date: "date", time: "time
 _FRACTION_OF_A_SECOND = re.compile(r"\d\d:\d\d:\d\d\.\d")
 
 
-def shown(result: Any, fields: Sequence[str] = (), *, is_private: bool, markdown: bool) -> ShownResult:
+def shown(
+    result: Any,
+    fields: Sequence[str] = (),
+    *,
+    is_private: bool,
+    markdown: bool,
+    table: ShownTable | None = None,
+) -> ShownResult:
     """Return the result as approvers see it, with secrets masked.
 
     :param fields: The form fields that correct it.
+    :param table: Its table, whose rows are stored separately.
     """
+    if table is not None and table.field is None:
+        return ShownResult(value="{}", is_private=is_private, table=table)
     if markdown and isinstance(result, str):
         value = secrets.redacted(result) if len(result) <= MAX_CHARS else None
         text = None if value is None else json.dumps(value, ensure_ascii=False)
         return ShownResult(value=text, edited=tuple(fields), is_private=is_private, markdown=True)
     if fields and not (isinstance(result, BaseModel) or corrections.is_edited_by_field(result, fields)):
         result = {corrections.VALUE_FIELD: result}
-    full, editable = _to_json(result), _to_json(result, round_trip=True) if fields else {}
+    full, editable = to_json(result), to_json(result, round_trip=True) if fields else {}
+    if table is not None:
+        del full[table.field]
     edited = tuple(key for key in editable if field_name(key) in fields)
     found = ShownResult(
         edited=edited,
         in_form=tuple(key for key in edited if editable[key] == full[key] and _fits_control(full[key])),
         is_private=is_private,
+        table=table,
     )
     # Check the size first, because masking a huge result is slow.
     if len(json.dumps(full, ensure_ascii=False)) > 10 * MAX_CHARS:
         return found
-    value, types = json.dumps(secrets.redacted(full), ensure_ascii=False), json.dumps(_schema([result]))
+    value, types = json.dumps(secrets.redacted(full), ensure_ascii=False), json.dumps(schema([result]))
     described = found.model_copy(update={"value": value, "types": types})
     return described if len(rendered(described, ENGLISH)) <= MAX_CHARS else found
 
 
-def _to_json(value: Any, *, round_trip: bool = False) -> Any:
+def to_json(value: Any, *, round_trip: bool = False) -> Any:
     """Convert a value to JSON types. With *round_trip*, computed fields are omitted."""
     return to_jsonable_python(
         value, by_alias=True, round_trip=round_trip, inf_nan_mode="strings", fallback=_content
@@ -82,18 +95,18 @@ def _fits_control(value: Any) -> bool:
     return all(map(_fits_control, value)) if isinstance(value, list) else True
 
 
-def _schema(values: Sequence[Any]) -> dict[str, Any]:
+def schema(values: Sequence[Any]) -> dict[str, Any]:
     """Return the labels and formats that JSON loses, for the values at one position such as a column."""
     present = [one.root if isinstance(one, RootModel) else one for one in values if one is not None]
     if not present:
         return {}
     if all(isinstance(one, list | tuple | set | frozenset) for one in present):
-        return {"type": "array", "items": _schema([item for one in present for item in one])}
+        return {"type": "array", "items": schema([item for one in present for item in one])}
     if all(isinstance(one, BaseModel | Mapping) or dataclasses.is_dataclass(one) for one in present):
         columns: dict[str, tuple[dict[str, Any], list[Any]]] = {}
         for key, about, item in (field for one in present for field in _fields(one)):
             columns.setdefault(key, (about, []))[1].append(item)
-        described = {key: _schema(items) | about for key, (about, items) in columns.items()}
+        described = {key: schema(items) | about for key, (about, items) in columns.items()}
         return {"type": "object", "properties": described}
     formats = {
         next((name for cls, name in _FORMATS.items() if isinstance(one, cls)), None)

@@ -6,15 +6,16 @@ The decorated function runs once, before the request opens, and returns the body
 from __future__ import annotations
 
 import asyncio
+import functools
 import inspect
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, fields, replace
-from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, get_type_hints
+from dataclasses import dataclass, fields, is_dataclass, replace
+from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, get_args, get_type_hints
 
 from airflow.sdk import Param
 from pydantic import BaseModel, ValidationError
 
-from airflow_handoff._request import arguments, dagchecks
+from airflow_handoff._request import arguments, dagchecks, files
 from airflow_handoff._request.expansion import matcher_of
 from airflow_handoff._store import keys
 from airflow_handoff.compat import comms, decimals
@@ -22,12 +23,13 @@ from airflow_handoff.compat.structure import MappedOperator, checking_mapped
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import digest
+from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.markdown import MAX_CHARS
 from airflow_handoff.hitl.policy import CONTINUE
-from airflow_handoff.hitl.question import Answer, FormField
+from airflow_handoff.hitl.question import PATCH_FIELDS, Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
-from airflow_handoff.hitl.result import ENGLISH, rendered
-from airflow_handoff.hitl.state import RequestState, ShownResult
+from airflow_handoff.hitl.result import ENGLISH, editing_fields, rendered
+from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.hitl.verdict import Refused
 from airflow_handoff.operators import corrections, modelform, results
 from airflow_handoff.operators.hitl import (
@@ -36,6 +38,8 @@ from airflow_handoff.operators.hitl import (
     HITLEntryOperator,
     HITLOperator,
 )
+from airflow_handoff.operators.pending import PendingResult
+from airflow_handoff.operators.table import Table, patch_form, text_difference
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -49,6 +53,10 @@ if TYPE_CHECKING:
 RESULT_KEY = keys.XCom.PENDING_RESULT
 #: The XCom that lists the reviewer's corrections, with each field's value before and after.
 DIFF_KEY = "diff"
+#: The XCom that lists the rows that were excluded from a table.
+EXCLUDED_KEY = "excluded"
+#: The attachment that compares a text result with ``before``.
+_TEXT_DIFF = "changes.diff"
 _KEEP: Any = object()
 _EXCHANGED = (
     f"Asked again: the result that waited for approval (XCom {RESULT_KEY}) was changed after it had been "
@@ -83,6 +91,9 @@ class Question:
     :param response_timeout: How long to wait for an answer.
     :param result: For ``@task.approval``, the value to show and to return on approval. Defaults to the body.
         ``revise`` uses it to replace a rejected result.
+    :param before: For ``@task.approval``, the rows or the text that the result replaces. Approvers see the
+        differences.
+    :param attachments: Files for approvers to review, by name.
     """
 
     subject: str = _KEEP
@@ -94,6 +105,8 @@ class Question:
     multiple: bool = _KEEP
     response_timeout: types.Timeout | None = _KEEP
     result: Any = _KEEP
+    before: Any = _KEEP
+    attachments: types.Attachments | None = _KEEP
 
     def said(self) -> dict[str, Any]:
         """Return the fields that are set, by name."""
@@ -106,6 +119,7 @@ class Question:
         :raises InvalidQuestion: If it sets a field that ``revise`` cannot change.
         """
         overrides = self.said()
+        overrides.pop("attachments", None)  # The runner stores them.
         if unfit := overrides.keys() - {"subject", "body", "options", "form", "multiple"}:
             raise InvalidQuestion(
                 f'"revise" can change only the content of a request, not {", ".join(sorted(unfit))}.'
@@ -152,6 +166,8 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
     def _state_of(self, run: RequestRunner, question: Question) -> RequestState:
         """Merge the function's question with the decorator's arguments."""
         overrides = {name: value for name, value in question.said().items() if name != "result"}
+        if overrides.pop("before", None) is not None:
+            raise InvalidQuestion('"before" is supported only by @task.approval.')
         if "form" in overrides:
             self._check_form(overrides["form"])
         given = with_overrides(self, run.arguments, overrides)
@@ -195,8 +211,8 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
                 "with initial values."
             )
 
-    def _answer_errors(self, run: RequestRunner, answer: Answer) -> Sequence[str]:
-        reasons = super()._answer_errors(run, answer)
+    def _answer_errors(self, run: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
+        reasons = super()._answer_errors(run, state, answer)
         if reasons or self.form_model is None:
             return reasons
         return arguments.errors_from(modelform.validated, self.form_model, answer.params_input)
@@ -246,7 +262,11 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
 
     :param edit: ``True`` lets the reviewer correct the result before approving. A list of names limits this
         to those fields. The task returns the corrected result, and the ``diff`` XCom has each changed field's
-        value before and after.
+        value before and after. A name can also be a column of a table, such as ``invoices.amount``.
+    :param row_key: The column that identifies each row of the result, such as ``sku``, or of one of its
+        fields, such as ``invoices.number``. The rows are then reviewed as a table.
+    :param allow_exclude: Whether reviewers can exclude rows, each with a reason. The ``excluded`` XCom lists
+        them.
     :param markdown: Whether to render a string result as Markdown, which hides its formatting characters from
         the approver. By default, it is shown character for character.
     """
@@ -261,15 +281,24 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         python_callable: Callable[..., Any],
         edit: bool | str | Sequence[str] = False,
         markdown: bool = False,
+        row_key: str | None = None,
+        allow_exclude: bool = False,
         **kwargs: Any,
     ) -> None:
-        self.edit, self.markdown = edit, markdown
+        self.edit, self.markdown, self.row_key, self.allow_exclude = edit, markdown, row_key, allow_exclude
+        if row_key is not None and not (isinstance(row_key, str) and row_key):
+            raise InvalidQuestion(f'"row_key" must be the name of one column, got {row_key!r}.')
+        if allow_exclude and row_key is None:
+            raise InvalidQuestion('"allow_exclude" requires "row_key", the column that identifies each row.')
         super().__init__(python_callable=python_callable, **kwargs)
         _check_on_reject(self.policy.get("on_reject"))
         hint = return_annotation(python_callable)
         self.result_model = hint if modelform.is_model(hint) else None
         if self.result_model is not None:
             modelform.register_model(self.result_model)
+        for row in get_args(hint) if row_key else ():
+            if modelform.is_model(row) or (isinstance(row, type) and is_dataclass(row)):
+                modelform.register_model(row)
 
     @property
     def _continues(self) -> bool:
@@ -284,7 +313,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             given["result"] = given.get("body")
             given |= {"body": None} if "body" in given else {}
         question, shown = self._held(run, given)
-        return self._with_result(run, self._state_of(run, question), given["result"], shown)
+        return self._with_result(run, self._state_of(run, question), given, shown)
 
     def _held(self, run: RequestRunner, given: Mapping[str, Any]) -> tuple[Question, ShownResult | None]:
         """Store a result, and return its question and its description for approvers.
@@ -298,14 +327,18 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
                 f"it with `-> {type(result).__qualname__}` so that downstream tasks can deserialize the "
                 "result."
             )
-        run.context["ti"].xcom_push(key=RESULT_KEY, value=decimals.preserved(result))
-        overrides = {**given, **({"form": self._form_for(run, given)} if self.edit else {})}
+        table, edit = self._store_result(run, result, given.get("before"))
+        overrides = {name: value for name, value in given.items() if name != "before"}
+        if self.edit or table:
+            overrides["form"] = self._form_for(run, given, edit, table)
         if result is None:
             return Question(**overrides), None
         is_text = isinstance(result, str)
         is_private = body is not None and not (is_text and body == result)
-        shown = results.shown(result, _edited(run), is_private=is_private, markdown=self.markdown)
-        if is_private or (self.edit is True and not is_text):
+        shown = results.shown(
+            result, _edited(run), is_private=is_private, markdown=self.markdown, table=table
+        )
+        if is_private or table or (self.edit is True and not is_text):
             return Question(**overrides), shown
         if shown.value is None and given.keys() == {"result"}:
             raise InvalidQuestion(
@@ -314,63 +347,103 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             )
         return Question(**{**overrides, "body": result if is_text else rendered(shown, ENGLISH)}), shown
 
-    def _form_for(self, run: RequestRunner, given: Mapping[str, Any]) -> dict[str, Any]:
+    def _store_result(self, run: RequestRunner, result: Any, before: Any) -> tuple[ShownTable | None, Any]:
+        """Push the result and *before*. Return its table, and what is left of ``edit`` for other fields."""
+        ti, edit, shown = run.context["ti"], self.edit, None
+        if table := self._table(result, before):
+            edit, columns = table.split_edit(self.edit)
+            shown = table.described(columns, _table_store(run), allow_exclude=self.allow_exclude)
+        elif before is not None and not (isinstance(result, str) and isinstance(before, str)):
+            raise InvalidQuestion('"before" requires "row_key", unless it and the result are both strings.')
+        ti.xcom_push(key=RESULT_KEY, value=decimals.preserved(result))
+        if before is not None:
+            ti.xcom_push(key=keys.XCom.BEFORE, value=decimals.preserved(before))
+        if shown and before is not None:
+            shown = shown.model_copy(update={"before_digest": self._digest_of(run, before, keys.XCom.BEFORE)})
+        return shown, edit
+
+    def _table(self, result: Any, before: Any) -> Table | None:
+        return Table.find(result, self.row_key, self.edit, before, return_annotation(self.python_callable))
+
+    def _form_for(
+        self, run: RequestRunner, given: Mapping[str, Any], edit: Any, table: ShownTable | None
+    ) -> dict[str, Any]:
         """Return the fields that correct the result, followed by the request's own."""
         own = modelform.params_of(given["form"]) if "form" in given else params_of_fields(run.arguments.form)
         hint = return_annotation(self.python_callable)
-        editable = corrections.correction_params(given["result"], self.edit, hint)
-        if twice := sorted(set(own) & set(editable)):
+        editable = corrections.correction_params(given["result"], edit, hint) if edit else {}
+        if twice := sorted(set(own) & set(editable) | {*own, *editable} & {*(PATCH_FIELDS if table else ())}):
             raise InvalidQuestion(
                 f"{twice!r} are fields of both the form and the result. Rename the form fields."
             )
         run.extra_kwargs = {"edited": list(editable)} if editable else {}
-        return {**editable, **own}
+        return {**editable, **(patch_form(table) if table else {}), **own}
 
     def _with_result(
-        self, run: RequestRunner, state: RequestState, result: Any, shown: ShownResult | None
+        self, run: RequestRunner, state: RequestState, given: Mapping[str, Any], shown: ShownResult | None
     ) -> RequestState:
+        """Bind the request to its stored result.
+
+        :param given: The result, and optionally ``before``.
+        """
+        result, before, attachments = given["result"], given.get("before"), state.attachments
+        if isinstance(before, str):
+            diff = files.attach(run.context["ti"], {_TEXT_DIFF: text_difference(before, result)})
+            attachments = (*diff, *(file for file in attachments if file.name != _TEXT_DIFF))
+        state = state.model_copy(update={"result": shown, "attachments": attachments})
+        return state.asking(state.question, held=self._digest_of(run, result, RESULT_KEY))
+
+    def _digest_of(self, run: RequestRunner, value: Any, key: str) -> str:
         try:
-            pulled = comms.as_pulled(decimals.preserved(result))
+            pulled = comms.as_pulled(decimals.preserved(value))
         except ValidationError as error:
             raise InvalidQuestion(
                 f"Airflow cannot read the model {error.title} back from an XCom. A model with aliases needs "
                 'populate_by_name=True, and one with computed fields cannot have extra="forbid".'
             ) from error
-        held = digest.of_stored(pulled, lambda: self._stored_result(run.context), comms.encoded)
-        return state.asking(state.question, held=held).model_copy(update={"result": shown})
+        return digest.of_stored(pulled, lambda: self._stored_result(run.context, key), comms.encoded)
 
-    def _stored_result(self, context: Context) -> Any:
+    def _stored_result(self, context: Context, key: str = RESULT_KEY) -> Any:
         ti = context["ti"]
         index = -1 if ti.map_index is None else ti.map_index
-        return ti.xcom_pull(key=RESULT_KEY, task_ids=self.task_id, map_indexes=index)
+        return ti.xcom_pull(key=key, task_ids=self.task_id, map_indexes=index)
+
+    def _pending(self, run: RequestRunner, state: RequestState) -> PendingResult | None:
+        """Load the stored result. Return ``None`` if it is not the one that was shown."""
+        result, shown, table = self._stored_result(run.context), state.table, None
+        if state.held is not None and _bound(result) != state.held:
+            return None
+        hint = return_annotation(self.python_callable)
+        if shown is not None:
+            before = self._stored_result(run.context, keys.XCom.BEFORE) if shown.before else None
+            if shown.before and _bound(before) != shown.before_digest:
+                return None
+            # The Dag's arguments may have changed since the request opened.
+            table = Table(result, shown.field, shown.key, before, hint)
+        return PendingResult(result, _edited(run), hint, table, shown)
 
     def _with_corrections(
         self, run: RequestRunner, state: RequestState, values: Mapping[str, Any]
     ) -> RequestState:
         known = state.result
-        if known is None or not _edited(run):
-            return state
-        # A result that was replaced in the XCom must not be shown. It is never released either.
-        if _bound(stored := self._stored_result(run.context)) != state.held:
+        if known is None or not known.is_correctable or (pending := self._pending(run, state)) is None:
             return state
         try:
-            result = self._corrected(run, stored, values)
+            result, table = pending.stored(values, _table_store(run))
         except ValueError:  # Only an approval must have valid values.
             return state
-        shown = results.shown(result, _edited(run), is_private=known.is_private, markdown=known.markdown)
+        shown = results.shown(
+            result, _edited(run), is_private=known.is_private, markdown=known.markdown, table=table
+        )
         return state.model_copy(update={"result": shown.model_copy(update={"notice": known.notice})})
 
-    def _answer_errors(self, run: RequestRunner, answer: Answer) -> Sequence[str]:
+    def _answer_errors(self, run: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
         if self.APPROVE not in answer.chosen_options:  # A rejection needs no valid form.
             return ()
-        reasons = super()._answer_errors(run, answer)
-        if reasons or not _edited(run):
+        reasons = super()._answer_errors(run, state, answer)
+        if reasons or not (_edited(run) or state.table) or (pending := self._pending(run, state)) is None:
             return reasons
-        result = self._stored_result(run.context)
-        return arguments.errors_from(self._corrected, run, result, answer.params_input)
-
-    def _corrected(self, run: RequestRunner, result: Any, values: Mapping[str, Any]) -> Any:
-        return corrections.corrected(result, values, _edited(run), return_annotation(self.python_callable))
+        return arguments.errors_from(pending.corrected, answer.params_input)
 
     def _revision(self, run: RequestRunner, state: RequestState, returned: Any) -> RequestState:
         """Replace the result too, so that the rejected one is never released.
@@ -379,11 +452,11 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         """
         is_partial = isinstance(returned, Question)
         changes = returned.said() if is_partial else {}
-        result = changes.pop("result", _KEEP)
+        result, before = changes.pop("result", _KEEP), changes.pop("before", _KEEP)
         asked = super()._revision(run, state, Question(**changes) if is_partial else returned).question
         rejected = self._stored_result(run.context)
         if result is _KEEP and rejected is None:
-            return self._with_result(run, state.asking(asked), None, None)
+            return self._with_result(run, state.asking(asked), {"result": None}, None)
         if not is_partial:
             changes["body"] = asked.body
         if result is _KEEP:
@@ -395,11 +468,18 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
                 )
             result = asked.body
         if "form" not in changes:
-            own = {name: one for name, one in asked.form.items() if name not in _edited(run)}
+            own = {
+                name: one
+                for name, one in asked.form.items()
+                if name not in {*_edited(run), *editing_fields(state)}
+            }
             changes["form"] = params_of_fields(own)
-        final, shown = self._held(run, {"body": run.arguments.body, **changes, "result": result})
+        if before is _KEEP:
+            before = self._stored_result(run.context, keys.XCom.BEFORE) if state.files else None
+        given = {"body": run.arguments.body, **changes, "result": result, "before": before}
+        final, shown = self._held(run, given)
         question = Question(body=final.body, form=final.form).changing(asked)
-        return self._with_result(run, state.asking(question), result, shown)
+        return self._with_result(run, state.asking(question), given, shown)
 
     def _ask_anew(self, run: RequestRunner, state: RequestState, answer: Answer, reason: str) -> NoReturn:
         """Run the function again and reopen the request, because the stored result was not the one shown."""
@@ -414,7 +494,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             "result": again.result and again.result.model_copy(update={"notice": notice}),
         }
         earlier = (*state.earlier, *state.votes)
-        again = again.asking(question).model_copy(update={**retained, "earlier": earlier})
+        again = again.model_copy(update={**retained, "earlier": earlier}).asking(question)
         run.discard_answer(again, Refused((reason,), answer=answer))
 
     def _value(
@@ -422,18 +502,23 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
     ) -> Any:
         if self.APPROVE not in answer.chosen_options:
             return None  # A rejected result is never passed downstream.
-        result = self._stored_result(run.context)
-        if state.held is not None and _bound(result) != state.held:
+        if (pending := self._pending(run, state)) is None:
             self._ask_anew(run, state, answer, _EXCHANGED)
-        if result is not None and state.result_round < state.round:
+        if pending.result is not None and state.result_round < state.round:
             self._ask_anew(run, state, answer, _NOT_REVISED)
-        if not _edited(run):
-            return decimals.preserved(result)
-        final = self._corrected(run, result, answer.params_input)
-        changes = corrections.difference(result, final)
+        if not (_edited(run) or state.table):
+            return decimals.preserved(pending.result)
+        ti, final = run.context["ti"], pending.corrected(answer.params_input)
+        changes = pending.difference(final, answer.params_input)
         self.log.info("The reviewer corrected %s.", ", ".join(changes) or "nothing")
-        run.context["ti"].xcom_push(key=DIFF_KEY, value=changes)
+        ti.xcom_push(key=DIFF_KEY, value=changes)
+        if state.table:
+            ti.xcom_push(key=EXCLUDED_KEY, value=decimals.preserved(pending.excluded(state, answer)))
         return decimals.preserved(final)
+
+
+def _table_store(run: RequestRunner) -> Callable[[str, bytes], File]:
+    return functools.partial(files.push, run.context["ti"], is_table=True)
 
 
 def _check_on_reject(on_reject: Any) -> None:

@@ -35,6 +35,8 @@ class _Item(BaseModel):
     map_index: int | None = None
     after: Annotated[timedelta, BeforeValidator(_seconds)] = timedelta(0)
     refused: bool = False
+    changes: dict[Any, dict[str, Any]] = Field(default_factory=dict)
+    exclude: dict[Any, str | None] = Field(default_factory=dict)
     call_back: Any = None
     status: Literal["success", "fatal"] | None = None
 
@@ -66,6 +68,8 @@ class _Item(BaseModel):
             map_index=self.map_index,
             after=self.after,
             refused=self.refused,
+            changes=self.changes,
+            exclude=self.exclude,
         )
 
 

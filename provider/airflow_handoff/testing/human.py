@@ -5,16 +5,20 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from pydantic_core import to_jsonable_python
+
 from airflow_handoff._airflow import dagtest, inprocess
 from airflow_handoff.exceptions import EnvironmentUnfit
 from airflow_handoff.hitl.approvers import open_to, turns
+from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.question import COMMENT, Answer, Respondent
 from airflow_handoff.hitl.result import in_full
+from airflow_handoff.hitl.review import CHANGES, EXCLUDED, Patch, Review
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Refused, decide
 from airflow_handoff.testing.native import defines_dags, native_dags
@@ -170,6 +174,8 @@ class Human:
         map_index: int | None = None,
         after: timedelta = timedelta(0),
         refused: bool = False,
+        changes: Mapping[Any, Mapping[str, Any]] | None = None,
+        exclude: Mapping[Any, str | None] | None = None,
     ) -> ScriptedAnswer:
         """Declare the answer to a task's next request. Call it again for each further request.
 
@@ -181,10 +187,24 @@ class Human:
         :param map_index: Restricts the answer to one mapped task instance.
         :param after: The delay after the request opens. Earlier reminders and escalations happen first.
         :param refused: Asserts that the answer is not accepted and the request stays open.
+        :param changes: New values for cells of a table, as ``{key: {column: value}}``. Earlier approvers'
+            changes are kept.
+        :param exclude: The reason for each row to exclude, by key. ``None`` includes a row again.
         """
         if not options:
             raise ValueError(f"Specify an option for {task!r}, or use will_time_out({task!r}).")
-        answer = ScriptedAnswer(task, options, by, dict(form or {}), comment, map_index, after, refused)
+        answer = ScriptedAnswer(
+            task,
+            options,
+            by,
+            dict(form or {}),
+            comment,
+            map_index,
+            after,
+            refused,
+            changes or {},
+            exclude or {},
+        )
         self._script.answers.append(answer)
         return answer
 
@@ -391,6 +411,7 @@ def asked_request(one: dagtest.Waiting, state: RequestState | None, rounds: int)
             }
             for name, item in question.form.items()
         }
+        review = _review(one, state)
         return AskedRequest(
             task_id=one.task_id,
             map_index=one.map_index,
@@ -399,6 +420,8 @@ def asked_request(one: dagtest.Waiting, state: RequestState | None, rounds: int)
             subject=question.subject,
             body=question.body,
             content=in_full(state),
+            attachments={file.name: dagtest.read_file(one, file.sha256) or b"" for file in state.attachments},
+            rows=list(review.released.values()) if review else (),
             options=question.options,
             form=form,
             assigned_users=tuple(user.id for user in question.assigned_users),
@@ -434,6 +457,23 @@ def asked_request(one: dagtest.Waiting, state: RequestState | None, rounds: int)
     )
 
 
+def _review(one: dagtest.Waiting, state: RequestState) -> Review | None:
+    return Review.load(state.table, lambda file: dagtest.read_file(one, file.sha256)) if state.table else None
+
+
+def _patch_values(values: Mapping[str, Any], answer: ScriptedAnswer) -> dict[str, Any]:
+    """Add an answer's changes and exclusions to the patch in *values*."""
+    patch = Patch.of(values)
+    changes = dict(patch.changes)
+    for key, cells in answer.changes.items():
+        key = to_text(to_jsonable_python(key))
+        changes[key] = {**changes.get(key, {}), **to_jsonable_python(cells)}
+    reasons = {to_text(to_jsonable_python(key)): reason for key, reason in answer.exclude.items()}
+    excluded = {key: reason for key, reason in {**patch.excluded, **reasons}.items() if reason is not None}
+    given = {CHANGES: answer.changes, EXCLUDED: answer.exclude}
+    return Patch(changes, excluded).values([name for name in given if given[name]])
+
+
 def _answers_next(state: RequestState) -> str | None:
     """Return an eligible user who has not voted yet."""
     able = turns(state, datetime.now(timezone.utc))
@@ -450,11 +490,19 @@ def response_of(
         user = Respondent.of(answer.by or next(iter(request.assigned_users), DEFAULT_USER))
     defaults = {name: item["default"] for name, item in request.form.items() if "default" in item}
     values = {**defaults, **answer.form, **({COMMENT: answer.comment} if answer.comment else {})}
+    values |= _patch_values(values, answer)
     response = dagtest.Response(answer.options, values, user.model_dump())
     state = state_of(one)
     if state is None:
         return response, ()
-    given = Answer(chosen_options=answer.options, params_input=values, respondent=user)
+    sent, review = (
+        Answer(chosen_options=answer.options, params_input=values, respondent=user),
+        _review(one, state),
+    )
+    given = review.normalized(state.question.form, sent) if review else sent
+    if isinstance(given, Refused):
+        return response, given.reasons
+    response = replace(response, params_input=given.params_input)
     now = datetime.now(timezone.utc)
     eligible = open_to(state, now)
     verdict = decide(state, given, now, admitted=not eligible or user.is_one_of(eligible))

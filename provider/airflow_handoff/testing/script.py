@@ -58,6 +58,8 @@ class ScriptedAnswer:
     map_index: int | None = None
     after: timedelta = timedelta(0)
     refused: bool = False
+    changes: Mapping[Any, Mapping[str, Any]] = field(default_factory=dict)
+    exclude: Mapping[Any, str | None] = field(default_factory=dict)
 
     @property
     def times_out(self) -> bool:
@@ -86,6 +88,8 @@ class AskedRequest:
     :param iteration: The loop iteration, starting at 1, or ``None`` outside a loop.
     :param answers_next: The ID of an eligible user who has not voted yet.
     :param content: The body and any result in Markdown, as approvers see them.
+    :param attachments: The content of each attachment, by name.
+    :param rows: The rows of a table that an approval would release, as JSON values.
     """
 
     task_id: str
@@ -101,6 +105,8 @@ class AskedRequest:
     iteration: int | None = None
     answers_next: str | None = None
     content: str | None = None
+    attachments: Mapping[str, bytes] = field(default_factory=dict, repr=False)
+    rows: Sequence[Mapping[str, Any]] = field(default=(), repr=False)
 
     @property
     def example(self) -> str:

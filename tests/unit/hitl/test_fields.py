@@ -176,7 +176,10 @@ def test_tables_are_compared_by_cell_and_escaped() -> None:
     rows = [{"item": name, "unit_price": "1.00"} for name in ("a", "b | *c* &lt;", "d")]
     after = {"lines": [rows[1], {"item": "d", "unit_price": "1200.50"}]}
     removed, edited = display.changes(form, {"lines": rows}, after, Formats("de"))
-    assert (removed.label, edited) == ("Lines, row 1", ("Lines, row 3, Unit price", "1,00", "1.200,50"))
+    assert str(removed) == "Lines, a removed: Item: a, Unit price: 1,00"
+    assert edited == ("Lines, row 2 (d), Unit price", "1,00", "1.200,50", ("lines", 1))
+    neighbors = display.changes(form, {"lines": rows}, {"lines": [rows[0], after["lines"][1]]}, Formats("de"))
+    assert [one.label for one in neighbors] == ["Lines, b | *c* &lt;", edited.label]
     source = display.as_markdown(form, after, Formats("en"))
     assert "<td>b | *c* &amp;lt;</td>" in markdown.as_html(source)
     assert (

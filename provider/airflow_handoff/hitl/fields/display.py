@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from difflib import SequenceMatcher
-from itertools import zip_longest
 from typing import Any, NamedTuple
 
 from airflow_handoff.hitl.fields import tables
-from airflow_handoff.hitl.fields.base import FieldType, Formats, to_json
+from airflow_handoff.hitl.fields.alignment import aligned
+from airflow_handoff.hitl.fields.base import FieldType, Formats, Path
 from airflow_handoff.hitl.fields.containers import ListOf, Record
 from airflow_handoff.hitl.fields.schema import field_type
 from airflow_handoff.hitl.question import FormField, Vote, without_comment
-from airflow_handoff.hitl.text import visible
+from airflow_handoff.hitl.text import cut, visible
 
 Form = Mapping[str, FormField]
 #: Masks the secrets in some form values.
@@ -20,13 +19,20 @@ Redact = Callable[[Mapping[str, Any]], Mapping[str, Any]]
 
 
 class Change(NamedTuple):
-    """A corrected value, formatted for display."""
+    """A corrected value, formatted for display.
+
+    :param before: Empty if *after* describes what happened to a whole row.
+    :param path: The key of a table's row, or the location of the value in the form.
+    """
 
     label: str
     before: str
     after: str
+    path: Path = ()
 
     def __str__(self) -> str:
+        if not self.before:
+            return f"{self.label} {self.after}"
         return f"{self.label}: {self.before} \N{RIGHTWARDS ARROW} {self.after}"
 
 
@@ -34,6 +40,7 @@ class Difference(NamedTuple):
     """A corrected value.
 
     :param path: Field names and row numbers. Only a new row has its number in the corrected list.
+    :param row: The field and the index of its row in the corrected list, if it is still there.
     """
 
     path: tuple[str | int, ...]
@@ -41,11 +48,15 @@ class Difference(NamedTuple):
     kind: FieldType
     before: Any
     after: Any
+    row: Path = ()
 
     def shown(self, formats: Formats) -> Change:
         """Format it for display."""
-        sides = (_shown(self.kind, value, formats) for value in (self.before, self.after))
-        return Change(", ".join(self.labels), *sides)
+        label = ", ".join(self.labels)
+        before, after = (_shown(self.kind, value, formats) for value in (self.before, self.after))
+        if isinstance(self.path[-1], int) and None in (self.before, self.after):
+            return Change(label, "", f"removed: {before}" if self.before else f"added: {after}", self.row)
+        return Change(label, before, after, self.row)
 
 
 def _record(form: Form) -> Record:
@@ -92,15 +103,25 @@ def differences(
                 member, old.get(name), new.get(name), (*path, name), (*labels, member.label(name))
             )
     elif (row := _row_type(kind, old)) and _row_type(kind, new):
-        # Align the rows, so that removing one does not show all later rows as changed.
-        matcher = SequenceMatcher(None, [*map(to_json, old)], [*map(to_json, new)])
-        for _, start, end, new_start, new_end in matcher.get_opcodes():
-            for index, (was, now) in enumerate(zip_longest(old[start:end], new[new_start:new_end]), 1):
-                number = index + (start if was else new_start)
-                label = f"row {number}" if was else "new row"
-                yield from differences(row, was, now, (*path, number), (*labels, label))
+        naming = _naming_column(row, old)
+        for was, now in aligned(old, new):
+            before, after = None if was is None else old[was], None if now is None else new[now]
+            name = visible(cut(str((before or after or {}).get(naming) or ""), 40))
+            if now is None:
+                label = name or f"former row {(was or 0) + 1}"
+            else:
+                label = f"row {now + 1} ({name})" if name else f"row {now + 1}"
+            number = 1 + (now or 0 if was is None else was)
+            for one in differences(row, before, after, (*path, number), (*labels, label)):
+                yield one._replace(row=(*path, now)) if now is not None and len(path) == 1 else one
     else:
         yield Difference(path, labels, kind, old, new)
+
+
+def _naming_column(row: Record, rows: Sequence[Mapping[str, Any]]) -> str | None:
+    """Return the first text column that tells the rows apart."""
+    texts = (name for name, kind in row.members.items() if kind.control in ("text", "code"))
+    return next((name for name in texts if len({str(one.get(name)) for one in rows}) == len(rows)), None)
 
 
 def _shown(kind: FieldType, value: Any, formats: Formats) -> str:

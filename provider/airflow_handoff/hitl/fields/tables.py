@@ -1,7 +1,8 @@
 """Render a value as Markdown. Every channel derives its view of results and form values from this.
 
 Values that differ must not look the same, so text that resembles another value is quoted, and characters
-that cannot be seen are spelled out. The output is part of request bodies, and so of their digests.
+that cannot be seen are spelled out. The default layout is part of the ``v2:`` digest of a result, which a
+retry must reproduce for requests that began before 0.3.
 """
 
 from __future__ import annotations
@@ -82,12 +83,28 @@ def _children(part: _Part) -> list[_Part]:
     if not isinstance(value, Mapping):
         return []
     record = kind if isinstance(kind, Record) else Record({}, members={})
-    labels = {key: _label(record.member(key), key) for key in record.names(value)}
-    uses = Counter(labels.values())
-    return [
-        _Part(label if uses[label] == 1 else _quoted(key), record.member(key), value[key])
-        for key, label in labels.items()
+    found = labels({key: record.member(key) for key in record.names(value)})
+    return [_Part(label, record.member(key), value[key]) for key, label in found.items()]
+
+
+def labels(fields: Mapping[str, FieldType]) -> dict[str, str]:
+    """Return a distinct label for each field."""
+    found = {key: _label(kind, key) for key, kind in fields.items()}
+    uses = Counter(found.values())
+    return {key: label if uses[label] == 1 else _quoted(key) for key, label in found.items()}
+
+
+def cell_text(kind: FieldType, value: Any, formats: Formats) -> str:
+    """Format a single value as plain text."""
+    return _scalar(_Part("", kind, value), formats)
+
+
+def of_rows(columns: Mapping[str, FieldType], rows: Sequence[Mapping[str, Any]], formats: Formats) -> str:
+    """Render flat rows as one table."""
+    parts = [
+        [_Part(label, columns[key], row.get(key)) for key, label in labels(columns).items()] for row in rows
     ]
+    return _grid(parts, [[escaped(_scalar(part, formats)) for part in row] for row in parts]) if rows else ""
 
 
 def _label(kind: FieldType, key: str) -> str:
@@ -108,8 +125,10 @@ def _columns(rows: Sequence[_Part], formats: Formats) -> str | None:
         return None
     parts = [_children(row._replace(value={key: row.value[key] for key in first})) for row in rows]
     cells = [[_cell(part, formats) for part in row] for row in parts]
-    if any(None in row for row in cells):
-        return None
+    return None if any(None in row for row in cells) else _grid(parts, cells)
+
+
+def _grid(parts: Sequence[Sequence[_Part]], cells: Sequence[Sequence[str | None]]) -> str:
     alignment = ["---:" if all(map(_is_number, column)) else "---" for column in zip(*parts, strict=True)]
     return _table([[escaped(part.label) for part in parts[0]], alignment, *cells])
 

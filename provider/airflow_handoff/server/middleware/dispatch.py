@@ -124,7 +124,8 @@ class HandoffMiddleware:
     async def _execution_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
         method = scope["method"]
         xcom = path.rpartition("/")[2] if path.startswith("/execution/xcoms/") else ""
-        is_call = (method == "GET" and xcom.startswith(CALLS)) or (method == "POST" and xcom in _PUSHES)
+        is_push = xcom in _PUSHES or xcom.startswith(XCom.FILE)
+        is_call = (method == "GET" and xcom.startswith(CALLS)) or (method == "POST" and is_push)
         if method == "POST" and _UPSERT.match(path) and (refresh := _load("middleware.refresh")):
             await self._change(refresh.refresh, {201}, scope, receive, send)
         elif method == "PATCH" and _START.match(path) and self._is_on("start_check"):

@@ -23,7 +23,7 @@ from airflow_handoff.compat import settings
 from airflow_handoff.hitl.revocations import users_of
 from airflow_handoff.hitl.token import decoded
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
-from airflow_handoff.server.services import audit, identity, recovery, respondents, superseding
+from airflow_handoff.server.services import audit, files, identity, recovery, respondents, superseding
 from airflow_handoff.server.services.request import is_managed
 
 log = logging.getLogger(__name__)
@@ -103,6 +103,8 @@ def _store(record: RequestRecord, key: str, value: Any) -> None:
     if key == XCom.ONCE:
         facts = {"name": value["name"], "encrypted": audit_log.encrypt(value["value"])}
         audit_log.append(Event.ONCE, record, record.task_id, facts)
+    elif key.startswith(XCom.FILE):
+        files.keep_pushed(record, key.removeprefix(XCom.FILE), value)
     elif key != XCom.RUN_NOTE:
         audit.record_outcome(record, value)
     # Airflow 3.4 lets a task replace the note but not read it, which would lose what users wrote.

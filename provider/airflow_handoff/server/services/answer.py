@@ -37,7 +37,7 @@ from airflow_handoff.server.services import audit, other_providers, telemetry
 from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.identity import SignedUser
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.validation import Submission, asked_again, evaluate_answer
+from airflow_handoff.server.services.validation import Submission, as_decided, asked_again, evaluate_answer
 
 log = logging.getLogger(__name__)
 
@@ -335,6 +335,9 @@ def _store(
 
     :returns: For each answer, the result or the reason why its request no longer accepts it.
     """
+    validated = [
+        (request, as_decided(request, given, decided), decided) for request, given, decided in validated
+    ]
     valid, results = [_valid_answer(*one) for one in validated], list[AcceptedAnswer | str]()
     written = _write_with_retries(valid)
     for (request, given, decided), answer, at in zip(validated, valid, written, strict=True):

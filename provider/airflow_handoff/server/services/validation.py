@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timezone
 from itertools import islice
 from typing import Any
@@ -12,13 +12,22 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import audit_log, keys
 from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.links import required_actions_url
-from airflow_handoff.hitl.question import Answer, FormField, Respondent
+from airflow_handoff.hitl.question import PATCH_FIELDS, Answer, FormField, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.values import value_reasons
-from airflow_handoff.hitl.verdict import MAX_REASONS, Decision, Refused, allowed, decide, validate_answer
+from airflow_handoff.hitl.verdict import (
+    MAX_REASONS,
+    Accepted,
+    Counted,
+    Decision,
+    Refused,
+    allowed,
+    decide,
+    validate_answer,
+)
 from airflow_handoff.hitl.votes import describe_vote
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.services import shown_question
+from airflow_handoff.server.services import shown_question, tables
 from airflow_handoff.server.services.access import Access, Denial, Viewer
 from airflow_handoff.server.services.identity import SignedUser, respondent
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
@@ -89,13 +98,22 @@ def evaluate_answer(access: Access, given: Submission) -> Decision | None:
         respondent=given.respondent_of(request),
         channel=given.channel,
     )
-    decided = decide(state, answer, now, admitted=True)
+    checked = tables.checked(request.record, state, answer)
+    decided = checked if isinstance(checked, Refused) else decide(state, checked, now, admitted=True)
     if not isinstance(decided, Refused):
         return decided
     status, text = STATUS[decided.because], " ".join(decided.reasons)
     if status == 400:
         raise ApiError(400, text, reasons=list(decided.reasons), allowed=allowed(request.state.question))
     raise ApiError(status, sentence(text) if decided.because == "voted" else text, code=decided.because)
+
+
+def as_decided(request: OpenRequest, given: Submission, decided: Decision | None) -> Submission:
+    """Return the answer to store, which has a table's patch as it was evaluated."""
+    if request.state is None or request.state.table is None or not isinstance(decided, Accepted | Counted):
+        return given
+    patch = {name: value for name, value in decided.answer.params_input.items() if name in PATCH_FIELDS}
+    return replace(given, params_input={**given.params_input, **patch})
 
 
 def _forbidden(denial: Denial) -> ApiError:

@@ -1,0 +1,67 @@
+"""Store the attachments and tables of a request as XComs, which need no configuration and no shared disk."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from airflow_handoff._store import formats, keys
+from airflow_handoff.compat import comms
+from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.files import MAX_ATTACHMENTS, MAX_FILE_BYTES, MAX_TOTAL_BYTES, MB, File, packed
+from airflow_handoff.hitl.question import json_problems
+
+_MAX_NAME_CHARS = 200
+
+
+def push(ti: Any, name: str, content: bytes, *, is_table: bool = False) -> File:
+    """Store a file. The plugin copies tables and small attachments to the audit log."""
+    file = File.of(name, content)
+    value = {"version": formats.FILE.version, "data": packed(content), "is_table": is_table}
+    comms.push_plainly(ti, keys.XCom.FILE + file.sha256, value)
+    return file
+
+
+def attach(ti: Any, attachments: Any) -> tuple[File, ...]:
+    """Read and store attachments.
+
+    :raises InvalidQuestion: If one cannot be read, or they exceed a limit.
+    """
+    if attachments is None:
+        return ()
+    if not isinstance(attachments, Mapping):
+        raise InvalidQuestion(
+            f'"attachments" must map file names to their content, got {type(attachments).__name__}.'
+        )
+    if len(attachments) > MAX_ATTACHMENTS:
+        raise InvalidQuestion(f"There are {len(attachments)} attachments. The limit is {MAX_ATTACHMENTS}.")
+    contents, total = {}, 0
+    for name, source in attachments.items():
+        if not isinstance(name, str) or not 0 < len(name.strip()) <= _MAX_NAME_CHARS or json_problems(name):
+            raise InvalidQuestion(
+                f"The attachment name {name!r} must be text of 1 to {_MAX_NAME_CHARS} characters."
+            )
+        content = contents[name] = _content(name, source)
+        if len(content) > MAX_FILE_BYTES:
+            raise InvalidQuestion(f"The attachment {name!r} exceeds the limit of {MAX_FILE_BYTES // MB} MB.")
+        if (total := total + len(content)) > MAX_TOTAL_BYTES:
+            raise InvalidQuestion(
+                f"With {name!r}, the attachments exceed the limit of {MAX_TOTAL_BYTES // MB} MB in all."
+            )
+    return tuple(push(ti, name, content) for name, content in contents.items())
+
+
+def _content(name: str, source: Any) -> bytes:
+    if isinstance(source, str):
+        return source.encode(errors="replace")
+    if isinstance(source, bytes | bytearray | memoryview):
+        return bytes(source)
+    if not hasattr(source, "open"):
+        raise InvalidQuestion(
+            f"The attachment {name!r} must be bytes, a string or a path object, got {type(source).__name__}."
+        )
+    try:
+        with source.open("rb") as file:
+            return bytes(file.read(MAX_FILE_BYTES + 1))
+    except (FileNotFoundError, IsADirectoryError) as error:
+        raise InvalidQuestion(f"The attachment {name!r} was not found: {source} is not a file.") from error

@@ -1,0 +1,49 @@
+"""The files of a request: attachments and the rows of a table. A file is identified by its SHA-256."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import zlib
+from typing import Any
+
+from pydantic import BaseModel, ConfigDict
+
+MB = 1024 * 1024
+MAX_ATTACHMENTS, MAX_FILE_BYTES, MAX_TOTAL_BYTES = 10, 5 * MB, 10 * MB
+
+
+class File(BaseModel):
+    """What a request stores about a file. The content is stored separately."""
+
+    model_config = ConfigDict(defer_build=True, frozen=True)
+
+    name: str
+    size: int
+    sha256: str
+
+    @classmethod
+    def of(cls, name: str, content: bytes) -> File:
+        """Describe *content*."""
+        return cls(name=name, size=len(content), sha256=hashlib.sha256(content).hexdigest())
+
+    @property
+    def readable_size(self) -> str:
+        """The size with a unit, such as ``212 KB``."""
+        if self.size < 1024:
+            return "1 byte" if self.size == 1 else f"{self.size:,} bytes"
+        return f"{self.size / 1024:,.0f} KB" if self.size < MB else f"{self.size / MB:.1f} MB"
+
+
+def packed(content: bytes) -> str:
+    """Compress *content* and encode it in Base64."""
+    return base64.b64encode(zlib.compress(content)).decode()
+
+
+def unpacked(text: Any, sha256: str) -> bytes | None:
+    """Reverse :func:`packed`. Return ``None`` unless the content has the given hash."""
+    try:
+        content = zlib.decompressobj().decompress(base64.b64decode(text), MAX_TOTAL_BYTES)
+    except (TypeError, ValueError, zlib.error):
+        return None
+    return content if hashlib.sha256(content).hexdigest() == sha256 else None

@@ -1,0 +1,235 @@
+"""A table under review, and the patch with which approvers correct and exclude its rows.
+
+A patch is the value of two form fields. It is cumulative, and relative to the proposed rows.
+"""
+
+from __future__ import annotations
+
+import functools
+import json
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, Literal, NamedTuple
+
+from airflow_handoff.hitl.fields import FieldType, Formats, tables, type_of
+from airflow_handoff.hitl.fields.base import to_text
+from airflow_handoff.hitl.fields.display import Change, defaults
+from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Answer, FormField, Vote
+from airflow_handoff.hitl.state import ShownTable
+from airflow_handoff.hitl.text import visible
+from airflow_handoff.hitl.values import input_errors, shortened
+from airflow_handoff.hitl.verdict import MAX_REASONS, Refused
+
+CHANGES, EXCLUDED = PATCH_FIELDS
+MAX_REASON_CHARS = 500
+Row = Mapping[str, Any]
+Difference = Literal["changed", "added", "removed"]
+
+
+@dataclass(frozen=True)
+class Patch:
+    """The new value of each corrected cell, and the reason for each exclusion. Both are by row key."""
+
+    changes: Mapping[str, Row] = field(default_factory=dict)
+    excluded: Mapping[str, str] = field(default_factory=dict)
+
+    @classmethod
+    def of(cls, values: Mapping[str, Any]) -> Patch:
+        """Read the patch in form values, ignoring parts that have the wrong shape."""
+        changes, excluded = (one if isinstance(one := values.get(n), Mapping) else {} for n in PATCH_FIELDS)
+        return cls({key: cells for key, cells in changes.items() if isinstance(cells, Mapping)}, excluded)
+
+    def values(self, form: Collection[str] = PATCH_FIELDS) -> dict[str, Any]:
+        """Return the values of those fields that *form* has."""
+        values = {CHANGES: dict(self.changes), EXCLUDED: dict(self.excluded)}
+        return {name: value for name, value in values.items() if name in form}
+
+
+class RowChange(NamedTuple):
+    """A corrected cell. Without a column, *before* and *after* are reasons for exclusion, or ``None``."""
+
+    key: str
+    column: str | None
+    before: Any
+    after: Any
+
+
+def keyed(rows: Sequence[Row], column: str | None) -> dict[str, Row]:
+    """Return rows by their key as text. Without a key column, rows are numbered."""
+    return {to_text(row[column] if column else number): row for number, row in enumerate(rows, 1)}
+
+
+@dataclass(frozen=True)
+class Review:
+    """A table with its rows as JSON values, by key.
+
+    :param released: The rows as the task has calculated them for *patch*.
+    """
+
+    table: ShownTable
+    proposed: Mapping[str, Row]
+    before: Mapping[str, Row] | None
+    released: Mapping[str, Row]
+    patch: Patch
+
+    @classmethod
+    def load(cls, table: ShownTable, read: Callable[[File], bytes | None]) -> Review | None:
+        """Parse a table's files. Return ``None`` if one is missing."""
+        contents = {file.sha256: file for file in table.files}
+        loaded = {sha256: json.loads(read(file) or "null") for sha256, file in contents.items()}
+        if None in loaded.values():
+            return None
+        proposed, released = (
+            keyed(loaded[one.sha256], table.key) for one in (table.proposed, table.released)
+        )
+        before = keyed(loaded[table.before.sha256], table.key) if table.before else None
+        return cls(
+            table, proposed, before, released, Patch.of(loaded[table.patch.sha256] if table.patch else {})
+        )
+
+    @functools.cached_property
+    def columns(self) -> dict[str, FieldType]:
+        """The type of each column, in order."""
+        return {name: type_of(schema) for name, schema in json.loads(self.table.columns).items()}
+
+    @functools.cached_property
+    def labels(self) -> dict[str, str]:
+        """The heading of each column."""
+        return tables.labels(self.columns)
+
+    @functools.cached_property
+    def keys(self) -> list[str]:
+        """The keys of the proposed rows, followed by those of the removed rows."""
+        return list({**self.proposed, **(self.before or {})})
+
+    def row(self, key: str, patch: Patch) -> Row:
+        """Return a row with the corrections in *patch*, even if it is excluded or removed."""
+        if key not in self.proposed:
+            return (self.before or {})[key]
+        cells = patch.changes.get(key)
+        is_calculated = cells == self.patch.changes.get(key) and key not in self.patch.excluded
+        if is_calculated and key in self.released:
+            return self.released[key]
+        return {**self.proposed[key], **(cells or {})}
+
+    def difference(self, key: str) -> Difference | None:
+        """Return how a proposed row differs from ``before``."""
+        if self.before is None:
+            return None
+        old, new = self.before.get(key), self.proposed.get(key)
+        if old is None or new is None:
+            return "added" if old is None else "removed"
+        is_same = all(kind.same(old.get(name), new.get(name)) for name, kind in self.columns.items())
+        return None if is_same else "changed"
+
+    def released_keys(self, patch: Patch) -> list[str]:
+        """Return the rows that *patch* releases. An excluded row keeps its state in ``before``."""
+        before = self.before or {}
+        return [key for key in self.keys if key in (before if key in patch.excluded else self.proposed)]
+
+    def field(self, key: str, column: str) -> FormField:
+        """Return the definition of a cell, with its proposed value as the default."""
+        value = self.proposed[key].get(column)
+        return FormField(column, dict(self.columns[column].schema), has_default=True, value=value)
+
+    def checked(self, values: Mapping[str, Any]) -> tuple[Patch, list[str]]:
+        """Return the patch in form values without the cells that equal the proposal, and its errors."""
+        errors: list[str] = []
+        given, changes = Patch.of(values), dict[str, dict[str, Any]]()
+        if isinstance(values.get(CHANGES), Mapping) and len(values[CHANGES]) != len(given.changes):
+            errors.append(f'"{CHANGES}" must have an object of new values for each row key.')
+        for key, cells in given.changes.items():
+            for column, value in cells.items():
+                if problem := self._cell_problem(key, column, value):
+                    errors.append(f"row {shortened(key, 100)!r}: {problem}.")
+                    continue
+                kind = replace(self.columns[column], sample=self.proposed[key].get(column))
+                if not kind.same(kind.sample, value):
+                    changes.setdefault(key, {})[column] = value if value is None else kind.normalize(value)
+        for key, reason in given.excluded.items():
+            if problem := self._exclusion_problem(key, reason):
+                errors.append(f"row {shortened(key, 100)!r}: {problem}.")
+        if given.excluded and not self.released_keys(given):
+            errors.append("all rows are excluded. Reject the request instead.")
+        excluded = {key: str(reason).strip() for key, reason in given.excluded.items()}
+        return Patch(changes, excluded), list(dict.fromkeys(errors))
+
+    def normalized(self, form: Mapping[str, FormField], answer: Answer) -> Answer | Refused:
+        """Validate the patch of an approval, and drop the cells that equal the proposal."""
+        if REJECT in answer.chosen_options:
+            return answer
+        values = defaults(form) | answer.params_input
+        patch, errors = self.checked(values)
+        if errors:
+            return Refused(tuple(errors[:MAX_REASONS]))
+        # A value of another type is left for the form's validation to report.
+        valid = patch.values([name for name in form if isinstance(values.get(name), dict)])
+        return answer.model_copy(update={"params_input": answer.params_input | valid})
+
+    def _cell_problem(self, key: str, column: str, value: Any) -> str | None:
+        if key not in self.proposed:
+            return "there is no such row"
+        if column not in self.table.editable:
+            editable = ", ".join(map(repr, self.table.editable)) or "none"
+            return f"column {shortened(column, 100)!r} cannot be changed (editable columns: {editable})"
+        if isinstance(value, Mapping | list | tuple):
+            return f"column {column!r} must have a single value"
+        errors = input_errors(self.field(key, column), value)
+        return next((f"column {column!r}: {message}" for _, message in errors), None)
+
+    def _exclusion_problem(self, key: str, reason: Any) -> str | None:
+        if key not in self.proposed and key not in (self.before or ()):
+            return "there is no such row"
+        if self.before is not None and self.difference(key) is None:
+            return "it is unchanged, so there is nothing to exclude"
+        if not isinstance(reason, str) or not reason.strip():
+            return "a reason for excluding it is required"
+        if len(reason) > MAX_REASON_CHARS:
+            return f"the reason must have at most {MAX_REASON_CHARS} characters"
+        return None
+
+    def changes(self, old: Patch, new: Patch) -> Iterator[RowChange]:
+        """Yield what has changed between two patches, in the order of the table."""
+        touched = {*old.changes, *new.changes, *old.excluded, *new.excluded}
+        for key in (key for key in self.keys if key in touched):
+            was, now = ({**self.proposed.get(key, {}), **one.changes.get(key, {})} for one in (old, new))
+            for column in self.table.editable:
+                if not self.columns[column].same(was.get(column), now.get(column)):
+                    yield RowChange(key, column, was.get(column), now.get(column))
+            if old.excluded.get(key) != new.excluded.get(key):
+                yield RowChange(key, None, old.excluded.get(key), new.excluded.get(key))
+
+    def text(self, column: str, value: Any, formats: Formats) -> str:
+        """Format a cell for reading."""
+        return tables.cell_text(self.columns[column], value, formats)
+
+    def name(self, key: str) -> str:
+        """Return how messages refer to a row."""
+        return visible(key) if self.table.key else f"Row {key}"
+
+    def described(self, change: RowChange, formats: Formats) -> Change:
+        """Format a change for reading."""
+        key, column, before, after = change
+        if column is None:
+            action = "included again" if after is None else f"excluded: {visible(str(after))}"
+            return Change(self.name(key), "", action, (key,))
+        old, new = (self.text(column, value, formats) for value in (before, after))
+        return Change(f"{self.name(key)}, {self.labels[column]}", old, new, (key,))
+
+
+def authors(votes: Sequence[Vote]) -> dict[tuple[str, str | None], str]:
+    """Return who last changed each cell and, under the column ``None``, each exclusion."""
+    found: dict[tuple[str, str | None], str] = {}
+    for vote in votes:
+        if vote.respondent is None:
+            continue
+        old, new = (Patch.of({name: pair[side] for name, pair in vote.changed.items()}) for side in (0, 1))
+        for key, cells in new.changes.items():
+            was = old.changes.get(key, {})
+            found |= {
+                (key, name): vote.respondent.name for name in cells if was.get(name, ...) != cells[name]
+            }
+        reasons = new.excluded.items()
+        found |= {(key, None): vote.respondent.name for key, why in reasons if old.excluded.get(key) != why}
+    return found

@@ -1,0 +1,68 @@
+"""Read, keep and serve the files of requests. These functions block on the database.
+
+Callers must check that the user may see the request, and that the request lists the file.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any
+from urllib.parse import quote
+
+from starlette.responses import Response
+
+from airflow_handoff._store import files
+from airflow_handoff._store.records import RequestRecord, TaskKey
+from airflow_handoff.compat import settings
+from airflow_handoff.hitl.files import File, packed, unpacked
+from airflow_handoff.hitl.review import Review
+from airflow_handoff.hitl.state import ShownTable
+
+#: Attachments that compress to more than 256 KB would slow down Airflow's audit log page.
+_MAX_KEPT_CHARS = 256 * 1024 * 4 // 3
+
+
+def read(source: RequestRecord | TaskKey, file: File) -> bytes | None:
+    """Return the verified content of a file, or ``None`` if no copy is left.
+
+    :param source: The attempt, or the key of a task instance whose run may have been deleted.
+    """
+    if isinstance(source, RequestRecord):
+        if (content := files.from_xcom(source, file.sha256)) is not None:
+            return content
+        source = source.coordinates
+    return files.from_audit_log(source, file.sha256)
+
+
+def read_table(source: RequestRecord | TaskKey, table: ShownTable) -> Review | None:
+    """Return a table with its rows, or ``None`` if no copy of them is left."""
+    return Review.load(table, lambda file: read(source, file))
+
+
+def keep(record: RequestRecord, name: str, content: bytes) -> File:
+    """Store a file in the audit log."""
+    file = File.of(name, content)
+    files.copy_to_audit_log(record, file.sha256, packed(content))
+    return file
+
+
+def keep_pushed(record: RequestRecord, sha256: str, pushed: Any) -> None:
+    """Copy a file that a task has pushed to the audit log, if it is a table or a small attachment."""
+    if not settings.switch("audit_snapshots") or not isinstance(pushed, Mapping):
+        return
+    data = str(pushed.get("data"))
+    if (pushed.get("is_table") or len(data) <= _MAX_KEPT_CHARS) and unpacked(data, sha256) is not None:
+        files.copy_to_audit_log(record, sha256, data)
+
+
+def download(name: str, content: bytes) -> Response:
+    """Return a response that browsers save, and never display or run."""
+    name = re.sub(r"[/\\]", "_", "".join(char if char.isprintable() else "_" for char in name))
+    plain = re.sub(r"[^\w. -]", "_", name, flags=re.ASCII)
+    headers = {
+        "content-disposition": f"attachment; filename=\"{plain}\"; filename*=UTF-8''{quote(name, safe='')}",
+        "x-content-type-options": "nosniff",
+        "cache-control": "no-store",
+    }
+    return Response(content, media_type="application/octet-stream", headers=headers)

@@ -1,0 +1,48 @@
+"""Check and describe the corrections of a table. These functions block on the database."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from airflow_handoff._store.records import RequestRecord, TaskKey
+from airflow_handoff.hitl.fields import Formats, display
+from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Answer
+from airflow_handoff.hitl.review import Patch
+from airflow_handoff.hitl.state import RequestState, ShownTable
+from airflow_handoff.hitl.verdict import Refused
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.services import files
+
+
+def checked(record: RequestRecord, state: RequestState, answer: Answer) -> Answer | Refused:
+    """Validate an answer's patch, and drop the cells that equal the proposal.
+
+    :raises ApiError: If a file of the request is missing, unless the answer is a rejection.
+    """
+    if not state.files or (state.kind == "approval" and REJECT in answer.chosen_options):
+        return answer
+    review = files.read_table(record, state.table) if state.table else None
+    missing = [repr(file.name) for file in state.attachments if files.read(record, file) is None]
+    if missing or (state.table and review is None):
+        raise ApiError(
+            409,
+            f"The stored copy of {', '.join(missing) or 'the table'} was deleted or changed, so this answer "
+            "cannot be accepted. Reject the request, or clear its task to ask again.",
+            code="file_missing",
+        )
+    return review.normalized(state.question.form, answer) if review else answer
+
+
+def changes(
+    source: RequestRecord | TaskKey,
+    table: ShownTable,
+    before: Mapping[str, Any],
+    after: Mapping[str, Any],
+    formats: Formats,
+) -> list[display.Change]:
+    """Describe how the patch differs between two sets of form values. Each ``path`` is the row's key."""
+    names = [name for name in PATCH_FIELDS if name in before and name in after]
+    old, new = (Patch.of({name: side[name] for name in names}) for side in (before, after))
+    review = None if old == new else files.read_table(source, table)
+    return [review.described(change, formats) for change in review.changes(old, new)] if review else []

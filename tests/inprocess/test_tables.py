@@ -1,0 +1,210 @@
+"""Tables, ``before`` and attachments, run with scripted answers."""
+
+from __future__ import annotations
+
+import dataclasses
+from datetime import date
+from decimal import Decimal
+from pathlib import Path
+
+import pytest
+from airflow.sdk import DAG, ObjectStoragePath, task
+from pydantic import BaseModel, ConfigDict, Field, model_validator
+from tests import invoices
+from tests.invoices import Invoice, PaymentRun
+
+from airflow_handoff.decorators import Question
+from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.operators.hitl import HITLEntryOperator
+
+pytestmark = pytest.mark.slow
+
+
+@dataclasses.dataclass
+class Price:
+    """A row with a numeric key."""
+
+    sku: int
+    price: Decimal
+
+
+class Line(BaseModel):
+    """A row with an alias and a validator."""
+
+    model_config = ConfigDict(populate_by_name=True)
+
+    line_id: str = Field(alias="lineId")
+    low: int = 1
+    high_limit: int = Field(5, alias="highLimit")
+
+    @model_validator(mode="after")
+    def _in_order(self):
+        if self.high_limit < self.low:
+            raise ValueError("the limit is too low")
+        return self
+
+
+def reviewing(result, returns=None, **arguments):
+    """Return a Dag with one approval of *result*."""
+
+    def review():
+        return result
+
+    review.__annotations__ = {"return": returns} if returns else {}
+    with DAG("review") as dag:
+        task.approval(**arguments)(review)()
+    return dag
+
+
+def test_two_approvers_correct_and_exclude_rows(human):
+    """The second correction keeps the first, and cancels its vote."""
+    arguments = {"row_key": "invoices.number", "edit": True, "allow_exclude": True, "required_approvals": 2}
+    proposed = invoices.payment_run(30)
+    human.will("review", "Approve", by="ada", exclude={"INV-4106": "Paid"}, form={"reference": "Q1"})
+    human.will("review", "Approve", by="bob", changes={"INV-4103": {"amount": Decimal("1200.5")}})
+    human.will("review", "Approve", by="ada")
+    run = human.run(reviewing(proposed, PaymentRun, **arguments))
+    expected = [one.model_copy() for one in proposed.invoices if one.number != "INV-4106"]
+    expected[3].amount = Decimal("1200.50")
+    assert run.xcom("review") == PaymentRun(reference="Q1", invoices=expected)
+    assert run.asked[-1].rows == [one.model_dump(mode="json") for one in expected]
+    row = proposed.invoices[6].model_dump(mode="json")
+    assert run.xcom("review", "excluded") == [{"key": "INV-4106", "row": row, "reason": "Paid", "by": "ada"}]
+    diff = run.xcom("review", "diff")
+    assert diff["INV-4103"] == {"amount": {"before": str(proposed.invoices[3].amount), "after": "1200.50"}}
+    assert diff.keys() == {"INV-4103", "reference", "total_eur"}
+
+
+def test_excluding_a_difference_keeps_the_old_row(human):
+    """A changed or removed row keeps its old values, and an added row is dropped."""
+    old = [Price(sku, Decimal("9.90")) for sku in (1, 2, 3, 4)]
+    new = [old[0], Price(2, Decimal("10.90")), Price(4, Decimal("1.10")), Price(5, Decimal("5.00"))]
+    dag = reviewing(Question(result=new, before=old), list[Price], row_key="sku", allow_exclude=True)
+    human.will("review", "Approve", exclude={1: "Unchanged"}, refused=True)
+    human.will("review", "Approve", exclude={2: "Too much", 3: "Still sold", 5: "Not yet"})
+    run = human.run(dag)
+    assert run.xcom("review") == [old[0], old[1], new[2], old[2]]
+    assert [(one["key"], one["by"]) for one in run.xcom("review", "excluded")] == [
+        (sku, "somebody") for sku in (2, 5, 3)
+    ]
+    assert "4 rows (2 changed, 1 added, 1 removed)" in run.asked[0].content
+
+
+def test_a_column_is_editable_without_a_row_key(human):
+    """Rows are then identified by their number, and cannot be added or removed."""
+    proposed = {"invoices": invoices.rows(3), "reference": "January"}
+    human.will("review", "Approve", changes={2: {"iban": "DE1"}}, refused=True)
+    human.will("review", "Approve", form={"invoices": []}, refused=True)
+    human.will("review", "Approve", changes={2: {"due": date(2027, 3, 1)}})
+    released = human.run(reviewing(proposed, edit=["invoices.due"])).xcom("review")
+    proposed["invoices"][1]["due"] = date(2027, 3, 1)
+    assert released == proposed
+
+
+def test_the_validator_of_a_row_reopens_the_request(human):
+    """Columns are named by field or by alias, and the error names the row."""
+    lines = [Line(line_id="a"), Line(line_id="b")]
+    human.will("review", "Approve", changes={"b": {"highLimit": 0}})
+    human.will("review", "Approve", changes={"b": {"highLimit": 9}})
+    run = human.run(reviewing(lines, list[Line], row_key="line_id", edit=["high_limit"]))
+    assert run.xcom("review", "handoff_refused")[0]["reasons"] == ["row 'b': the limit is too low."]
+    assert run.xcom("review") == [lines[0], Line(line_id="b", high_limit=9)]
+
+
+def test_an_empty_table_can_be_approved(human):
+    """A day without invoices is not an error."""
+    human.will("review", "Approve")
+    run = human.run(reviewing([], list[Invoice], row_key="number", edit=["amount"], allow_exclude=True))
+    assert (run.xcom("review"), run.xcom("review", "excluded")) == ([], [])
+
+
+def test_a_revision_replaces_the_rows_and_the_attachments(human):
+    """The rows are still compared with the same ``before``."""
+
+    def revise(context, comment):
+        return Question(result=invoices.rows(2, seed=1), attachments={"why.txt": comment})
+
+    first = Question(result=invoices.rows(3), before=invoices.rows(1), attachments={"a.txt": "a"})
+    human.will("review", "Reject", comment="Fewer")
+    human.will("review", "Approve", exclude={"INV-4100": "Keep"})
+    run = human.run(reviewing(first, row_key="number", allow_exclude=True, revise=revise, max_rounds=2))
+    assert [one.attachments for one in run.asked] == [{"a.txt": b"a"}, {"why.txt": b"Fewer"}]
+    assert run.xcom("review") == [invoices.rows(1)[0], invoices.rows(2, seed=1)[1]]
+
+
+def test_a_text_is_compared_with_before(human):
+    """The task attaches a unified diff."""
+    human.will("review", "Approve")
+    run = human.run(reviewing(Question(result="select a\nfrom new\n", before="select a\nfrom old\n")))
+    assert run.asked[0].attachments["changes.diff"].endswith(b" select a\n-from old\n+from new\n")
+    assert run.xcom("review") == "select a\nfrom new\n"
+
+
+def test_attachments_are_templated(human, tmp_path):
+    """Strings and object storage paths are rendered, and bytes are not."""
+    (tmp_path / "entry.pdf").write_bytes(b"%PDF\xff")
+    with DAG("attached") as dag:
+        attachments = {
+            "statement.pdf": ObjectStoragePath(f"file://{tmp_path}/{{{{ task.task_id }}}}.pdf"),
+            "local.pdf": tmp_path / "entry.pdf",
+            "query.sql": "select '{{ dag.dag_id }}'",
+            "upstream.txt": task(task_id="report")(lambda: "Fine")(),
+            "raw.bin": b"\0{{",
+        }
+        HITLEntryOperator(task_id="entry", subject="Check", attachments=attachments)
+    human.will("entry", "OK")
+    assert list(human.run(dag).asked[0].attachments.values()) == [
+        *[b"%PDF\xff"] * 2,
+        *(b"select 'attached'", b"Fine", b"\0{{"),
+    ]
+
+
+class Frame:
+    """Looks like a data frame."""
+
+    columns = ("id",)
+
+
+BAD_INPUT = {
+    "repeated key": ([{"id": 1}, {"id": 2}, {"id": 1}], {}, "'1' in rows 1 and 3"),
+    "missing key": ([{"id": 1}, {"id": None}], {}, "no 'id' in row 2"),
+    "masked key": ([{"password": "x"}], {"row_key": "password"}, "masked"),
+    "nested cell": ([{"id": 1, "tags": ["a"]}], {}, "row 1, column 'tags'"),
+    "rows": ([{"id": number} for number in range(2001)], {}, "2,001 rows"),
+    "columns": ([{"id": 1} | {f"c{number}": 1 for number in range(30)}], {}, "31 columns"),
+    "bytes": ([{"id": 1, "text": "x" * 2**21}], {}, "2 MB"),
+    "before": (Question(result=[{"id": 1}], before=[{"id": 1}] * 2), {}, '"before" has the id'),
+    "frame": (Frame(), {}, "to_dicts"),
+    "field": ({"rows": [{"id": 1}]}, {}, '"rows.id"'),
+    "edit key": ([{"id": 1, "a": 1}], {"edit": ["id"]}, "editable columns are ['a']"),
+    "before without key": (Question(result=[1], before=[2]), {"row_key": None}, 'requires "row_key"'),
+    "missing file": ([], {"attachments": {"a.pdf": Path("/nonexistent/a.pdf")}}, "'a.pdf' was not found"),
+    "large file": (Question(result=[], attachments={"a": bytes(5 * 2**20 + 1)}), {}, "'a' exceeds"),
+    "large files": (Question(result=[], attachments=dict.fromkeys("abc", bytes(2**22))), {}, "With 'c'"),
+    "many files": ([], {"attachments": dict.fromkeys("abcdefghijk", "")}, "11 attachments"),
+}
+
+
+def test_bad_input_fails_the_task_before_it_asks(human):
+    """Each message names the row, the file or the limit."""
+    with DAG("bad_input") as dag:
+        for name, (result, arguments, _) in BAD_INPUT.items():
+            task.approval(task_id=name.replace(" ", "_"), **{"row_key": "id", **arguments})(
+                returning(result)
+            )()
+    run = human.run(dag)
+    for name, (*_, message) in BAD_INPUT.items():
+        error = run.errors[name.replace(" ", "_")]
+        assert isinstance(error, InvalidQuestion), name
+        assert message in str(error)
+
+
+def returning(result):
+    """Return a function that returns *result*."""
+    return lambda: result
+
+
+def test_excluding_requires_a_row_key():
+    """This is found when the Dag is parsed."""
+    with pytest.raises(InvalidQuestion, match="row_key"):
+        reviewing([], allow_exclude=True)
