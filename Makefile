@@ -1,7 +1,7 @@
 # Each target creates the virtual environments that it needs, unless they are up to date.
 PYTHON ?= python3
 # There is one constraints file per Airflow version.
-VERSIONS := $(patsubst constraints/airflow-%.txt,%,$(filter-out %-fab.txt %-3.1.0.txt,$(sort $(wildcard constraints/airflow-*.txt))))
+VERSIONS := $(patsubst constraints/airflow-%.txt,%,$(filter-out %-fab.txt %-executors.txt %-3.1.0.txt,$(sort $(wildcard constraints/airflow-*.txt))))
 NEWEST := $(lastword $(VERSIONS))
 OLDER := $(filter-out $(NEWEST),$(VERSIONS))
 OLDEST := $(firstword $(VERSIONS))
@@ -14,6 +14,7 @@ ready = $(1:%=.venv-%/ready)
 ALL := $(call ready,$(VERSIONS))
 FAB := $(call ready,$(VERSIONS:%=%-fab))
 MINIMUM := $(call ready,3.1.0)
+EXECUTORS := $(call ready,$(NEWEST)-executors)
 BIN := .venv-$(NEWEST)/bin
 # Tests run in random order; the output shows the seed.
 TESTS = -m pytest -q -p randomly $(ARGS)
@@ -29,7 +30,7 @@ help: ## List the targets
 
 # -- environments
 
-$(ALL) $(FAB) $(MINIMUM): .venv-%/ready: pyproject.toml constraints/airflow-%.txt scripts/environment.py
+$(ALL) $(FAB) $(MINIMUM) $(EXECUTORS): .venv-%/ready: pyproject.toml constraints/airflow-%.txt scripts/environment.py
 	@$(PYTHON) scripts/environment.py $*
 
 venv: $(call ready,$(AIRFLOW)) ## Create the environment for one Airflow version, such as AIRFLOW=3.1 (default: latest)
@@ -42,6 +43,9 @@ constraints: ## Regenerate constraints/airflow-*.txt
 tools: # PostgreSQL, Redis, Chromium
 	@scripts/install-tools.sh
 
+executors: $(EXECUTORS) ## Install what the tests of KubernetesExecutor and EdgeExecutor need
+	@scripts/install-kubernetes.sh
+
 clean: ## Remove environments, caches and build results
 	rm -rf .venv .venv-* .tools .airflow build dist docs/_build .*_cache
 
@@ -50,11 +54,11 @@ clean: ## Remove environments, caches and build results
 test: $(call ready,$(OLDEST) $(NEWEST)) ## Run linters, type checks, unit tests and one system test (a few minutes)
 	@$(BUDGET) "make test" 500 $(call TOGETHER,3) unit smoke types compat-$(OLDEST) inprocess lint
 
-test-system: environments $(call ready,$(NEWEST)-fab) tools ## Run system, compatibility and SDK tests
-	@$(BUDGET) "make test-system" 2600 $(call TOGETHER,2) system-shared system-separate model slow fab \
+test-system: environments $(call ready,$(NEWEST)-fab) tools executors ## Run system, compatibility and SDK tests
+	@$(BUDGET) "make test-system" 3300 $(call TOGETHER,2) system-shared system-separate model slow fab \
 		$(filter-out compat-$(OLDEST),$(COMPAT))
 
-test-full: environments $(FAB) $(MINIMUM) tools ## Run all tests on all versions, databases and executors
+test-full: environments $(FAB) $(MINIMUM) tools executors ## Run all tests on all versions, databases and executors
 	@scripts/install-mysql.sh
 	@$(call TOGETHER,3) full-system full-deployments full-unit-$(NEWEST) mysql full-unit full-model
 
@@ -90,6 +94,7 @@ smoke: $(call ready,$(NEWEST)) ## Run one approval on a real Airflow
 system: system-shared system-separate
 system-shared: SELECTED = shared
 system-separate: SELECTED = not shared
+system-separate: executors
 system-shared system-separate: $(ALL)
 	@HANDOFF_DATABASE=postgresql $(BIN)/python $(TESTS) -m "$(SELECTED) and $(DIFFERS)" tests/system
 
@@ -152,7 +157,7 @@ full-model: $(FAB)
 	done; exit $$failed
 
 # These tests choose their own database and executor.
-full-deployments: $(ALL) $(FAB) $(MINIMUM)
+full-deployments: $(ALL) $(FAB) $(MINIMUM) executors
 	@$(BIN)/python $(TESTS) -m "not shared" tests/system
 
 # -- docs, releases and benchmarks
@@ -185,7 +190,7 @@ bench-answers: environments ## Benchmark answers; see docs/reference/benchmarks.
 
 bench-whole-dags: bench-native-dags # The former name.
 
-.PHONY: help venv environments constraints tools clean test test-system test-full test-language lint types unit \
+.PHONY: help venv environments constraints tools executors clean test test-system test-full test-language lint types unit \
 	compat $(COMPAT) inprocess smoke system system-shared system-separate slow fab model model-long model-mutations \
 	compare mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-model docs release check-tag demo features \
 	$(BENCHMARKS) bench-answers

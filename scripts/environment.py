@@ -52,12 +52,22 @@ PINS["3.1.0"] += ["fastapi<0.118", "cadwyn<6", "aiosqlite<0.22", "universal-path
 PINS["3.1.0"] += ["structlog<25.5", "pyjwt<2.11", "cryptography<51"]  # It fails with later versions.
 SEVERAL["minimum"] = ["3.1.0"]
 GROUPS[f"{NEWEST}-fab"].append("sso")
+#: KubernetesExecutor and EdgeExecutor have their own environment, because they slow down Airflow's start.
+_name = f"{NEWEST}-executors"
+PINS[_name] = [
+    *PINS[NEWEST],
+    "apache-airflow-providers-cncf-kubernetes>=12",
+    "apache-airflow-providers-edge3>=5",
+]
+PYTHONS[_name], GROUPS[_name], SEVERAL["executors"] = PYTHONS[NEWEST], ["test"], [_name]
 
 
 def main() -> int:
     """Create the environments given on the command line."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("versions", nargs="*", default=[NEWEST], help="3.1, 3.4, 3.4-fab, all or fab")
+    parser.add_argument(
+        "versions", nargs="*", default=[NEWEST], help="3.1, 3.4, 3.4-fab, all, fab or executors"
+    )
     parser.add_argument("--compile", action="store_true", help="regenerate the constraint files")
     options = parser.parse_args()
     named = list(SEVERAL) if options.compile else options.versions
@@ -132,7 +142,7 @@ def interpreter(version: str) -> str:
 
 def without_missing(version: str) -> list[str | Path]:
     """Return uv options that omit ``apache-airflow`` if the index does not have the required version."""
-    wanted = METAPACKAGE.get(version.removesuffix("-fab"))
+    wanted = METAPACKAGE.get(version.partition("-")[0])
     if wanted is None or ask_uv("pip", "compile", "-", "--no-deps", typed=wanted).returncode == 0:
         return []
     nowhere = TOOLS / "without-apache-airflow.txt"

@@ -27,5 +27,5 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/toolchains
-      - uses: mamba-org/setup-micromamba@v2 # Installs MySQL.
+      - uses: mamba-org/setup-micromamba@v2 # Installs MySQL, etcd and kube-apiserver.
       - run: make test-full

@@ -41,4 +41,6 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/toolchains
+      - uses: mamba-org/setup-micromamba@v2 # Installs etcd and kube-apiserver.
+        if: matrix.target == 'test-system'
       - run: make "$TARGET"

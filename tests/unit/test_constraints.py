@@ -37,7 +37,7 @@ def wanted(airflow: str) -> list[Requirement]:
     texts += [text for extra in environment.EXTRAS for text in extras[extra]]
     texts += [text for g in environment.GROUPS[airflow] for text in PROJECT["dependency-groups"][g]]
     found = [Requirement(text) for text in texts]
-    if airflow.removesuffix("-fab") in environment.METAPACKAGE:
+    if airflow.partition("-")[0] in environment.METAPACKAGE:
         found = [r for r in found if r.name != "apache-airflow"]
     return [r for r in found if r.marker is None or r.marker.evaluate()]
 
