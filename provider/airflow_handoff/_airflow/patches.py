@@ -297,7 +297,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "signals",
             ("compat.suspension", "coordinators.attempt"),
             "Temporarily replaces signal handlers and pauses the `execution_timeout` timer.",
-            "Limits notifier run time, and terminates programs with the worker.",
+            "Limits notifier run time, and controls how programs stop.",
             requires=("airflow.sdk.execution_time.timeout:TimeoutPosix.handle_timeout(signum)",),
         ),
         Patch(

@@ -10,8 +10,8 @@ from airflow.sdk.timezone import utcnow
 from airflow_handoff._store.sql import MYSQL_MAX_BYTES
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.suspension import (
-    resume_delay,
     suspend_task,
+    timer_delay,
 )
 from airflow_handoff.hitl import result, text, transitions
 from airflow_handoff.hitl.approvers import open_to
@@ -127,7 +127,7 @@ def wait(
     now = utcnow()
     # Like an answer, a timer must not resume the task before the resume delay has passed. After a timer,
     # wait longer, so that a delayed answer can be delivered before the next one.
-    state = transitions.suspended(state, now, resume_delay() * (1 if reopened else 3))
+    state = transitions.suspended(state, now, timer_delay() * (1 if reopened else 3))
     suspend_task(
         cast("BaseOperator", context["task"]),
         trigger=lambda: _trigger(context, state, params, resumes),

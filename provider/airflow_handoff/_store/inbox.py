@@ -135,11 +135,14 @@ def stream(ti_ids: Sequence[str]) -> Iterator[RequestRecord]:
 
 
 def waiting_by_dag() -> dict[str, tuple[int, datetime]]:
-    """Return the number of open requests and the creation time of the oldest, by Dag."""
+    """Return the number of unanswered requests and the creation time of the oldest, by Dag."""
     from airflow.models.hitl import HITLDetail
 
     query = select_requests(Filters(), TI.dag_id, func.count(TI.id), func.min(HITLDetail.created_at))
-    rows = fetch(query.where(_is_open()).group_by(TI.dag_id))
+    # This includes a task that has resumed without an answer, for example to send a reminder.
+    is_waiting = TI.state.in_(sorted(SUSPENDED_STATES)) | TI.next_method.is_not(None)
+    query = query.where(TI.state.in_(ACTIVE_STATES), is_waiting, HITLDetail.responded_at.is_(None))
+    rows = fetch(query.group_by(TI.dag_id))
     # SQLite's min() drops the time zone.
     return {dag_id: (count, at.replace(tzinfo=at.tzinfo or timezone.utc)) for dag_id, count, at in rows}
 

@@ -21,6 +21,7 @@ from airflow.models.taskinstance import TaskInstance as TI
 from pydantic import TypeAdapter
 from sqlalchemy import JSON, Text, and_, case, cast, false, literal_column, null, or_, select, tuple_
 
+from airflow_handoff._store import edge_jobs
 from airflow_handoff._store.sql import parse_json, reading
 from airflow_handoff.compat.versions import HAS_REGIONS
 
@@ -132,6 +133,7 @@ class RequestRecord:
     :param times_out_at: When Airflow resumes the suspended task.
     :param plain_kwargs: Whether *next_kwargs* is known to have no serialization envelopes.
     :param bundle_version: The bundle version to which the run is pinned, if any.
+    :param edge_job_unfinished: Whether an Edge worker has yet to report the exit of the task's process.
     """
 
     dag_id: str
@@ -160,6 +162,7 @@ class RequestRecord:
     triggered_by: str | None = None
     plain_kwargs: bool = False
     bundle_version: str | None = None
+    edge_job_unfinished: bool = False
 
     @property
     def coordinates(self) -> TaskKey:
@@ -263,9 +266,13 @@ def task_columns() -> Any:
     ).outerjoin(HITLDetail, HITLDetail.ti_id == TI.id)
 
 
-@functools.cache
 def request_columns() -> Any:
     """Select all columns of a :class:`RequestRecord`."""
+    return _request_columns(edge_jobs.available())
+
+
+@functools.cache
+def _request_columns(has_edge_jobs: bool) -> Any:
     query = task_columns().add_columns(
         TI.dag_version_id,
         Job.latest_heartbeat.label("scheduler_seen_at"),
@@ -276,6 +283,7 @@ def request_columns() -> Any:
         DagRun.run_type,
         DagRun.triggering_user_name.label("started_by"),
         DagRun.start_date.label("started_at"),
+        (edge_jobs.is_unfinished() if has_edge_jobs else null()).label("edge_job_unfinished"),
     )
     return (
         query.outerjoin(Job, (Job.id == TI.queued_by_job_id) & (Job.state == "running"))
@@ -287,7 +295,7 @@ def request_columns() -> Any:
 @functools.cache
 def _result_type() -> Any:
     """Return a named tuple for :func:`request_columns`. Reading attributes of SQLAlchemy's rows is slow."""
-    names = [column["name"] for column in request_columns().column_descriptions]
+    names = [column["name"] for column in _request_columns(False).column_descriptions]
     return namedtuple("Result", names, defaults=[None] * len(names))
 
 
@@ -340,6 +348,7 @@ def as_record(result: Any) -> RequestRecord:
         operator=found.custom_operator_name,
         times_out_at=found.trigger_timeout,
         bundle_version=found.bundle_version,
+        edge_job_unfinished=bool(found.edge_job_unfinished),
     )
 
 

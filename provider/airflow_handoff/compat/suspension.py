@@ -10,6 +10,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from airflow_handoff.compat import settings
+from airflow_handoff.compat.executors import uses_edge
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_EARLY_RESUME
 
 if TYPE_CHECKING:
@@ -91,6 +92,14 @@ def resume_delay(*, rescheduled: bool = False) -> timedelta:
             return timedelta(0)
         seconds = max(seconds, conf.getint("workers", "min_heartbeat_interval", fallback=5) + _NOTICED)
     return timedelta(seconds=seconds)
+
+
+def timer_delay() -> timedelta:
+    """Return the minimum time between suspending a task and its next timer.
+
+    An answer waits until an Edge worker has reported the exit of the process, but a timer cannot.
+    """
+    return resume_delay(rescheduled=uses_edge())
 
 
 def notifier_timeout() -> float:

@@ -87,6 +87,10 @@ HAS_GLOBAL_TRACER = _VERSION >= (3, 2)
 HAS_TASK_METRICS = _VERSION >= (3, 2)
 #: A cleared task restarts once its worker confirms the termination (3.4 and later).
 HAS_TERMINATION_RECEIPT = _VERSION >= (3, 4)
+#: A worker exits without an error if its task was cleared before it started (3.4 and later).
+HAS_CLEAN_START_REJECTION = _VERSION >= (3, 4)
+#: A task keeps running when its worker receives SIGTERM (3.4 and later).
+HAS_WARM_SHUTDOWN = _VERSION >= (3, 4)
 #: A program can report its own execution timeout (3.4 and later).
 HAS_REPORTED_TIMEOUT = _VERSION >= (3, 4)
 #: An XCom backend can implement ``store_value`` and ``load_value`` (3.4 and later).

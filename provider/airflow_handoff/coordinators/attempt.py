@@ -8,13 +8,14 @@ import re
 import signal
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime, timezone
 from typing import Any
 
 from airflow_handoff._airflow.supervisor.limits import MAPPED_ARGUMENTS, TEMPLATES, ask_limit
 from airflow_handoff._airflow.supervisor.native import is_native
 from airflow_handoff._airflow.supervisor.task import BadRequest, TaskSupervisor
+from airflow_handoff.compat.versions import HAS_WARM_SHUTDOWN
 from airflow_handoff.coordinators.launch import Prepared, RunSettings, prepare_safely
 from airflow_handoff.coordinators.run import Run
 from airflow_handoff.coordinators.supervisor import AirflowSupervisor
@@ -44,6 +45,15 @@ _IGNORED_OPTIONS = (
 _TEMPLATE = re.compile(r"\{\{-?\s*[A-Za-z_]")
 
 
+@contextlib.contextmanager
+def _warm_shutdown() -> Iterator[None]:
+    """Let the task finish and report its outcome after SIGTERM, if Airflow lets a Python task do so."""
+    # Unlike SIG_IGN, a handler is not inherited by child processes.
+    with _handling([signal.SIGTERM] if HAS_WARM_SHUTDOWN else [], lambda number: None):
+        yield
+
+
+@_warm_shutdown()
 def run_program(
     settings: RunSettings, prepare: Callable[[], Prepared], task: Mapping[str, Any]
 ) -> tuple[int, str]:
@@ -63,7 +73,7 @@ def run_program(
         code: int = 1
         failure: str | None = str(error)
     else:
-        with run, _handling_signals(run):
+        with run, _terminating_with_worker(run):
             prepared = prepare_safely(prepare)
             run.launch(settings, prepared, telemetry.launching)
             supervisor = TaskSupervisor(
@@ -207,17 +217,21 @@ def _warn_about_ignored(
         supervisor.emit(_WARNING, _IGNORED_OPTIONS.format(", ".join(ignored)), {})
 
 
+def _terminating_with_worker(run: Run) -> contextlib.AbstractContextManager[None]:
+    """Terminate the program if the worker receives SIGINT, or SIGTERM without a warm shutdown."""
+    return _handling(
+        [signal.SIGINT] if HAS_WARM_SHUTDOWN else [signal.SIGINT, signal.SIGTERM],
+        lambda number: run.kill(f"The worker received {number.name} while the task was running."),
+    )
+
+
 @contextlib.contextmanager
-def _handling_signals(run: Run) -> Iterator[None]:
-    """Terminate the program if the worker receives SIGTERM or SIGINT."""
+def _handling(numbers: Sequence[signal.Signals], handle: Callable[[signal.Signals], None]) -> Iterator[None]:
     if threading.current_thread() is not threading.main_thread():
         yield  # Python delivers signals to the main thread only
         return
 
-    def handle(number: int, frame: Any) -> None:
-        run.kill(f"The worker received {signal.Signals(number).name} while the task was running.")
-
-    before = {number: signal.signal(number, handle) for number in (signal.SIGTERM, signal.SIGINT)}
+    before = {one: signal.signal(one, lambda number, _: handle(signal.Signals(number))) for one in numbers}
     try:
         yield
     finally:
@@ -284,6 +298,7 @@ class RunningTask:
         return self._supervisor.is_wanted()
 
 
+@_warm_shutdown()
 def run_method(
     work: Callable[[RunningTask], Terminal], task: Mapping[str, Any], *, use_xcom_backend: bool
 ) -> tuple[int, str]:

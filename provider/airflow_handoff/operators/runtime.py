@@ -14,6 +14,7 @@ require_airflow("airflow_handoff.operators.runtime")
 import dis  # noqa: E402
 import importlib  # noqa: E402
 import inspect  # noqa: E402
+import os  # noqa: E402
 from collections.abc import Callable, Collection, Mapping, Sequence  # noqa: E402
 from datetime import datetime, timedelta, timezone  # noqa: E402
 from typing import TYPE_CHECKING, Any, ClassVar  # noqa: E402
@@ -59,6 +60,8 @@ _BUILT_IN = tuple(
 )
 #: Keys that Airflow's serializer reserves in a task's result.
 _MARKED = ("__classname__", "__id__")
+#: The keys of a coordinator's ``extra`` with which KubernetesExecutor selects the pod of a stub task.
+_POD_OPTIONS = ("pod_template_file", "worker_container_repository", "worker_container_tag")
 _NOTHING: Any = object()
 
 
@@ -174,6 +177,7 @@ class ExternalRuntimeOperator(BaseOperator):
 
         ti: Any = context["ti"]
         runtime = resolve_runtime(self.runtime, self.runtime_kwargs)
+        self._warn_about_ignored_pod_options()
         arguments = self._arguments(context)
         bindings = self._bindings(arguments)
         bundle = getattr(ti, "bundle_instance", None)
@@ -193,6 +197,20 @@ class ExternalRuntimeOperator(BaseOperator):
         finally:
             telemetry.ended(run.host.exit_code, state)
         return ended
+
+    def _warn_about_ignored_pod_options(self) -> None:
+        """Warn if the runtime names an image or pod template, and this task does not select its own."""
+        in_default_pod = os.environ.get("AIRFLOW_IS_K8S_EXECUTOR_POD") and not self.executor_config
+        extra = (
+            _spec(self.runtime)[0].get("extra") if in_default_pod and isinstance(self.runtime, str) else None
+        )
+        if isinstance(extra, Mapping) and (ignored := [name for name in _POD_OPTIONS if name in extra]):
+            self.log.warning(
+                "This task runs in the default worker pod. Airflow applies the extra of runtime %r (%s) only "
+                "to stub tasks. To select another image or pod template, set executor_config on the task.",
+                self.runtime,
+                ", ".join(ignored),
+            )
 
     def _conclude(self, ended: Ended, airflow: _ResultCapture) -> Any:
         """Convert the program's outcome into the equivalent return value or Airflow exception."""

@@ -89,3 +89,16 @@ def test_invalid_boolean_uses_default(
     for word in ("False", "f", "0", "True", "t", "1"):
         monkeypatch.setenv(variable("guard_airflow_api"), word)
         assert settings.switch("guard_airflow_api") is conf.getboolean("handoff", "guard_airflow_api")
+
+
+@pytest.mark.parametrize(("executor", "seconds"), [("CeleryExecutor", 0), ("EdgeExecutor", 8)])
+def test_a_timer_waits_for_an_edge_worker(
+    monkeypatch: pytest.MonkeyPatch, executor: str, seconds: int
+) -> None:
+    """Answers have no fixed delay on either executor."""
+    monkeypatch.setattr(suspension, "HAS_EARLY_RESUME", True)
+    monkeypatch.setenv("AIRFLOW__CORE__EXECUTOR", executor)
+    assert (suspension.timer_delay().total_seconds(), suspension.resume_delay().total_seconds()) == (
+        seconds,
+        0,
+    )

@@ -18,7 +18,12 @@ import psutil
 import pytest
 
 from airflow_handoff._airflow.supervisor.config import newest_schema_version
-from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_REPORTED_TIMEOUT, HAS_TERMINATION_RECEIPT
+from airflow_handoff.compat.versions import (
+    HAS_COORDINATORS,
+    HAS_REPORTED_TIMEOUT,
+    HAS_TERMINATION_RECEIPT,
+    HAS_WARM_SHUTDOWN,
+)
 from airflow_handoff.process import Host
 
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
@@ -270,7 +275,7 @@ def test_exception_key_is_kept(stage: Any) -> None:
 # -- child processes
 
 
-@pytest.mark.parametrize("how", ["timeout", "sigterm", "clear", "startup", "broken"])
+@pytest.mark.parametrize("how", ["timeout", "signal", "clear", "startup", "broken"])
 def test_grandchild(stage: Any, how: str) -> None:
     """The whole tree is gone within the grace period, on every path."""
     keywords: dict[str, Any] = {"kill_grace": 1.0}
@@ -278,8 +283,9 @@ def test_grandchild(stage: Any, how: str) -> None:
     plain = False
     if how == "timeout":
         keywords["execution_timeout"] = 0.5
-    elif how == "sigterm":
-        timer = threading.Timer(1.0, os.kill, [os.getpid(), signal.SIGTERM])
+    elif how == "signal":
+        number = signal.SIGINT if HAS_WARM_SHUTDOWN else signal.SIGTERM
+        timer = threading.Timer(1.0, os.kill, [os.getpid(), number])
         timer.start()
     elif how == "clear":
         stage.api.refuse["/heartbeat"] = (410, {"reason": "not_found"})

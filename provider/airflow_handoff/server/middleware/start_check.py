@@ -8,6 +8,8 @@ from __future__ import annotations
 import logging
 from collections import Counter
 
+from airflow_handoff.compat.executors import starts_containers
+from airflow_handoff.compat.versions import HAS_CLEAN_START_REJECTION
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.middleware.fallback import may_have_approvals
 
@@ -38,6 +40,10 @@ def check_start(exchange: Exchange) -> BufferedResponse:
     if denied is None:
         return reply
     state, reason = denied
+    if HAS_CLEAN_START_REJECTION and starts_containers():
+        # With any other state, the container fails, and the executor keeps it or launches another.
+        # This one makes the worker log that the task was cleared, so other executors get the real state.
+        state = "restarting"
     return reply.with_json(
         {"detail": {"reason": "invalid_state", "message": reason, "previous_state": state}}, 409
     )

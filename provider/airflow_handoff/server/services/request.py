@@ -26,6 +26,8 @@ _RESUMING = frozenset({"scheduled", "queued", "running"})
 
 #: A scheduler with no heartbeat for this long is considered dead. Its replacement cannot fail the task.
 DEAD_AFTER = timedelta(seconds=30)
+#: An Edge worker that has not reported the exit of a suspended task after this long is considered dead.
+_EDGE_REPORTS_WITHIN = timedelta(minutes=2)
 #: A heartbeat counts if it is at most this long before the end of the resume delay.
 _EARLY = timedelta(seconds=1)
 #: Seconds between polls of the scheduler's heartbeat.
@@ -117,8 +119,11 @@ class OpenRequest:
 
         Up to Airflow 3.3, the scheduler fails a task that is queued again before it has seen the previous
         process exit. The process exits within *settle* of suspending, and a scheduler loop must then run.
+        EdgeExecutor needs the exit on every version, and records it.
         """
         suspended_at = self.record.updated_at
+        if suspended_at and self.record.edge_job_unfinished and now - suspended_at < _EDGE_REPORTS_WITHIN:
+            return HEARTBEAT_POLL
         if suspended_at is None or not settle:
             return 0.0
         young = (suspended_at + settle - now).total_seconds()

@@ -10,7 +10,7 @@ from airflow_handoff._store import dags, formats, keys, records, xcoms
 from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Interrupt, RunError, RunStatus
-from airflow_handoff.server.services import approval_keys
+from airflow_handoff.server.services import approval_keys, withdrawal
 from airflow_handoff.server.services.identity import require_session
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 
@@ -138,7 +138,7 @@ def status(user: Any, named: Run) -> RunStatus:
     """Describe the state of a run; blocks on the database."""
     run = _find_run(user, named)
     asked = asked_in(run)
-    interrupts = [_interrupt(one) for one in asked if one.request.status is RequestStatus.OPEN]
+    interrupts = [_interrupt(one) for one in asked if _awaits_answer(one.request)]
     ended = {"success": "Completed", "failed": "Failed"}.get(run.state)
     outcomes = [one.outcome["outcome"] for one in asked if one.outcome]
     return RunStatus(
@@ -151,6 +151,18 @@ def status(user: Any, named: Run) -> RunStatus:
         error=_error(asked) if ended == "Failed" else None,
         **(_result(user, run) if ended == "Completed" else {"result": None}),
     )
+
+
+def _awaits_answer(request: OpenRequest) -> bool:
+    """Return whether a request is open, or its task has resumed without an answer, as for a reminder."""
+    record = request.record
+    if request.status is not RequestStatus.BUSY or request.state is None or record.row is None:
+        return request.status is RequestStatus.OPEN
+    # A newer row belongs to a question that the stored state does not describe yet.
+    has_same_row = record.state == "scheduled" or (
+        record.queued_at and record.row.created_at < record.queued_at
+    )
+    return bool(has_same_row) and withdrawal.withdrawn(request) is None
 
 
 def _interrupt(asked: Asked) -> Interrupt:

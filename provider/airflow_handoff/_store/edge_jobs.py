@@ -1,0 +1,38 @@
+"""Read whether an Edge worker has reported the exit of a task's process.
+
+EdgeExecutor keeps one job row per attempt, and reuses it when the task resumes. A late report of the previous
+process overwrites that row, so that the task stays queued or fails.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from airflow.models.taskinstance import TaskInstance as TI
+from sqlalchemy import column, exists, inspect, table
+
+from airflow_handoff._store.sql import reading
+from airflow_handoff.compat.executors import uses_edge
+
+_KEY = ("dag_id", "task_id", "run_id", "map_index", "try_number")
+_JOBS = table("edge_job", *map(column, (*_KEY, "state")))
+#: A job is ``restarting`` from when a worker fetches it until the worker reports its start.
+_UNFINISHED = ("restarting", "running")
+_table_exists = False
+
+
+def available() -> bool:
+    """Return whether there are jobs to read. The first scheduler with EdgeExecutor creates their table."""
+    global _table_exists
+    if not uses_edge():
+        return False
+    if not _table_exists:
+        with reading() as session:
+            _table_exists = inspect(session.connection()).has_table(_JOBS.name)
+    return _table_exists
+
+
+def is_unfinished() -> Any:
+    """Select whether the job of a task instance has a process that has not been reported as finished."""
+    same_attempt = (_JOBS.c[name] == getattr(TI, name) for name in _KEY)
+    return exists().where(*same_attempt, _JOBS.c.state.in_(_UNFINISHED)).correlate(TI)

@@ -1,0 +1,91 @@
+"""What the Kubernetes page says about lost pods and restarts. Airflow fails before Handoff's code runs."""
+
+from __future__ import annotations
+
+import math
+import time
+
+import pytest
+from dev.executors import KubernetesStack
+from dev.kubelet import Delays
+from dev.stack import NEWEST
+
+from tests.system.remote import DAGS, asking, pod_of
+
+pytestmark = [pytest.mark.needs("postgresql"), pytest.mark.full]
+
+
+@pytest.fixture(scope="module")
+def k8s():
+    """Airflow with KubernetesExecutor, which soon notices a task that stays queued."""
+    timeout = {
+        "AIRFLOW__SCHEDULER__TASK_QUEUED_TIMEOUT": "60",
+        "AIRFLOW__SCHEDULER__TASK_QUEUED_TIMEOUT_CHECK_INTERVAL": "5",
+    }
+    with KubernetesStack(NEWEST, DAGS, env=timeout) as stack:
+        yield stack
+
+
+@pytest.mark.parametrize("overlaps", [False, True])
+def test_an_answer_survives_the_loss_of_its_pod(k8s, overlaps):
+    """If the previous pod ends after the next was created, the executor ignores the loss of that one."""
+    run_id = f"lost_{overlaps}"
+    delays = k8s.kubelet.run_delays[run_id] = Delays(exit=math.inf if overlaps else 0)
+    run = asking(k8s, "single", run_id)
+    first, delays.start = pod_of(run, "ask"), math.inf
+    k8s.until("the first pod", lambda: overlaps or first.removed)
+    assert run.answer("ask", "Approve").status_code == 200
+    second, delays.exit = pod_of(run, "ask", 1), 0
+    k8s.until("the first pod", lambda: first.removed)
+    k8s.kubelet.delete(second)
+    k8s.until("the second pod", lambda: second.removed)
+    delays.start = 0
+    assert run.wait_run() == "success", run.describe()
+    assert run.task_instance("ask")["try_number"] == 1
+    events = [entry["event"] for entry in k8s.get("eventLogs", run_id=run_id, limit=100)["event_logs"]]
+    assert ("stuck in queued reschedule" in events) is overlaps
+
+
+def escalation_fails_to_start(run):
+    """Stop the API server until the pod of the escalation has given up."""
+    run.stack.stop("api-server")
+    pod = pod_of(run, "ask", 1)
+    run.stack.until("the pod to fail", lambda: pod.phase == "Failed")
+    run.stack.start("api-server")
+    run.stack.wait_healthy()
+
+
+def test_a_timer_fails_a_task_without_retries_while_no_api_server_runs(k8s):
+    """This is why the upgrade steps stop the schedulers first."""
+    run = asking(k8s, "escalated")
+    escalation_fails_to_start(run)
+    assert run.wait_run() == "failed"
+
+
+def test_a_retry_reopens_the_request_after_the_outage(k8s):
+    """The first assignee can still answer."""
+    run = asking(k8s, "escalated_with_retry")
+    escalation_fails_to_start(run)
+
+    def reopened():
+        task = run.task_instance("ask")
+        return (task["state"], task["try_number"]) == (k8s.suspended_state, 2)
+
+    k8s.until("the second attempt", reopened)
+    assert run.answer("ask", "Approve", user="alice").status_code == 200
+    assert run.wait_run() == "success", run.describe()
+
+
+def test_a_timer_waits_while_the_scheduler_is_stopped(k8s):
+    """The escalation happens after the restart, in the same attempt."""
+    run = asking(k8s, "escalated")
+    due = time.monotonic() + 10
+    k8s.stop("scheduler")
+    k8s.stop("api-server")
+    k8s.until("the escalation to be due", lambda: time.monotonic() > due)
+    k8s.start("api-server")
+    k8s.wait_healthy()
+    k8s.start("scheduler")
+    k8s.until("the escalation", lambda: "Escalated to level 1" in run.task_log("ask"))
+    assert run.answer("ask", "Approve", user="bob").status_code == 200
+    assert (run.wait_run(), run.task_instance("ask")["try_number"]) == ("success", 1)
