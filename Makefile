@@ -111,6 +111,16 @@ mysql: $(call ready,$(NEWEST)-fab) ## Run the model-based tests on MySQL
 	@scripts/install-mysql.sh
 	@HANDOFF_DATABASE=mysql .venv-$(NEWEST)-fab/bin/python $(TESTS) -m "not full" tests/model
 
+COVERED = -m coverage run $(TESTS)
+coverage: $(call ready,$(NEWEST) $(NEWEST)-fab) tools ## Measure the coverage of unit, in-process and model tests
+	@$(BIN)/coverage erase
+	@$(BIN)/python $(COVERED) -m "$(QUICK)" tests/unit
+	@$(BIN)/python $(COVERED) -m "$(QUICK)" tests/inprocess
+	@HANDOFF_DATABASE=postgresql .venv-$(NEWEST)-fab/bin/python $(COVERED) -m "not full" tests/model
+	@$(BIN)/coverage combine --quiet && $(BIN)/coverage html --quiet --directory build/coverage/html
+	@for package in hitl _request server; do \
+		echo "$$package: $$($(BIN)/coverage report --format total --include "provider/airflow_handoff/$$package/*")%"; done
+
 # With tools as a prerequisite, a parallel make would start this long target last.
 model: $(call ready,$(NEWEST)-fab) ## Run the short model-based tests and their regression tests on PostgreSQL
 	@scripts/install-tools.sh
@@ -192,5 +202,5 @@ bench-whole-dags: bench-native-dags # The former name.
 
 .PHONY: help venv environments constraints tools executors clean test test-system test-full test-language lint types unit \
 	compat $(COMPAT) inprocess smoke system system-shared system-separate slow fab model model-long model-mutations \
-	compare mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-model docs release check-tag demo features \
+	compare coverage mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-model docs release check-tag demo features \
 	$(BENCHMARKS) bench-answers

@@ -39,7 +39,7 @@ METAPACKAGE = {"3.4": "apache-airflow==3.4.0"}
 EXTRAS = ["airflow", "client", "server"]
 #: Only the newest environment checks style and builds the documentation.
 GROUPS = {"3.1": ["test"], "3.2": ["test"], "3.3": ["test", "git"]}
-GROUPS[NEWEST] = ["test", "lint", "docs", "node", "git", "ai"]
+GROUPS[NEWEST] = ["test", "lint", "docs", "node", "git", "ai", "coverage"]
 #: Groups of environments. FAB needs separate ones because its pins conflict with the test tools.
 SEVERAL = {"all": list(PINS), "fab": [f"{version}-fab" for version in PINS]}
 for _version in SEVERAL["all"]:
@@ -51,7 +51,7 @@ PINS["3.1.0"], PYTHONS["3.1.0"], GROUPS["3.1.0"] = ["apache-airflow==3.1.0"], PY
 PINS["3.1.0"] += ["fastapi<0.118", "cadwyn<6", "aiosqlite<0.22", "universal-pathlib<0.3", "httpx<0.29"]
 PINS["3.1.0"] += ["structlog<25.5", "pyjwt<2.11", "cryptography<51"]  # It fails with later versions.
 SEVERAL["minimum"] = ["3.1.0"]
-GROUPS[f"{NEWEST}-fab"].append("sso")
+GROUPS[f"{NEWEST}-fab"] += ["sso", "coverage"]
 #: KubernetesExecutor and EdgeExecutor have their own environment, because they slow down Airflow's start.
 _name = f"{NEWEST}-executors"
 PINS[_name] = [
