@@ -152,7 +152,8 @@ class Kubelet:
         self._wait(lambda waited: pod.deleted or waited >= delays().start)
         pod.exit_code = code = _KILLED if pod.deleted or self._closed.is_set() else self._execute(pod)
         self._wait(lambda waited: waited >= delays().exit)
-        ended = {"exitCode": code, "reason": "Error" if code else "Completed", "finishedAt": _now()}
+        reason = "ContainerStatusUnknown" if pod.process is None else "Error" if code else "Completed"
+        ended = {"exitCode": code, "reason": reason, "finishedAt": _now()}
         self._report(pod, "Failed" if code else "Succeeded", {"terminated": ended})
         self._wait(lambda waited: pod.deleted)
         self.delete(pod, grace_seconds=0)
