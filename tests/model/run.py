@@ -49,7 +49,7 @@ class Run:
 
     def __init__(self, airflow, scenario, **arguments):
         self.airflow, self.scenario = airflow, scenario
-        self.dag_id = f"payment_{next(_NUMBERS)}"
+        self.dag_id = f"payment_{next(_NUMBERS):04}"
         self.path = f"/api/v2/dags/{self.dag_id}/dagRuns/R"
         self.handoff_path = f"/handoff/v1/dags/{self.dag_id}/runs/R"
         self._clears = 0

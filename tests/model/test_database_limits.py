@@ -56,7 +56,7 @@ def test_long_body(airflow, body):
     run = Run(airflow, QUORUM, body=body)
     run.approve()
     assert run.state("pay") == "success"
-    assert "Approved by ada and bob" in rows(run)[0]
+    assert "Approved by Ada Example (ada) and Bob Example (bob)" in rows(run)[0]
 
 
 @pytest.mark.parametrize("channel", ["rest", "page", "airflow"])

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import hashlib
 import io
 import json
+import tempfile
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 
@@ -15,6 +17,7 @@ from pydantic import BaseModel, computed_field
 from sqlalchemy import delete, select
 from tests.model.run import Forms, Run
 from tests.model.scenarios import APPROVAL, CALLBACK, QUORUM, RESULT_QUORUM, TIMEOUT, Scenario
+from tests.model.test_history import request_page, text
 from tests.model.test_history import rows as history_rows
 from tests.unit.spreadsheets import read_sheets
 
@@ -153,7 +156,7 @@ def test_mark_success(airflow, target):
         ("mark_success", "olaf", True, "marked_success"),
     ]
     history = airflow.call("ada", "GET", f"/handoff/history?dag={run.dag_id}").text
-    assert "Marked as successful by olaf" in history
+    assert "Marked as successful by Olaf Example (olaf)" in history
 
 
 def test_mark_success_after_a_rejection(airflow):
@@ -164,7 +167,7 @@ def test_mark_success_after_a_rejection(airflow):
     rejection, mark = entries(run)
     assert (mark["values"], mark["body"]) == (rejection["values"], None)
     page = airflow.call("ada", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask").text
-    assert "Marked as successful by olaf" in page
+    assert "Marked as successful by Olaf Example (olaf)" in page
 
 
 def test_clear_cancels_votes(airflow):
@@ -186,11 +189,74 @@ def test_vote_counts_after_a_retry(airflow):
     assert [(one["try_number"], one["counted"]) for one in entries(run)] == [(1, True), (2, True)]
 
 
-@pytest.mark.full
-def test_callback_counts(airflow):
-    run = Run(airflow, CALLBACK)
+def test_callback_has_its_status_and_hash_but_no_payload(airflow):
+    run, body = Run(airflow, CALLBACK, retries=0), b'{"status":"fatal","payload":{"id":"secret-9"}}'
+    run.advance()
+    assert airflow.call("ada", "POST", f"{run.handoff_path}/callbacks/ask", content=body).is_success
+    run.advance()
+    (entry,) = entries(run)
+    values = {"status": "fatal", "payload_recorded": False, "body_sha256": hashlib.sha256(body).hexdigest()}
+    assert (entry["channel"], entry["values"], entry["question"]["values"]) == ("callback", values, values)
+    run.ok("rita", "DELETE", run.path)
+    assert "fatal" in text(request_page(run).text)
+    with create_session() as session:
+        logged = " ".join(filter(None, session.scalars(select(Log.extra).filter_by(dag_id=run.dag_id))))
+    assert ("secret-9" in logged, '"status": "success"' in logged) == (False, False)
+
+
+def test_download_has_the_requests_of_the_page(airflow, monkeypatch):
+    """One run is pending, and in another the amount was corrected."""
+    monkeypatch.setattr("airflow_handoff.server.services.history._BATCH", 1)
+    run = Run(airflow, QUORUM, params={"amount": Param(12005, type="integer")})
+    votes = {"R": [("ada", 12005)], "S": [("ada", 12005), ("bob", 12005)], "T": [("cleo", 7), ("bob", 7)]}
+    for run_id, given in votes.items():
+        if run_id != "R":
+            run.ok("rita", "POST", run.path.removesuffix("/R"), dag_run_id=run_id, logical_date=None)
+        for user, amount in given:
+            run.advance()
+            path = f"/handoff/v1/dags/{run.dag_id}/runs/{run_id}/approve/ask"
+            run.ok(user, "POST", path, approved=True, data={"amount": amount})
+    run.advance()
+    for is_deleted in (False, True):
+        # Only the body of an existing request mentions the amount before the correction.
+        searches = [
+            ({}, "SSTT"),
+            ({"text": "12005"}, "SS" if is_deleted else "SSTT"),
+            ({"approver": "cleo"}, "TT"),
+        ]
+        for query, runs in [*searches, ({"approver": "ada ex"}, "SS"), ({"approver": "dan"}, "")]:
+            rows, about = download(run, **query)
+            assert "".join(row["Run"] for row in rows) == runs, (query, is_deleted)
+            assert about["Requests"] == len(history_rows(run, **query)) == len(set(runs))
+        for run_id in "" if is_deleted else "ST":
+            run.ok("rita", "DELETE", run.path.removesuffix("R") + run_id)
+
+
+def test_download_has_control_totals(airflow):
+    run = Run(airflow, QUORUM)
+    run.advance()
+    digest = run.request()["handoff"]["digest"]
     run.approve()
-    assert [(one["channel"], one["counted"]) for one in entries(run)] == [("callback", True)]
+    rows, about = download(run)
+    with create_session() as session:
+        ids = session.scalars(select(Log.id).filter_by(dag_id=run.dag_id, event="handoff_answer")).all()
+        oldest = min(session.scalars(select(Log.dttm)))
+    assert [(row["Entry ID"], row["Digest"]) for row in rows] == [(one, digest) for one in sorted(ids)]
+    assert (about["Exported by"], datetime.fromisoformat(about["Audit log starts"])) == ("admin", oldest)
+    assert (about["Decisions: rows"], about["Requests without a decision"]) == (2, 0)
+
+
+def test_download_of_a_cleared_task_keeps_its_votes(airflow):
+    run = Run(airflow, QUORUM)
+    run.approve()
+    run.clear()
+    assert [row["Approver"] for row in download(run)[0]] == ["ada", "bob"]
+
+
+def test_download_without_a_temporary_directory_is_an_error_page(airflow, monkeypatch, tmp_path):
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "missing"))
+    response = airflow.call("admin", "GET", "/handoff/history/export")
+    assert (response.status_code, "cannot write temporary files" in response.text) == (503, True)
 
 
 @pytest.mark.full
@@ -231,8 +297,8 @@ def test_download_follows_the_history_filters(airflow):
     assert json.loads(rows[0]["Values"]) == {"supplier": "Müller & Söhne GmbH"}
     assert (about["Search"], "Incomplete" in about) == ("söhne gmbh", False)
     yesterday = today - timedelta(days=1)
-    assert [row["Decision"] for row in download(run, since=yesterday)[0]] == ["timeout"]
-    assert [row["Outcome"] for row in download(run, until=yesterday)[0]] == ["timed_out"]
+    assert [row["Decision"] for row in download(run, since=yesterday)[0]] == ["answer", "timeout"]
+    assert download(run, until=yesterday)[0] == history_rows(run, until=yesterday) == []
     assert download(run, text="absent")[0] == []
     assert airflow.call("admin", "GET", "/handoff/history/export?since=31.1.2027").status_code == 400
 

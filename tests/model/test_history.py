@@ -48,7 +48,26 @@ def test_lists_all_approvers(airflow):
     assert rows(run) == []
     run.approve("bob")
     (row,) = rows(run)
-    assert "Approved by ada and bob" in row
+    assert "Approved by Ada Example (ada) and Bob Example (bob)" in row
+
+
+def test_lists_name_delegates_and_the_reader(airflow):
+    run = Run(airflow, QUORUM, subject="Pay " + "invoice 17, " * 400)
+    run.delegate("cleo", "dan")
+    run.approve("dan", "bob")
+    approved = "Approved by Dan Example (dan) for Cleo Example (cleo) and"
+    (mine,), (closed,) = rows(run, "inbox", "rita", view="asked"), rows(run, user="bob", approver="cleo")
+    assert f"{approved} Bob Example (bob)" in mine
+    assert f"{approved} you" in closed
+    assert len(closed) < 500
+
+
+def test_cancelled_vote_is_not_marked_as_approved(airflow):
+    run = Run(airflow, QUORUM)
+    run.approve("ada")
+    run.answer("bob", quantity=5)
+    run.advance()
+    assert re.findall(r'<li class="(approved|void)"', request_page(run).text) == ["void", "approved"]
 
 
 def test_rejection_does_not_hide_earlier_approval(airflow):
@@ -57,18 +76,18 @@ def test_rejection_does_not_hide_earlier_approval(airflow):
     run.answer("bob", "Reject")
     run.advance()
     (row,) = rows(run)
-    assert "Rejected by bob" in row
-    assert "ada approved" in row
+    assert "Rejected by Bob Example (bob)" in row
+    assert "(ada) approved" in row
 
 
 def test_record_survives_run_deletion(deleted):
     (row,) = rows(deleted)
-    assert all(part in row for part in ("Pay Müller?", "Approved by ada and bob"))
+    assert all(part in row for part in ("Pay Müller?", "Approved by Ada Example (ada) and Bob Example (bob)"))
     assert (
         "rita" in row.lower()
     )  # Airflow records the display name or the username, depending on its version.
     page = text(request_page(deleted).text)
-    assert all(part in page for part in ("was deleted", "Invoice 17", "ada approved", "Quantity 3"))
+    assert all(part in page for part in ("was deleted", "Invoice 17", "(ada) approved", "Quantity 3"))
     assert "deleted" in deleted.airflow.call(None, "GET", deleted.links("ada")[0]).text
     audit = deleted.ok("admin", "GET", f"/handoff/v1/audit?dag_id={deleted.dag_id}")
     assert [entry["question"]["subject"] for entry in audit["entries"]] == ["Pay Müller?"] * 2
@@ -146,9 +165,9 @@ def test_attempts_are_listed_separately(airflow, restart):
     run.answer("bob", "Reject")
     run.advance()
     latest, first = rows(run)
-    assert "Rejected by bob" in latest
+    assert "Rejected by Bob Example (bob)" in latest
     assert "ada" not in latest
-    assert "Approved by ada" in first
+    assert "Approved by Ada Example (ada)" in first
 
 
 def test_lists_reassignment_and_withdrawal(airflow):
@@ -162,8 +181,8 @@ def test_lists_reassignment_and_withdrawal(airflow):
     assert airflow.call("rita", "POST", action, data=values | {"note": "Duplicate"}).status_code == 303
     run.advance()
     (row,) = rows(run)
-    assert "Withdrawn by rita" in row
-    assert "Reassigned to dan by admin" in row
+    assert "Withdrawn by Rita Example (rita)" in row
+    assert "Reassigned to Dan Example (dan) by you" in row
 
 
 @pytest.mark.parametrize(("defaults", "status"), [(None, "Timed out"), ("Approve", "Approved on timeout")])

@@ -95,7 +95,10 @@ def test_auditor_exports_everything(airflow):
     run = Run(airflow, QUORUM)
     run.approve()
     history = airflow.call("auditor", "GET", f"/handoff/history?dag={run.dag_id}").text
-    assert ("Approved by ada and bob" in history, "my answers" in history) == (True, False)
+    assert ("Approved by Ada Example (ada) and Bob Example (bob)" in history, "my answers" in history) == (
+        True,
+        False,
+    )
     response = airflow.call("auditor", "GET", f"/handoff/history/export?dag={run.dag_id}")
     sheets = read_sheets(io.BytesIO(response.content))
     assert [row[7] for row in sheets["Decisions"] if row[1] == run.dag_id] == ["ada", "bob"]

@@ -83,11 +83,11 @@ def test_status_names_only_the_missing_group(airflow):
     run = Run(airflow, APPROVAL, assigned_users=None, groups=groups)
     for user in ("ada", "dan"):
         vote(run, user)
-        assert "Waiting for Cleo Example, 1 of 2" in page(run)
+        assert "Waiting for Cleo Example (cleo), 1 of 2" in page(run)
     taken = run.ok("cleo", "POST", f"{run.handoff_path}/approve/ask", approved=True)
     assert taken["progress"].startswith("2 of 2")
     run.advance()
-    assert "Approved by ada, dan and cleo" in rows(run)[0]
+    assert "Approved by Ada Example (ada), Dan Example (dan) and Cleo Example (cleo)" in rows(run)[0]
 
 
 def test_later_stage_shows_earlier_approvals(airflow, monkeypatch):
@@ -102,7 +102,8 @@ def test_later_stage_shows_earlier_approvals(airflow, monkeypatch):
     for markup in (page(run, "bob", "cfo"), airflow.call(None, "GET", link).text):
         before_form = text(markup.partition('name="option"')[0])
         assert all(
-            part in before_form for part in ("Manager?", "Approved by ada", "only after the credit note")
+            part in before_form
+            for part in ("Manager?", "Approved by Ada Example (ada)", "only after the credit note")
         )
     with monkeypatch.context() as patch:
         patch.setattr("airflow_handoff._airflow.accounts.account", lambda *_: None)

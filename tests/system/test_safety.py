@@ -181,7 +181,9 @@ def test_mysql():
         assert [quorum.answer(user) for user in ("alice", "bob", "carol")] == [403, 200, 200]
         assert result.answer("bob", comment="Счёт 👍") == 200
         assert [run.wait(pay="success") for run in (quorum, result)] == [2, 1]
-        assert "Approved by bob and carol" in airflow.client().get("/handoff/history").text
+        assert re.search(
+            r"Approved by [^<]*bob[^<]* and [^<]*carol", airflow.client().get("/handoff/history").text
+        )
 
 
 class TwoTeams(Stack):

@@ -23,11 +23,19 @@ def read_sheets(file: IO[bytes]) -> dict[str, list[list[str | float | None]]]:
         }
 
 
+def records(rows: list[list[str | float | None]]) -> list[dict]:
+    """Return the rows below a sheet's heading, by column. Empty cells are omitted."""
+    pairs = (zip(rows[0], row, strict=False) for row in rows[1:])
+    return [{name: value for name, value in row if value is not None} for row in pairs]
+
+
 def _cells(row: ElementTree.Element) -> list[str | float | None]:
     cells: list[str | float | None] = []
     for cell in row:
         assert cell.find(".//{*}f") is None
-        cells += [None] * (ord(cell.attrib["r"][0]) - ord("A") - len(cells))
+        letters = reversed(cell.attrib["r"].rstrip("0123456789"))
+        column = sum(26**place * (ord(letter) - ord("A") + 1) for place, letter in enumerate(letters))
+        cells += [None] * (column - 1 - len(cells))
         text = re.sub("_x([0-9A-Fa-f]{4})_", lambda code: chr(int(code[1], 16)), "".join(cell.itertext()))
         cells.append(text if cell.get("t") == "inlineStr" else float(text))
     return cells

@@ -75,7 +75,7 @@ def test_the_base_needs_no_airflow(wheel):
     """An SDK author installs a light package; Airflow comes with an extra."""
     required = Parser().parsestr(metadata(wheel, "METADATA")).get_all("Requires-Dist")
     base = {re.split(r"[^\w.-]", r)[0].lower() for r in required if "extra ==" not in r}
-    assert {"click", "jsonschema", "msgpack", "psutil", "pydantic", "pyyaml"} <= base
+    assert {"click", "jsonschema", "msgpack", "psutil", "pydantic", "pyyaml", "xlsxwriter"} <= base
     assert not base & {"apache-airflow", "fastapi", "httpx", "jinja2", "itsdangerous", "rich", "sqlalchemy"}
     airflow = [r for r in required if r.startswith("apache-airflow") and "extra == 'airflow'" in r]
     assert len(airflow) == 2

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from airflow.models.log import Log
 from airflow.models.taskinstance import TaskInstance as TI
-from sqlalchemy import Text, and_, cast, false, func, or_, select, tuple_
+from sqlalchemy import Text, and_, cast, false, func, or_, select, true, tuple_
 from sqlalchemy.orm import aliased
 
 from airflow_handoff._store import audit_log
@@ -47,6 +47,7 @@ class Key(NamedTuple):
     :param at: The time of its answer or its last audit log entry.
     :param subject: The start of the subject, for sorting.
     :param is_active: Whether its task is still processing the answer, and so might reopen the request.
+    :param has_row: Whether it was found in ``hitl_detail``.
     """
 
     ti_id: Any
@@ -56,6 +57,8 @@ class Key(NamedTuple):
     at: datetime
     subject: str
     is_active: bool
+    has_row: bool
+    map_index: int | None
 
 
 def keys(filters: Filters, order: Order, limit: int) -> list[Key]:
@@ -77,6 +80,11 @@ def dag_ids() -> set[str]:
     return {dag_id for (dag_id,) in rows} | audit_log.read_audited_dags(EVENTS)
 
 
+def oldest_entry() -> datetime | None:
+    """Return how far the audit log reaches back."""
+    return next((at for (at,) in fetch(select(Log.dttm).order_by(Log.dttm).limit(1))), None)
+
+
 def entries(attempts: Sequence[Key]) -> list[audit_log.LogEntry]:
     """Read the audit log entries of the given attempts, oldest first."""
     tasks = tuple_(Log.dag_id, Log.run_id, Log.task_id).in_({key[1:4] for key in attempts})
@@ -85,7 +93,7 @@ def entries(attempts: Sequence[Key]) -> list[audit_log.LogEntry]:
 
 
 def entry_conditions(filters: Filters) -> list[Any]:
-    """Match the audit log entries of the requests that the history lists for *filters*."""
+    """Match the audit log entries of the requests that have contained the search terms at any time."""
     if not filters.words:
         return filters.conditions(Log)
     other = aliased(Log)
@@ -96,7 +104,7 @@ def entry_conditions(filters: Filters) -> list[Any]:
 
 
 def _sorted(query: Any, order: Order, limit: int) -> list[Key]:
-    ti_id, dag_id, _, _, at, subject, _ = query.selected_columns
+    ti_id, dag_id, _, _, at, subject, *_ = query.selected_columns
     first = {"dag": [dag_id], "subject": [subject]}.get(order, [])
     query = query.order_by(*first, at.desc() if order == "newest" else at, ti_id).limit(limit)
     return [Key._make(row) for row in fetch(query)]
@@ -107,27 +115,41 @@ def _select_answered(filters: Filters) -> Any:
 
     task = (HITLDetail.ti_id, TI.dag_id, TI.run_id, TI.task_id)
     rest = (HITLDetail.responded_at, func.substr(HITLDetail.subject, 1, 100), TI.state.in_(ACTIVE_STATES))
-    query = select_requests(replace(filters, text=""), *task, *rest).where(
+    query = select_requests(replace(filters, text=""), *task, *rest, true(), map_index_column())
+    query = query.where(
         HITLDetail.responded_at.is_not(None), *within(HITLDetail.responded_at, filters.since, filters.until)
     )
+    logged = select(Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number)
+    attempt = tuple_(TI.dag_id, TI.run_id, TI.task_id, map_index_column(), TI.try_number)
+    if filters.approver:
+        in_row = contains(HITLDetail.responded_by_user_name, filters.approver)
+        query = query.where(in_row | attempt.in_(logged.where(_answered_by(Log, filters.approver))))
     if not filters.words:
         return query
     # If a Dag sets a body, the row lacks the result. The outcome's entry has it.
-    outcomes = select(Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number).where(
+    outcomes = logged.where(
         Log.event == Event.OUTCOME,
         *within(Log.dttm, filters.since, None),
         *(_has_word(Log, word) for word in filters.words),
     )
-    attempt = tuple_(TI.dag_id, TI.run_id, TI.task_id, map_index_column(), TI.try_number)
     return query.where(and_(*map(row_has_word, filters.words)) | attempt.in_(outcomes))
 
 
 def _select_logged(filters: Filters) -> Any:
+    other = aliased(Log)
+    answers = select(other.id).where(*_same_attempt(other), _answered_by(other, filters.approver))
     return _last_entries(dialect()).where(
+        answers.exists() if filters.approver else true(),
         *filters.conditions(Log),
         *within(Log.dttm, filters.since, filters.until),
         *(_has_word(Log, word) for word in filters.words),
     )
+
+
+def _answered_by(log: Any, name: str) -> Any:
+    delegator = text_after(json_between(log.extra, '"on_behalf_of": {', "}"), '"name": ')
+    names = or_(contains(log.owner, name), contains(log.owner_display_name, name))
+    return (log.event == Event.ANSWER) & (names | contains_json(delegator, name))
 
 
 def _has_word(log: Any, word: str) -> Any:
@@ -145,8 +167,8 @@ def _last_entries(database: str) -> Any:
         (other.id > Log.id) | (Log.event == Event.WITHDRAWN),
     )
     subject = text_after(Log.extra, _SUBJECT, 100)
-    query = select(_attempt(Log), Log.dag_id, Log.run_id, Log.task_id, Log.dttm, subject, false())
-    return query.where(
+    task = (_attempt(Log), Log.dag_id, Log.run_id, Log.task_id)
+    return select(*task, Log.dttm, subject, false(), false().label("has_row"), Log.map_index).where(
         Log.event.in_((*_DESCRIBED, Event.WITHDRAWN)), ~_has_row(database), ~superseded.exists()
     )
 

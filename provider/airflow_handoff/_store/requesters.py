@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any
@@ -106,17 +106,24 @@ def _append(connection: Any, run: Any, name: str | None, account: Mapping[str, s
 
 def recorded(record: RequestRecord) -> Mapping[str, str] | None:
     """Return the account that was recorded for a task's Dag run."""
+    return recorded_for([record]).get(record.ti_id)
+
+
+def recorded_for(records: Sequence[RequestRecord]) -> dict[str, Mapping[str, str]]:
+    """Like :func:`recorded`, by attempt ID."""
     # The condition on task_id lets the database use Airflow's index on (dag_id, task_id, run_id).
-    query = select(Log.id, Log.owner_display_name, Log.extra).filter_by(
-        dag_id=record.dag_id, task_id=None, run_id=record.run_id, event=Event.RUN_TRIGGERED
+    query = select(Log.id, Log.dag_id, Log.run_id, Log.owner_display_name, Log.extra).where(
+        Log.dag_id.in_({one.dag_id for one in records}), Log.run_id.in_({one.run_id for one in records})
     )
     with reading() as session:
-        latest = max(session.execute(query), key=lambda row: row.id, default=None)
+        rows = sorted(session.execute(query.filter_by(task_id=None, event=Event.RUN_TRIGGERED)))
+    latest = {(row.dag_id, row.run_id): row for row in rows}
     # An entry with another name belongs to a deleted run with the same ID.
-    if latest is None or latest.owner_display_name != record.started_by:
-        return None
-    account: Mapping[str, str] = json.loads(latest.extra)["account"]
-    return account
+    return {
+        one.ti_id: json.loads(row.extra)["account"]
+        for one in records
+        if (row := latest.get((one.dag_id, one.run_id))) and row.owner_display_name == one.started_by
+    }
 
 
 def usernames_once_called(name: str) -> set[str]:

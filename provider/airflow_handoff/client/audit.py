@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import csv
+import io
 import json
 import shutil
 import sys
@@ -20,6 +21,7 @@ from airflow_handoff.client.reference import RequestRef
 PAGE = 1000
 Page = list[dict[str, Any]]
 _OUTDATED = "--full, --until, --search and XLSX exports require a newer Handoff on the API server."
+_NO_ROWS = "Released rows and changes require a newer Handoff on the API server."
 
 COLUMNS = (
     *("when", "who", "request", "dag_id", "run_id", "task_id", "map_index", "try_number", "approval_key"),
@@ -30,16 +32,22 @@ COLUMNS = (
 FULL_COLUMNS = (
     *COLUMNS,
     *("iteration", "decision", "subject", "body", "values", "truncated", "counted", "outcome"),
-    *("dag_version", "bundle_version"),
+    *("dag_version", "bundle_version", "id", "changes"),
 )
 
 
 def pages(
-    client: HandoffClient, *, warn: Callable[[str], object], map_index: int | None = None, **filters: Any
+    client: HandoffClient,
+    *,
+    warn: Callable[[str], object],
+    about: dict[str, Any] | None = None,
+    map_index: int | None = None,
+    **filters: Any,
 ) -> Iterator[Page]:
     """Yield the answers that the caller can view, oldest first, as the pages arrive.
 
     :param warn: Called once if some answers are hidden from the caller.
+    :param about: Receives the caller's name and the start of the audit log.
     :param filters: Query parameters of the endpoint. ``None`` values are omitted.
     :raises RequestNotFound: If the plugin is not loaded.
     """
@@ -54,9 +62,12 @@ def pages(
         entries = [_named(entry) for entry in part(page, "entries", list) if isinstance(entry, Mapping)]
         if page.get("full") is None and {"full", "until", "search"} & set(filters):
             raise ServerUnreachable(_OUTDATED)  # It has ignored them.
-        if page.get("withheld") and not warned:
-            warn(str(page["withheld"]))
+        lacks_rows = _NO_ROWS if "rows" in filters and "user" not in page else None
+        if not warned and (warning := " ".join(filter(None, (page.get("withheld"), lacks_rows)))):
+            warn(warning)
             warned = True
+        if about is not None:
+            about |= {name: page.get(name) for name in ("user", "oldest")}
         yield [entry for entry in entries if map_index in (None, entry.get("map_index"))]
         # Older servers support only offsets.
         kind = "cursor" if "next_cursor" in page else "offset"
@@ -72,11 +83,17 @@ def write_json(pages: Iterable[Page]) -> None:
     sys.stdout.write("[]\n" if separator == "[" else "\n]\n")
 
 
-def write_csv(pages: Iterable[Page], columns: Sequence[str] = COLUMNS) -> None:
-    """Print CSV, starting when the first page has arrived."""
+def write_csv(pages: Iterable[Page], columns: Sequence[str] = COLUMNS, *, bom: bool = False) -> None:
+    """Print CSV, starting when the first page has arrived.
+
+    :param bom: Whether to write UTF-8 with a byte order mark, without which Excel assumes a code page.
+    """
+    if bom and isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(encoding="utf-8", errors="backslashreplace")
     writer = csv.DictWriter(sys.stdout, columns)
     for number, page in enumerate(pages):
         if number == 0:
+            sys.stdout.write("\ufeff" * bom)
             writer.writeheader()
         writer.writerows(flat(entry, columns) for entry in page)
         sys.stdout.flush()
@@ -85,7 +102,7 @@ def write_csv(pages: Iterable[Page], columns: Sequence[str] = COLUMNS) -> None:
 def write_xlsx(pages: Iterable[Page], filters: Mapping[str, Any], warnings: Sequence[str]) -> None:
     """Write a workbook to standard output once the last page has arrived, so an error leaves it empty.
 
-    :param warnings: Read after the last page.
+    :param warnings: Read after the last page, like *filters*.
     """
     with tempfile.TemporaryFile() as file:
         with workbook.writing(file) as book:
@@ -120,9 +137,5 @@ def _cell(value: Any) -> str:
     elif isinstance(value, (dict, list)):
         text = json.dumps(value, sort_keys=True, ensure_ascii=False)
     else:
-        return str(value) if isinstance(value, int) else _safe(str(value))
-    return _safe(text)
-
-
-def _safe(text: str) -> str:
-    return f"'{text}" if text[:1] in ("=", "+", "-", "@", "\t", "\r") else text
+        return str(value) if isinstance(value, int) else workbook.csv_text(str(value))
+    return workbook.csv_text(text)

@@ -451,7 +451,7 @@ def print_result(result: Any, as_json: bool, sentence: str = "") -> None:
 @click.option("--dag-id", help="Filter by Dag ID.")
 @click.option("--run-id", help="Filter by run ID.")
 @click.option("--task-id", help="Filter by task ID.")
-@click.option("--search", help="Search the requests for words, as the History page does.")
+@click.option("--search", help="Search the requests for words, including their values before a correction.")
 @click.option(
     "--full", is_flag=True, help="Add the other decisions, whether each vote counted, and outcomes."
 )
@@ -462,6 +462,9 @@ def print_result(result: Any, as_json: bool, sentence: str = "") -> None:
     default="table",
     show_default=True,
     help="xlsx implies --full.",
+)
+@click.option(
+    "--bom", is_flag=True, help="Start CSV with a byte order mark, so that Excel reads it as UTF-8."
 )
 @click.option("--json", "as_json", is_flag=True, help="Same as --format json.")
 @with_connection
@@ -474,6 +477,7 @@ def audit(
     task_id: str | None,
     full: bool,
     form: str,
+    bom: bool,
     as_json: bool,
     **filters: str | None,
 ) -> None:
@@ -492,18 +496,18 @@ def audit(
     form, warnings = "json" if as_json else form, list[str]()
     if form == "xlsx" and sys.stdout.isatty():
         raise InvalidUse("Redirect the workbook to a file: handoff audit --format xlsx > decisions.xlsx")
-    chosen |= {**filters, "full": full or form == "xlsx" or None}
+    chosen |= {**filters, "full": full or form == "xlsx" or None, "rows": form == "xlsx" or None}
 
     def warn(text: str) -> None:
         warnings.append(text)
         _warn(text)
 
     with client_of(connection) as client:
-        pages = _with_progress(audit_trail.pages(client, **chosen, warn=warn))
+        pages = _with_progress(audit_trail.pages(client, **chosen, warn=warn, about=chosen))
         if form == "xlsx":
             audit_trail.write_xlsx(pages, chosen, warnings)
         elif form == "csv":
-            audit_trail.write_csv(pages, audit_trail.FULL_COLUMNS if full else audit_trail.COLUMNS)
+            audit_trail.write_csv(pages, audit_trail.FULL_COLUMNS if full else audit_trail.COLUMNS, bom=bom)
         elif form == "json":
             audit_trail.write_json(pages)
         else:

@@ -328,6 +328,7 @@ class HandoffFacts(BaseModel):
 class AuditEntry(_InLoop):
     """One answer."""
 
+    id: int = Field(description="The ID of the entry in Airflow's audit log.")
     when: datetime
     who: str | None
     dag_id: str
@@ -352,6 +353,27 @@ class AuditEntry(_InLoop):
         return self.channel
 
 
+class AuditChange(BaseModel):
+    """A value that an answer changed. An added, removed or excluded row has one for each column."""
+
+    action: str = Field("changed", description="changed, added, removed, excluded or restored.")
+    field: str
+    row: int | str | None = Field(None, description="The row's key, or else its number.")
+    column: str | None = None
+    before: Any = None
+    after: Any = None
+    reason: str | None = Field(None, description="Why the row was excluded.")
+    format: Any = Field(None, description="The JSON Schema format of the values, such as decimal or date.")
+
+
+class AuditTable(BaseModel):
+    """A list of rows that a request released."""
+
+    field: str
+    columns: dict[str, Any] = Field(description="Each column's JSON Schema format, or null.")
+    rows: list[dict[str, Any]]
+
+
 class AuditDecision(AuditEntry):
     """A vote or other decision, with its effect. A field is null if its audit log entry cannot supply it."""
 
@@ -364,6 +386,8 @@ class AuditDecision(AuditEntry):
     outcome: str | None = Field(description="The request's outcome, such as approved or pending.")
     dag_version: int | None
     bundle_version: str | None
+    changes: list[AuditChange]
+    tables: list[AuditTable] = Field(description="With `rows`, what the last counted answer released.")
 
 
 class Audit(BaseModel):
@@ -378,6 +402,8 @@ class Audit(BaseModel):
     withheld: str | None = Field(
         None, description="Names the Dags for which only the caller's answers are listed."
     )
+    user: str | None = Field(None, description="With `full`, the caller's username.")
+    oldest: datetime | None = Field(None, description="With `full`, the time of the oldest retained entry.")
 
 
 class Requests(BaseModel):

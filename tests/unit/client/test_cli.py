@@ -517,6 +517,18 @@ def test_audit_as_csv_runs_no_formula(server: ScriptedServer) -> None:
     assert tuple(row) == audit.COLUMNS
 
 
+def test_csv_is_text_in_a_spreadsheet_that_splits_at_semicolons(server: ScriptedServer) -> None:
+    """Without --bom, the first column keeps its name for scripts."""
+    entry = {**ENTRY, "who": "Jürgen", "comment": 'ok;=1+1;"@A1\n-2+3'}
+    page = {"entries": [entry], "next_offset": None}
+    server.script("GET", "/handoff/v1/audit", *(httpx.Response(200, json=page) for _ in range(2)))
+    data = run("audit", "--format", "csv", "--bom").stdout_bytes
+    assert data == b"\xef\xbb\xbf" + run("audit", "--format", "csv").stdout_bytes
+    cells = [cell for row in csv.reader(io.StringIO(data.decode()), delimiter=";") for cell in row]
+    assert "Jürgen" in cells[1]
+    assert [cell for cell in cells if cell.startswith(("=", "@", "-"))] == []
+
+
 @pytest.mark.parametrize("sent", ["door", "channel"])
 def test_case_csv_column(server: ScriptedServer, sent: str) -> None:
     """Both column names work with any server version."""
@@ -544,7 +556,9 @@ def test_full_audit_in_every_format(server: ScriptedServer) -> None:
     sheets = read_sheets(io.BytesIO(run("audit", "--format", "xlsx", "--search", "Müller").stdout_bytes))
     cells = dict(zip(*sheets["Decisions"], strict=False))
     assert (cells["Run"], cells["Comment"], cells["Counted"]) == ("0018", "=HYPERLINK(1)", "no")
-    assert sheets["About"][1:] == [["Search", "Müller"], ["Incomplete", "Only yours."]]
+    about = dict(sheets["About"])
+    assert (about["Search"], about["Decisions: rows"]) == ("Müller", 1)
+    assert about["Incomplete"].startswith("Only yours. Released rows and changes require a newer Handoff")
     assert {call.url.params["full"] for call in server.calls} == {"true"}
 
 

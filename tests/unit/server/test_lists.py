@@ -280,7 +280,7 @@ async def test_history_lists_respondents(api: Api, dag_id: str) -> None:
     (later,) = re.findall(r'rel="next" href="\?([^"]*)"', first.text)
     assert await subjects(api, dag_id, where="history", **dict(parse_qsl(html.unescape(later)))) == ["second"]
     shown = await api.call("GET", f"/handoff/history?dag={dag_id}", cookie=True)
-    assert "Approved by admin" in shown.text
+    assert "Approved by you" in shown.text
 
 
 async def test_requester_can_track_and_withdraw(api: Api, dag_id: str) -> None:
@@ -307,7 +307,7 @@ async def test_requester_can_track_and_withdraw(api: Api, dag_id: str) -> None:
     assert await subjects(api, dag_id, "alice", view="asked") == []
     listed = await api.call("GET", f"/handoff/inbox?view=asked&dag={dag_id}", user="bob", cookie=True)
     assert re.findall(r'"status \w+">([^<]*)', listed.text) == [
-        *("Waiting for alice", "Waiting for bob, 1 of 2", "Approved by alice"),
+        *("Waiting for alice", "Waiting for you, 1 of 2", "Approved by alice"),
     ]
     path = f"/handoff/answer?{urlencode({'dag_id': dag_id, 'run_id': 'run', 'task_id': 'open'})}"
     for name, ended in (("open", "scheduled" if HAS_AWAITING_INPUT else "failed"), ("voted", "failed")):
@@ -380,7 +380,7 @@ async def test_case_answers_outlive_their_process_in_the_history(
     counted = {"outcome": "approved", "code": None, "try_number": 2, "answer": answer}
     rows.add_xcom(dag_id, "tried again", "handoff", counted)
     shown = (await api.call("GET", f"/handoff/history?dag={dag_id}", cookie=True)).text
-    cell = r'Approved by admin</p>\s*(?:<p class="help">([^<]*)</p>)?'
+    cell = r'Approved by you</p>\s*(?:<p class="help">([^<]*)</p>)?'
     result = re.findall(rf'answer\?[^"]*">([^<]*)</a>.*?{cell}', shown, re.DOTALL)
     assert {html.unescape(name): text.lower() for name, text in result} == {
         "died": "the task failed before processing the answer",

@@ -1,7 +1,9 @@
-"""Download the decisions that match the history's filters as an XLSX file."""
+"""Download the decisions of the requests that the history lists, as an XLSX file."""
 
 from __future__ import annotations
 
+import itertools
+import logging
 import tempfile
 from collections.abc import Iterator
 from datetime import datetime, timezone
@@ -12,46 +14,57 @@ from fastapi.routing import APIRouter
 from starlette.responses import StreamingResponse
 
 from airflow_handoff import workbook
+from airflow_handoff._store.history import oldest_entry
+from airflow_handoff._store.inbox import Filters
 from airflow_handoff.server.caller import User
-from airflow_handoff.server.models import Audit
+from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import lists
-from airflow_handoff.server.services import decisions
-from airflow_handoff.server.services.audit import AuditQuery
+from airflow_handoff.server.services import audit, decisions, history
 
+log = logging.getLogger(__name__)
 router = APIRouter()
-_PAGE, _CHUNK_BYTES = 1000, 1 << 16
+_CHUNK_BYTES = 1 << 16
 
 
 @router.get("/history/export")
 def export(request: Request, user: User) -> Response:
-    """Start the download. The first page is read beforehand, so that errors get an error page."""
-    workbook.require_library()
-    filters = lists.history_query(request).filters
-    query = AuditQuery(
-        **{name: getattr(filters, name) or None for name in ("run_id", "since", "until")},
-        search=filters.text,
-        dag_id_contains=filters.dag,
-        full=True,
-        limit=_PAGE,
-    )
+    """Start the download. The first batch is written beforehand, so that errors get an error page."""
+    content = _content(user, lists.history_query(request).filters)
+    try:
+        first = next(content)
+    except ConnectionError:
+        raise
+    except OSError as error:
+        log.error("Could not write the temporary files of an export: %s", error)
+        text = "The export failed because the API server cannot write temporary files."
+        raise ApiError(503, f"{text} Ask an Airflow administrator to check its TMPDIR.") from None
     name = f"decisions-{datetime.now(timezone.utc):%Y-%m-%d}.xlsx"
     return StreamingResponse(
-        _content(user, query, decisions.read(user, query)),
+        itertools.chain([first], content),
         media_type=workbook.MEDIA_TYPE,
         headers={"content-disposition": f'attachment; filename="{name}"'},
     )
 
 
-def _content(user: Any, query: AuditQuery, page: Audit) -> Iterator[bytes]:
-    withheld = page.withheld
+def _content(user: Any, filters: Filters) -> Iterator[bytes]:
+    name, withheld, requests, undecided = str(user.get_name()), set[str](), 0, 0
     with tempfile.TemporaryFile() as file:
         with workbook.writing(file) as book:
-            while True:
-                book.add(entry.model_dump(mode="json") for entry in page.entries)
+            for batch in history.exported(user, filters):
+                audited, others = audit.readable(user, {dag_id for dag_id, _ in batch})
+                lines = [line for _, entries in batch for line in entries if line.event in decisions.EVENTS]
+                written = set[int]()
+                for line, entry in decisions.described(
+                    audit.visible(lines, name, audited, others), others, rows=True
+                ):
+                    if entry:
+                        book.add([entry.model_dump(mode="json")])
+                        written.add(line.id)
+                withheld, requests = withheld | others, requests + len(batch)
+                undecided += sum(written.isdisjoint(line.id for line in entries) for _, entries in batch)
                 yield b""  # The browser shows the download, and cancelling it ends the export here.
-                if page.next_cursor is None:
-                    break
-                page = decisions.read(user, query.model_copy(update={"cursor": page.next_cursor}))
-            book.describe(query.model_dump(mode="json"), withheld)
+            about = {**vars(filters), "search": filters.text, "dag_id_contains": filters.dag}
+            about |= {"user": name, "oldest": oldest_entry(), "requests": requests, "undecided": undecided}
+            book.describe(about, audit.withheld(withheld))
         file.seek(0)
         yield from iter(lambda: file.read(_CHUNK_BYTES), b"")

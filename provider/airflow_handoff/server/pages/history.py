@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -10,6 +10,7 @@ from fastapi import Request, Response
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
+from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.approvers import listed
@@ -23,7 +24,6 @@ from airflow_handoff.server.pages.localization import formats_of
 from airflow_handoff.server.pages.status import (
     Status,
     answer_status,
-    requester,
     task_result,
     verb,
     why_closed,
@@ -34,15 +34,16 @@ from airflow_handoff.server.services.history import Attempt
 from airflow_handoff.server.services.runs import outcomes_of
 
 
-def rows(request: Request, attempts: Sequence[Attempt]) -> Iterator[dict[str, Any]]:
+def rows(request: Request, attempts: Sequence[Attempt], names: users.Names) -> Iterator[dict[str, Any]]:
     """Yield the rows of the history list."""
     outcomes = outcomes_of([one.request for one in attempts if one.request])
     for attempt in attempts:
-        row, task_key = _summary(attempt) | {"notes": list(_notes(attempt))}, attempt.task_key
+        row, task_key = _summary(attempt, names) | {"notes": list(_notes(attempt, names))}, attempt.task_key
         if (current := attempt.request) and current.record.row:
             yield row | {
                 "subject": current.record.row.subject,
-                "requester": requester(current),
+                "requester": row["requester"]
+                or names[starter(current.record.started_by, current.record.run_type)],
                 "url": page_of(request, current.record),
                 "result": task_result(current, outcomes.get(attempt.ti_id)),
             }
@@ -63,74 +64,90 @@ def record_page(request: Request, task_key: TaskKey, user: Any) -> Response:
     if current and current.state in records.SUSPENDED_STATES:
         attempts = [one for one in attempts if one.ti_id != current.ti_id]
     only = None if apiserver.may_access(user, "GET", "AUDIT_LOG", task_key.dag_id) else str(user.get_name())
+    names = users.Names(user)
     return render(
         request,
         "record.html",
         **users.header(user),
         task_key=task_key,
-        sections=[_summary(one) | _details(one, only, formats_of(request)) for one in attempts],
+        names=names,
+        sections=[_summary(one, names) | _details(one, only, formats_of(request)) for one in attempts],
         current=current and current.row and page_of(request, current),
         deleted=not records.read_runs(task_key.run_id, task_key.dag_id),
         withheld=only is not None,
     )
 
 
-def _summary(attempt: Attempt) -> dict[str, Any]:
-    started = attempt.fact("requester")
+def _summary(attempt: Attempt, names: users.Names) -> dict[str, Any]:
+    started = attempt.fact("requester") or {}
+    name = started.get("username") or started.get("name")
     return {
         "subject": (attempt.fact("question") or {}).get("subject") or attempt.task_key.task_id,
         "task_key": attempt.task_key,
-        "requester": starter(started.get("name"), started.get("run_type")) if started else "",
-        "status": _status(attempt),
+        "requester": names[starter(name, started.get("run_type"))] if started else "",
+        "status": _status(attempt, names),
         "answered_at": attempt.at,
     }
 
 
-def _status(attempt: Attempt) -> Status:
+def _status(attempt: Attempt, names: users.Names) -> Status:
     if withdrawals := attempt.events(Event.WITHDRAWN):
-        return Status("closed", f"Withdrawn by {withdrawals[-1].who}")
+        return Status("closed", f"Withdrawn by {names[withdrawals[-1].who or '']}")
     if marks := attempt.events(Event.MARKED):
-        return Status("closed", f"Marked as successful by {marks[-1].who}")
+        return Status("closed", f"Marked as successful by {names[marks[-1].who or '']}")
     if attempt.outcome:
-        return _outcome_status(attempt.outcome)
+        return _outcome_status(attempt, names)
     if not (attempt.request and (row := attempt.request.record.row)):
         return Status("closed", "Closed without a recorded outcome")
     if row.responded_at is None:
         return Status("closed", why_closed(attempt.request))
-    return answer_status(row.chosen_options, (row.responded_by or {}).get("name"))
+    return answer_status(row.chosen_options, names[row.responded_by["name"]] if row.responded_by else None)
 
 
-def _outcome_status(facts: Mapping[str, Any]) -> Status:
+def _outcome_status(attempt: Attempt, names: users.Names) -> Status:
     """Credit only the votes that were counted and agree with the outcome."""
+    facts = attempt.outcome
     outcome, voters = str(facts.get("outcome")), facts.get("voters") or ()
+    delegators = {
+        _name(one, "respondent"): _name(one, "on_behalf_of") for one in attempt.events(Event.ANSWER)
+    }
+    voters = [{**one, "name": names.acting(one["name"], delegators.get(one["name"]))} for one in voters]
     text = outcome.replace("_", " ").capitalize()
     kind = next((kind for kind in ("approved", "rejected") if kind in outcome), "closed")
     if facts.get("timedout"):
         return Status(kind, text if outcome == "timed_out" else f"{text} on timeout")
     if kind == "closed" and voters and facts.get("kind") != "callback":
         return answer_status(voters[-1]["options"], voters[-1]["name"])
-    names = [voter["name"] for voter in voters if verb(voter["options"]) == kind]
-    return Status(kind, f"{text} by {listed(names)}" if names else text)
+    agreed = [voter["name"] for voter in voters if verb(voter["options"]) == kind]
+    return Status(kind, f"{text} by {listed(agreed)}" if agreed else text)
 
 
-def _notes(attempt: Attempt) -> Iterator[str]:
+def _name(entry: LogEntry, role: str) -> str | None:
+    return (entry.facts.get(role) or {}).get("name")
+
+
+def _notes(attempt: Attempt, names: users.Names) -> Iterator[str]:
     """Yield the answers and reassignments that the status line does not mention."""
-    answers, status = attempt.events(Event.ANSWER), _status(attempt)
+    answers, status = attempt.events(Event.ANSWER), _status(attempt, names)
     effects = decisions.effects_within(attempt.entries)
     void = {entry_id for entry_id, effect in effects.items() if effect.counted is False}
     is_decided = status.kind != "closed" and not attempt.outcome.get("timedout")
     options = {tuple(entry.facts.get("chosen_options") or ()) for entry in answers}
     if answers and (void or len(options) > 1 or not is_decided):
         yield "Answers: " + ", ".join(
-            f"{entry.who} {action(entry)}{' (not counted)' * (entry.id in void)}" for entry in answers
+            f"{names[entry.who or '']} {logged(entry).described(names)}"
+            + " (not counted)" * (entry.id in void)
+            for entry in answers
         )
     for entry in attempt.events(Event.REASSIGNED):
-        yield f"Reassigned to {entry.facts.get('to')} by {entry.who}"
+        yield f"Reassigned to {names[str(entry.facts.get('to'))]} by {names[entry.who or '']}"
 
 
 def _details(attempt: Attempt, only: str | None, formats: Formats) -> dict[str, Any]:
     """Return the question and timeline. With *only*, other users' comments and channels are omitted."""
     question, timeline = attempt.fact("question") or {}, []
+    if received := [one for one in attempt.events(Event.ANSWER) if "body_sha256" in one.facts]:
+        question = snapshots.in_entry(received[-1].facts) or {}
     effects = decisions.effects_within(attempt.entries)
     for line in filter(action, attempt.entries):
         entry = logged(line)

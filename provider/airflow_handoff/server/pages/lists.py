@@ -29,7 +29,7 @@ from airflow_handoff.server.pages import batch, forms, users
 from airflow_handoff.server.pages.history import rows as history_rows
 from airflow_handoff.server.pages.html import home, markdown, page_of, render, render_template
 from airflow_handoff.server.pages.localization import days, formats_of
-from airflow_handoff.server.pages.status import answer_status, requester, status_of, task_result
+from airflow_handoff.server.pages.status import decided_status, requesters_of, status_of, task_result
 from airflow_handoff.server.services import history, inbox
 from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.request import OpenRequest
@@ -40,7 +40,7 @@ router = APIRouter()
 
 TITLES: Mapping[inbox.View, str] = {
     "mine": "For me",
-    "votes": "Partly voted",
+    "votes": "Partly approved",
     "all": "All",
     "asked": "My requests",
     "history": "History",
@@ -52,6 +52,7 @@ _ORDERS: Mapping[Order, str] = {
     "dag": "Dag",
     "subject": "Title",
 }
+_TERMS = ("dag", "run_id", "text", "approver")
 #: Searching older requests is slow on a large database, so users widen the range themselves.
 _HISTORY_DAYS = 30
 #: Deadlines within this time are highlighted.
@@ -66,6 +67,7 @@ class ListQuery:
     dag: str = ""
     run_id: str = ""
     text: str = ""
+    approver: str = ""
     order: Order = "oldest"
     per_page: int = 25
     page: int = 1
@@ -78,7 +80,8 @@ class ListQuery:
     def filters(self) -> Filters:
         """The filters for the database query."""
         since, until = days(self.since or "", self.until, self.zone)
-        return Filters(dag=self.dag, run_id=self.run_id, text=self.text, since=since, until=until)
+        terms: Any = {name: getattr(self, name) for name in _TERMS}
+        return Filters(**terms, since=since, until=until)
 
     @property
     def offset(self) -> int:
@@ -157,7 +160,7 @@ def _read(query: QueryParams, **fixed: Any) -> ListQuery:
     for name, raw in query.items():
         value = raw.replace("\0", "").strip()[:1000]
         if (
-            name in ("dag", "run_id", "text")
+            name in _TERMS
             or (name == "view" and value in inbox.VIEWS)
             or (name == "order" and value in _ORDERS)
         ):
@@ -196,7 +199,7 @@ def _closed(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
         return {"rows": [], "total": 0, "invalid": True, "notice": {"kind": "bad", "title": error.detail}}
     found = history.listed(user, filters, query.order, query.per_page, query.offset)
     return {
-        "rows": list(history_rows(request, found.attempts)),
+        "rows": list(history_rows(request, found.attempts, users.Names(user))),
         "total": found.total,
         "capped": found.capped,
         "is_auditor": apiserver.may_access(user, "GET", "AUDIT_LOG", None),
@@ -211,14 +214,14 @@ def _current(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
     rows, viewer = [], Viewer(user)
     shown = {one.record.dag_id for one in found.requests if selectable}
     viewer.assume_permission(permitted_dags(user, shown, inbox.READ, inbox.ANSWER))
-    names = users.Names()
+    names, requesters = users.Names(user), requesters_of(found.requests)
     for index, one in enumerate(found.requests):
         row = _row(one.once_counted(), formats, abandoned[index], names)
-        row["url"] = page_of(request, one.record)
+        row |= {"url": page_of(request, one.record), "requester": names[requesters[index]]}
         if selectable:
             row |= _selection(one, viewer, formats) | {"url": f"{row['url']}&{query.at(first + index)}"}
         elif row["status"].kind != "pending":
-            row |= _answer(one, outcomes.get(one.record.ti_id))
+            row |= _answer(one, outcomes.get(one.record.ti_id), names)
         rows.append(row)
     counts = Counter(option for one in found.requests for option in one.question.options)
     options = [option for option, _ in counts.most_common()]
@@ -234,7 +237,6 @@ def _row(request: OpenRequest, formats: Formats, abandoned: bool, names: users.N
     row = {
         "subject": request.question.subject,
         "task_key": request.task_key,
-        "requester": names.with_username(requester(request)),
         "status": status,
     }
     if status.kind != "pending":
@@ -272,13 +274,13 @@ def _selection(request: OpenRequest, viewer: Viewer, formats: Formats) -> dict[s
     }
 
 
-def _answer(request: OpenRequest, outcome: Outcome | None) -> dict[str, Any]:
+def _answer(request: OpenRequest, outcome: Outcome | None, names: users.Names) -> dict[str, Any]:
     row = request.record.row
     if row is None or row.responded_at is None:
         return {}
     return {
         "subject": row.subject,
-        "status": answer_status(row.chosen_options, (row.responded_by or {}).get("name")),
+        "status": decided_status(outcome, status_of(request, names), names),
         "answered_at": row.responded_at,
         "deadline": None,
         "result": task_result(request, outcome),

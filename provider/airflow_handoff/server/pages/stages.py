@@ -14,6 +14,7 @@ from airflow_handoff.hitl.graph import UnreadableDag
 from airflow_handoff.hitl.links import request_query
 from airflow_handoff.server.pages import timeline
 from airflow_handoff.server.pages.status import Status, final_status, status_of
+from airflow_handoff.server.pages.users import Names
 from airflow_handoff.server.services import approval_keys, starts
 from airflow_handoff.server.services.identity import account_of
 from airflow_handoff.server.services.request import OpenRequest
@@ -59,7 +60,8 @@ def earlier(request: OpenRequest, user: Any, formats: Formats) -> Stages:
         if min(index, record.map_index) < 0 or task_id in same_item
     ]
     found = map(OpenRequest.leniently, inbox.load(ti_ids[-MAX_STAGES:]).values())
-    return Stages([_stage(one, formats) for one in found], len(finished))
+    names = Names(user)
+    return Stages([_stage(one, formats, names) for one in found], len(finished))
 
 
 def _same_item(record: RequestRecord) -> dict[str, int]:
@@ -91,7 +93,7 @@ def _same_item(record: RequestRecord) -> dict[str, int]:
     return found
 
 
-def _stage(request: OpenRequest, formats: Formats) -> Stage:
+def _stage(request: OpenRequest, formats: Formats, names: Names) -> Stage:
     query = request_query(*request.record.coordinates[:4], request.record.iteration)
-    status = final_status(request, status_of(request))
+    status = final_status(request, status_of(request, names), names)
     return Stage(request.question.subject, query, status, timeline.answers(request, formats)[0])

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import datetime, timezone
 from typing import NamedTuple
 
+from airflow_handoff._store import requesters
 from airflow_handoff._store.keys import Event
 from airflow_handoff.hitl.approvers import listed, turns
 from airflow_handoff.hitl.policy import needed_approvals
@@ -35,7 +36,16 @@ class Status(NamedTuple):
 
 def requester(request: OpenRequest) -> str:
     """Name the user or event that triggered the request's Dag run."""
-    return starter(request.record.started_by, request.record.run_type)
+    return requesters_of([request])[0]
+
+
+def requesters_of(requests: Sequence[OpenRequest]) -> list[str]:
+    """Like :func:`requester`, with one query. Airflow may record a display name instead of the username."""
+    records = [one.record for one in requests]
+    found = requesters.recorded_for(records) if any(one.started_by for one in records) else {}
+    return [
+        starter(found.get(one.ti_id, {}).get("username", one.started_by), one.run_type) for one in records
+    ]
 
 
 def verb(options: Sequence[str]) -> str:
@@ -45,7 +55,7 @@ def verb(options: Sequence[str]) -> str:
 
 def status_of(request: OpenRequest, names: Names | None = None) -> Status:
     """Summarize who the request is waiting for, who answered it, or why it is closed."""
-    row, status = request.record.row, request.status
+    row, status, names = request.record.row, request.status, Names() if names is None else names
     if row is None and status is RequestStatus.OVER:
         outcome = outcomes_of([request]).get(request.record.ti_id, {}).get("outcome", "")
         if outcome.endswith("_by_rule"):
@@ -60,12 +70,14 @@ def status_of(request: OpenRequest, names: Names | None = None) -> Status:
             "closed", "This request is not open. Its task was cleared or retried and will ask again."
         )
     if row.responded_at is not None:
-        return answer_status(row.chosen_options, (row.responded_by or {}).get("name"))
+        return answer_status(
+            row.chosen_options, names[row.responded_by["name"]] if row.responded_by else None
+        )
     if status is RequestStatus.OVER:
         return Status("closed", why_closed(request))
     if status is RequestStatus.BUSY and (withdrawn := withdrawal.withdrawn(request)):
         return Status("closed", withdrawn)
-    return Status("pending", _waiting_for(request, Names() if names is None else names))
+    return Status("pending", _waiting_for(request, names))
 
 
 def answer_status(options: Sequence[str], user: str | None) -> Status:
@@ -75,24 +87,36 @@ def answer_status(options: Sequence[str], user: str | None) -> Status:
     return Status(kind, f"{kind.capitalize()} {f'by {user}' if user else 'on timeout'}{chosen}")
 
 
-def final_status(request: OpenRequest, last_answer: Status) -> Status:
+def final_status(request: OpenRequest, last_answer: Status, names: Names | None = None) -> Status:
     """Replace the status of a quorum's last approval with that of the whole vote, once it is recorded.
 
     Mark Success overrides any answer.
     """
+    names = Names() if names is None else names
     for line in audit.read_entries(request.task_key, Event.MARKED, limit=100):
         if line.facts.get("ti_id") == request.record.ti_id:
-            return Status("closed", f"Marked as successful by {line.who}")
+            return Status("closed", f"Marked as successful by {names[line.who or '']}")
     outcome = outcomes_of([request]).get(request.record.ti_id) if last_answer.kind == "approved" else None
-    if outcome is None:
+    return decided_status(outcome, last_answer, names)
+
+
+def decided_status(outcome: Outcome | None, last_answer: Status, names: Names) -> Status:
+    """Name every approver of an outcome."""
+    if outcome is None or last_answer.kind != "approved":
         return last_answer
     if outcome["outcome"] == "superseded":
         return Status("closed", _SUPERSEDED)
     if outcome["outcome"] == "rejected":
         return Status("rejected", "Rejected because the quorum was not reached")
-    votes = map(Vote.model_validate, outcome.get("votes") or ())
-    names = [vote.respondent.name for vote in votes if vote.approved and vote.respondent]
-    return answer_status([APPROVE], listed(names)) if names else last_answer
+    votes, voters = map(Vote.model_validate, outcome.get("votes") or ()), outcome.get("voters") or ()
+    approvers = [
+        names.acting(vote.respondent.name, vote.on_behalf_of.name if vote.on_behalf_of else None)
+        for vote in votes
+        if vote.approved and vote.respondent
+    ]
+    # With a custom XCom backend, only the voters are known.
+    approvers = approvers or [names[one["name"]] for one in voters if one["options"] == [APPROVE]]
+    return answer_status([APPROVE], listed(approvers)) if approvers else last_answer
 
 
 def _waiting_for(request: OpenRequest, display_names: Names) -> str:

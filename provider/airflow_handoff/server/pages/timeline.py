@@ -21,6 +21,7 @@ from airflow_handoff.server.services.runs import Outcome, outcomes_of
 
 #: An audit log entry may be timestamped slightly before its answer.
 _CLOCK_SLACK = timedelta(seconds=1)
+_ASKED_AGAIN = "asked again after a change"
 _WITHHELD = "Showing only your own answers to earlier attempts. Others require permission to read audit logs."
 
 
@@ -37,6 +38,17 @@ class Entry:
     comment: str | None = None
     changes: Sequence[display.Change] = ()
     notes: Sequence[str] = ()
+    #: The other users that *action* ends with, each after a phrase such as "on behalf of".
+    others: Sequence[tuple[str, str]] = ()
+
+    @property
+    def is_void(self) -> bool:
+        """Whether it is a vote that no longer counts."""
+        return not {"not counted", _ASKED_AGAIN}.isdisjoint(self.notes)
+
+    def described(self, names: Mapping[str, str]) -> str:
+        """Return the action, with the page's name for each user."""
+        return " ".join([self.action, *(f"{phrase} {names[name]}" for phrase, name in self.others)])
 
     def is_logged_as(self, line: LogEntry) -> bool:
         """Return whether *line* can be the audit log's record of this answer."""
@@ -109,13 +121,12 @@ def answers(request: OpenRequest, formats: Formats, user: Any = None) -> tuple[l
 
 def action(line: LogEntry) -> str:
     """Describe what the user of an audit log entry did."""
-    facts = line.facts
     if line.event == Event.ANSWER:
-        return _action(facts.get("chosen_options") or (), (facts.get("on_behalf_of") or {}).get("name"))
+        return verb(line.facts.get("chosen_options") or ())
     return {
         Event.WITHDRAWN: "withdrew the request",
         Event.MARKED: "marked the task as successful",
-        Event.REASSIGNED: f"reassigned from {facts.get('from')} to {facts.get('to')}",
+        Event.REASSIGNED: "reassigned",
     }.get(line.event, "")
 
 
@@ -125,7 +136,9 @@ def logged(line: LogEntry) -> Entry:
     channel = facts.get("channel", facts.get("door")) if line.event == Event.ANSWER else None
     notes = [f"via {channels.label(channel)}"] if channel else []
     comment = facts.get("comment") or facts.get("note")
-    return Entry(decisions.answered_at(line), line.who or "", action(line), comment, (), notes)
+    others = [(side, str(facts.get(side))) for side in ("from", "to") if line.event == Event.REASSIGNED]
+    others += [("on behalf of", facts["on_behalf_of"]["name"])] if facts.get("on_behalf_of") else []
+    return Entry(decisions.answered_at(line), line.who or "", action(line), comment, (), notes, others)
 
 
 def _other_events(lines: Sequence[LogEntry], user: Any) -> Iterator[Entry]:
@@ -141,10 +154,6 @@ def _sorted(entries: list[Entry]) -> list[Entry]:
 def _pop_match(entries: list[Entry], line: LogEntry) -> Entry | None:
     index = next((index for index, entry in enumerate(entries) if entry.is_logged_as(line)), None)
     return None if index is None else entries.pop(index)
-
-
-def _action(options: Sequence[str], delegator: str | None) -> str:
-    return f"{verb(options)} on behalf of {delegator}" if delegator else verb(options)
 
 
 def _visible_answers(request: OpenRequest, formats: Formats) -> list[Entry]:
@@ -170,15 +179,16 @@ def _visible_answers(request: OpenRequest, formats: Formats) -> list[Entry]:
 
 def _stored_votes(request: OpenRequest, stored: Outcome, formats: Formats) -> Iterator[Entry]:
     counted = stored.get("votes") or ([stored["answer"]] if stored.get("answer") else ())
-    for votes, notes in ((stored.get("earlier") or (), ["asked again after a change"]), (counted, [])):
+    for votes, notes in ((stored.get("earlier") or (), [_ASKED_AGAIN]), (counted, [])):
         for vote in map(Vote.model_validate, votes):
             yield Entry(
                 vote.responded_at,
                 vote.respondent.name if vote.respondent else "",
-                _action(vote.chosen_options, vote.on_behalf_of.name if vote.on_behalf_of else None),
+                verb(vote.chosen_options),
                 vote.comment,
                 _changes(request, vote.changed, formats),
                 notes,
+                [("on behalf of", vote.on_behalf_of.name)] if vote.on_behalf_of else (),
             )
 
 

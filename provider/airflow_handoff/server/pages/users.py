@@ -15,16 +15,30 @@ _MAX_LISTED, _MAX_SUGGESTED = 500, 5
 
 
 class Names(dict[str, str]):
-    """Maps usernames and email addresses to display names, looking each one up once."""
+    """Maps usernames and email addresses to the one name that pages use, looking each one up once.
+
+    It includes the username, because users can edit their display name, so that is no evidence of who acted.
+
+    :param reader: The logged-in user, who is called "you".
+    """
+
+    def __init__(self, reader: Any = None) -> None:
+        self._reader = reader and str(reader.get_name())
 
     def __missing__(self, name: str) -> str:
         # A numeric username would be looked up as the ID of another user.
         account = None if name.isdecimal() else accounts.find([name]).get(name)
-        return self.setdefault(name, (account.display_name if account else "") or name)
+        username, shown = (account.username, account.display_name) if account else (name, name)
+        label = username if shown in ("", username) else f"{shown} ({username})"
+        return self.setdefault(name, "you" if username == self._reader else label)
 
     def with_username(self, name: str) -> str:
-        """Return both names. Users can edit their display name, so it is no evidence of who acted."""
-        return name if self[name] == name else f"{self[name]} ({name})"
+        """Return a user's name."""
+        return self[name]
+
+    def acting(self, name: str, delegator: str | None) -> str:
+        """Name a user who may have answered as a delegate."""
+        return f"{self[name]} for {self[delegator]}" if delegator else self[name]
 
 
 def header(user: Any) -> dict[str, Any]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
@@ -18,12 +18,12 @@ from airflow_handoff._store.inbox import Filters
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat import secrets, settings
 from airflow_handoff.hitl.approvers import MayAnswer, eligibility
-from airflow_handoff.hitl.question import COMMENT, Question, comment_in, without_comment
+from airflow_handoff.hitl.question import COMMENT, REJECT, Question, comment_in, without_comment
 from airflow_handoff.hitl.state import ShownResult
 from airflow_handoff.hitl.verdict import Accepted, Counted, Decision
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Audit, AuditEntry
-from airflow_handoff.server.services import snapshots
+from airflow_handoff.server.services import changes, snapshots
 from airflow_handoff.server.services.identity import require_session
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.validation import Submission
@@ -44,9 +44,10 @@ class AuditQuery(BaseModel):
     )
     since: datetime | None = Field(None, description="Interpreted as UTC if it has no time zone.")
     until: datetime | None = Field(None, description="Inclusive. Interpreted as UTC if it has no time zone.")
-    search: str = Field("", max_length=1000, description="Words to search for, as in the history.")
+    search: str = Field("", max_length=1000, description="Words to search for in the requests.")
     dag_id_contains: str = Field("", max_length=1000)
     full: bool = Field(False, description="Add the other decisions, and each entry's effect and Dag version.")
+    rows: bool = Field(False, description="With `full`, add the released rows. Pages may then be short.")
     limit: int = Field(100, ge=1, le=1000)
     offset: int = Field(0, ge=0, le=2**31 - 1)
     cursor: str | None = Field(
@@ -99,22 +100,37 @@ def select(user: Any, query: AuditQuery, events: Sequence[str]) -> tuple[list[au
     if after and query.dag_id is None:
         # Listing the Dags scans all answers. Authorize only this page's, so that an export takes linear time.
         lines = read_lines(dag_ids=None)
-        dag_ids, others = _readable(user, {line.dag_id or "" for line in lines})
+        dag_ids, others = readable(user, {line.dag_id or "" for line in lines})
     else:
         named = audit_log.read_audited_dags(events) if query.dag_id is None else {query.dag_id}
-        dag_ids, others = _readable(user, named)
+        dag_ids, others = readable(user, named)
         if query.dag_id is not None and not dag_ids | others:
             raise ApiError(403, f"You do not have permission to read Dag {query.dag_id}.")
         lines = read_lines(dag_ids=sorted(dag_ids), own=(name, sorted(others)))
     page, has_more = lines[: query.limit], len(lines) > query.limit
-    own = {one.id for one in page if one.dag_id in others and one.who == name and one.event != _OUTCOME}
-    return [one for one in page if one.dag_id in dag_ids or one.id in own], Audit(
+    return visible(page, name, dag_ids, others), Audit(
         entries=[],
         full=query.full,
         next_offset=query.offset + query.limit if has_more and not after else None,
-        next_cursor=f"{(page[-1].when - _EPOCH) // _MICROSECOND}-{page[-1].id}" if has_more else None,
-        withheld=_withheld(sorted(others)) if others else None,
+        next_cursor=cursor_after(page[-1]) if has_more else None,
+        withheld=withheld(others),
     )
+
+
+def visible(
+    lines: Iterable[audit_log.LogEntry], name: str, audited: Container[str], others: Container[str]
+) -> list[audit_log.LogEntry]:
+    """Return all entries of the *audited* Dags, and those of the user *name* in the *others*."""
+    return [
+        one
+        for one in lines
+        if one.dag_id in audited or (one.dag_id in others and one.who == name and one.event != _OUTCOME)
+    ]
+
+
+def cursor_after(line: audit_log.LogEntry) -> str:
+    """Return the cursor of the page that follows an entry."""
+    return f"{(line.when - _EPOCH) // _MICROSECOND}-{line.id}"
 
 
 def _position(cursor: str | None) -> tuple[datetime, int] | None:
@@ -124,7 +140,7 @@ def _position(cursor: str | None) -> tuple[datetime, int] | None:
     return _EPOCH + microseconds * _MICROSECOND, entry_id
 
 
-def _readable(user: Any, dag_ids: set[str]) -> tuple[set[str], set[str]]:
+def readable(user: Any, dag_ids: set[str]) -> tuple[set[str], set[str]]:
     """Split the readable Dags into those with and without audit log permission."""
     audited = permitted_dags(user, dag_ids, ("GET", "AUDIT_LOG"))
     others = permitted_dags(user, dag_ids - audited)
@@ -133,8 +149,11 @@ def _readable(user: Any, dag_ids: set[str]) -> tuple[set[str], set[str]]:
     return audited, others
 
 
-def _withheld(dag_ids: list[str]) -> str:
-    few = ", ".join(dag_ids[:5]) + (f" and {len(dag_ids) - 5} more Dags" if len(dag_ids) > 5 else "")
+def withheld(dag_ids: set[str]) -> str | None:
+    """Name the Dags for which a user sees only their own answers."""
+    if not dag_ids:
+        return None
+    few = ", ".join(sorted(dag_ids)[:5]) + (f" and {len(dag_ids) - 5} more Dags" if len(dag_ids) > 5 else "")
     return f"Showing only your own answers for {few}. Other answers require permission to read audit logs."
 
 
@@ -152,6 +171,7 @@ def fields_of(line: audit_log.LogEntry) -> dict[str, Any]:
     """Return the fields of an :class:`AuditEntry`."""
     facts = line.facts
     return {
+        "id": line.id,
         "when": line.when,
         "who": line.who,
         "dag_id": line.dag_id or "",
@@ -168,7 +188,7 @@ def fields_of(line: audit_log.LogEntry) -> dict[str, Any]:
         "digest": facts.get("digest"),
         "for_whom": (facts.get("on_behalf_of") or {}).get("name"),
         "requester": (facts.get("requester") or {}).get("name"),
-        "question": facts.get("question"),
+        "question": snapshots.in_entry(facts),
     }
 
 
@@ -179,7 +199,7 @@ def answer_facts(request: OpenRequest, given: Submission, decided: Decision | No
     # Validation normalizes the values, for example to the decimal places of the current one.
     final = decided.answer.params_input if values and isinstance(decided, Accepted | Counted) else values
     is_declared = state is not None and COMMENT in state.question.form
-    facts = {
+    facts: dict[str, Any] = {
         "channel": given.channel,
         "digest": request.digest,
         "approval_key": state.approval_key if state else request.record.task_id,
@@ -204,6 +224,10 @@ def answer_facts(request: OpenRequest, given: Submission, decided: Decision | No
         delegator = found.on_behalf_of if isinstance(found, MayAnswer) else None
     if delegator is not None:
         facts["on_behalf_of"] = delegator.model_dump()
+    is_rejection = tuple(given.chosen_options) == (REJECT,)
+    if settings.switch("audit_snapshots") and not is_rejection and not (state and state.callback):
+        found_changes = changes.of_form(request.question.form, final)
+        facts["changes"] = [one.model_dump(mode="json", exclude_defaults=True) for one in found_changes]
     return {
         **facts,
         **given.facts,
@@ -234,7 +258,9 @@ def record_outcome(record: RequestRecord, pushed: Any) -> None:
     # The pushed outcome has no answer with a custom XCom backend, or without ``do_xcom_push``.
     submitted = answer.get("params_input") or (record.row.params_input if record.row else None)
     values = {} if kind == "callback" else submitted or {}
-    facts = {name: outcome.get(name) for name in ("approval_key", "outcome", "code", "timedout", "voters")}
+    names = ("approval_key", "outcome", "code", "timedout", "voters")
+    facts = {name: outcome.get(name) for name in names}
+    facts["digest"] = outcome.get("digest") or (request.state and request.state.digest)
     shown = request.state.result if request.state else None
     if outcome.get("result"):  # The task has applied the corrections.
         shown, form = ShownResult.model_validate(outcome["result"]), question.form if question else {}

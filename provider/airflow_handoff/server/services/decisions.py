@@ -7,15 +7,15 @@ from __future__ import annotations
 
 import functools
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
-from airflow_handoff._store import attempts, audit_log, inbox, records
+from airflow_handoff._store import attempts, audit_log, history, inbox, records
 from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff._store.keys import Event
 from airflow_handoff.hitl.markdown import as_text
-from airflow_handoff.hitl.question import APPROVE
+from airflow_handoff.hitl.question import APPROVE, APPROVED
 from airflow_handoff.server.models import Audit, AuditDecision
 from airflow_handoff.server.services import audit, snapshots
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
@@ -24,6 +24,9 @@ _CLOSING = (Event.OUTCOME, Event.WITHDRAWN, Event.MARKED)
 EVENTS = (Event.ANSWER, *_CLOSING)
 _OUTCOMES = {Event.WITHDRAWN: "withdrawn", Event.MARKED: "marked_success"}
 _DECISIONS = {Event.ANSWER: "answer", Event.WITHDRAWN: "withdrawal", Event.MARKED: "mark_success"}
+_RELEASING = (*APPROVED, "answered", "answered_by_rule", "branched")
+#: A page with released rows ends once it has this many.
+_MAX_PAGE_ROWS = 5_000
 #: Airflow 3.1 passes times to tasks as floating-point numbers.
 _ROUNDING = timedelta(milliseconds=1)
 
@@ -31,41 +34,71 @@ _ROUNDING = timedelta(milliseconds=1)
 class Effect(NamedTuple):
     """Whether an answer was part of the decision, and its request's outcome. ``None`` means unknown.
 
-    :param released: For a counted approval, the values with the task's recalculations and exact digits.
+    :param released: For an answer that released values, the closing entry. It has the task's recalculations
+        and exact digits.
+    :param is_last: Whether no later answer counted.
     """
 
     counted: bool | None = None
     outcome: str | None = None
-    released: Any = None
+    released: LogEntry | None = None
+    is_last: bool = True
 
 
 def read(user: Any, query: audit.AuditQuery) -> Audit:
     """List one page of decisions."""
     lines, page = audit.select(user, query, EVENTS)
+    page.user, page.oldest, rows = str(user.get_name()), history.oldest_entry(), 0
+    others = audit.readable(user, {line.dag_id or "" for line in lines})[1] if query.rows else ()
+    for number, (line, entry) in enumerate(described(lines, others, rows=query.rows), 1):
+        page.entries += [entry] if entry else []
+        rows += sum(len(table.rows) for table in entry.tables) + len(entry.changes) if entry else 0
+        if query.rows and rows >= _MAX_PAGE_ROWS and number < len(lines):
+            page.next_cursor = audit.cursor_after(line)
+            page.next_offset = None if query.cursor else query.offset + number
+            break
+    return page
+
+
+def described(
+    lines: Sequence[LogEntry], only_own: Container[str], *, rows: bool
+) -> Iterator[tuple[LogEntry, AuditDecision | None]]:
+    """Yield each entry with its decision, if it is one.
+
+    :param only_own: The Dags whose other answers the caller cannot see.
+    :param rows: Whether to add the released rows, once per request.
+    """
     effects, plain = _effects(lines), functools.cache(as_text)
     for line in lines:
-        if decision := _decision(line):
-            fields, question = audit.fields_of(line), line.facts.get("question") or {}
-            effect = effects[line.id] if line.event == Event.ANSWER else Effect(True, _outcome(line))
-            fields["who"] = None if line.event == Event.OUTCOME else line.who
-            # Airflow may record a display name, which could not be compared with the approver's username.
-            fields["requester"] = (line.facts.get("requester") or {}).get("username") or fields["requester"]
-            fields["comment"] = fields["comment"] or line.facts.get("note") or None
-            page.entries.append(
-                AuditDecision(
-                    **fields,
-                    counted=effect.counted,
-                    outcome=effect.outcome,
-                    decision=decision,
-                    subject=question.get("subject"),
-                    body=plain(snapshots.description(question)) or None,
-                    values=effect.released or question.get("values") or audit.masked(fields["params_input"]),
-                    truncated=bool(question.get("truncated") or line.facts.get("omitted")),
-                    dag_version=line.facts.get("dag_version"),
-                    bundle_version=line.facts.get("bundle_version"),
-                )
-            )
-    return page
+        if not (decision := _decision(line)):
+            yield line, None
+            continue
+        fields, outcome = audit.fields_of(line), _outcome(line)
+        own = Effect(True, outcome, line if outcome in _RELEASING else None)
+        effect, question = effects[line.id] if line.event == Event.ANSWER else own, fields["question"] or {}
+        final = (effect.released and effect.released.facts.get("question")) or {}
+        has_rows = rows and (effect.is_last or line.dag_id in only_own)
+        fields["who"] = None if line.event == Event.OUTCOME else line.who
+        # Airflow may record a display name, which could not be compared with the approver's username.
+        fields["requester"] = (line.facts.get("requester") or {}).get("username") or fields["requester"]
+        fields["comment"] = fields["comment"] or line.facts.get("note") or None
+        entry = AuditDecision(
+            **fields,
+            counted=effect.counted,
+            outcome=effect.outcome,
+            decision=decision,
+            subject=(question or final).get("subject"),
+            body=plain(snapshots.description(question or final)) or None,
+            values=final.get("values") or question.get("values") or audit.masked(fields["params_input"]),
+            truncated=bool(question.get("truncated") or line.facts.get("omitted")),
+            dag_version=line.facts.get("dag_version"),
+            bundle_version=line.facts.get("bundle_version"),
+            changes=line.facts.get("changes") or [],
+            tables=list(snapshots.tables(final.get("values"), {"properties": final.get("types") or {}}))
+            if has_rows
+            else [],
+        )
+        yield line, entry
 
 
 def effects_within(lines: Sequence[LogEntry]) -> dict[int, Effect]:
@@ -134,14 +167,17 @@ def _is_among(line: LogEntry, request: OpenRequest) -> bool | None:
 def _judged(answers: Sequence[LogEntry], closing: LogEntry) -> Iterator[tuple[int, Effect]]:
     voters, outcome = closing.facts.get("voters"), _outcome(closing)
     counted = {_answer_of(voter, answers) for voter in voters or ()}
-    # All approvals that count are for the same values.
-    values = (closing.facts.get("question") or {}).get("values") if outcome == "approved" else None
+    # With a quorum, the last vote may be a rejection that was outvoted.
+    agreeing = [
+        line.id
+        for line in answers
+        if line.id in counted and (outcome != "approved" or line.facts.get("chosen_options") == [APPROVE])
+    ]
+    releases = outcome in _RELEASING and not _decision(closing) and closing.facts.get("kind") != "callback"
     for line in answers:
-        agrees = line.id in counted and line.facts.get("chosen_options") == [APPROVE]
-        yield (
-            line.id,
-            Effect(None if voters is None else line.id in counted, outcome, values if agrees else None),
-        )
+        is_counted = None if voters is None else line.id in counted
+        released = closing if releases and line.id in agreeing else None
+        yield line.id, Effect(is_counted, outcome, released, [line.id] == agreeing[-1:])
 
 
 def _answer_of(voter: Mapping[str, Any], answers: Sequence[LogEntry]) -> int | None:

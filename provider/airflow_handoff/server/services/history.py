@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
-from typing import Any, NamedTuple
+from datetime import datetime, timedelta
+from typing import Any, NamedTuple, cast
 
 from airflow_handoff._airflow.permissions import permitted_dags
-from airflow_handoff._store import history, inbox
+from airflow_handoff._store import audit_log, history, inbox
 from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import TaskKey
@@ -19,6 +19,9 @@ from airflow_handoff.server.services.request import OpenRequest
 
 #: Counting stops here, because an exact count would scan the whole audit log.
 MAX_COUNT = 200
+#: The number of requests that an export reads at a time.
+_BATCH = 1_000
+_CLOCK_SLACK = timedelta(seconds=1)
 
 
 @dataclass(frozen=True)
@@ -85,6 +88,35 @@ def listed(user: Any, filters: inbox.Filters, order: inbox.Order, limit: int, of
         if request or entries[ti_id]:
             attempts.append(Attempt(ti_id, key.at, entries[ti_id], request))
     return Page(attempts, min(len(keys), cap), len(keys) > cap)
+
+
+def exported(user: Any, filters: inbox.Filters) -> Iterator[list[tuple[str, list[LogEntry]]]]:
+    """Yield the Dag ID and the entries of each request that :func:`listed` lists, in batches."""
+    seen = set[Any]()
+    while keys := [key for key in _closed(filters, "oldest", _BATCH + len(seen)) if key[:4] not in seen]:
+        readable = permitted_dags(user, {key.dag_id for key in keys}, READ)
+        allowed, by_task = [key for key in keys if key.dag_id in readable], defaultdict(list)
+        for entry in audit_log.read_of_same_tasks(cast("Any", allowed), history.EVENTS):
+            by_task[_task(entry)].append(entry)
+        yield [(key.dag_id, _entries_of(key, by_task[_task(key)])) for key in allowed]
+        # The next batch starts at the same time, which other requests may share.
+        last = keys[-1].at
+        seen = {key[:4] for key in keys if key.at == last} | (seen if last == filters.since else set())
+        filters = replace(filters, since=last)
+
+
+def _task(one: history.Key | LogEntry) -> tuple[Any, ...]:
+    return one.dag_id, one.run_id, one.task_id, one.map_index
+
+
+def _entries_of(key: history.Key, of_task: Sequence[LogEntry]) -> list[LogEntry]:
+    by_attempt = _by_attempt(of_task)
+    own = by_attempt[str(key.ti_id)]
+    if not key.has_row or any(one.event == Event.ANSWER or one.facts.get("iteration") for one in own):
+        return own
+    # Before Airflow 3.4, a cleared task keeps its row under a new ID. Entries of version 1 have no ID.
+    later = _by_attempt(one for one in of_task if one.when >= key.at - _CLOCK_SLACK)
+    return [one for one in of_task if one in own or (one.facts.get("ti_id") or "") in later]
 
 
 def recorded(user: Any, task_key: TaskKey) -> list[Attempt]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from airflow_handoff._store import dags
@@ -11,10 +11,13 @@ from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.fields import Formats, display
+from airflow_handoff.hitl.fields.containers import ListOf, Record
+from airflow_handoff.hitl.fields.schema import type_of
 from airflow_handoff.hitl.question import COMMENT, FormField, Question, field_name
 from airflow_handoff.hitl.result import by_field
 from airflow_handoff.hitl.state import ShownResult
 from airflow_handoff.hitl.values import shortened
+from airflow_handoff.server.models import AuditTable
 
 #: The size limits of the subject, of the body, and of the values as JSON.
 MAX_SUBJECT_CHARS, MAX_BODY_CHARS, MAX_VALUES_CHARS = 500, 4_000, 16_000
@@ -29,6 +32,8 @@ def of(
     """
     fields = {name: field for name, field in question.form.items() if name != COMMENT}
     form = {name: values.get(name, field.value) for name, field in fields.items()}
+    if not values and callback.RECEIVED in question.options and _is_callback(record):
+        form = {}  # The defaults are not what was sent.
     about_result: dict[str, Any] = {}
     if result is not None:
         released, types = by_field(
@@ -55,6 +60,29 @@ def of(
     return snapshot if is_complete else {**snapshot, "truncated": True}
 
 
+def in_entry(facts: Mapping[str, Any]) -> dict[str, Any] | None:
+    """Return an entry's snapshot. For a callback, its values are what the audit log has of the request."""
+    snapshot: dict[str, Any] | None = facts.get("question")
+    if "body_sha256" not in facts or snapshot is None:
+        return snapshot
+    received = {"status": facts.get("status"), "payload_recorded": False, "body_sha256": facts["body_sha256"]}
+    return {**snapshot, "values": received}
+
+
+def tables(values: Any, schema: Mapping[str, Any], field: str = "") -> Iterator[AuditTable]:
+    """Yield every list of rows in the values of a snapshot."""
+    if isinstance(values, Mapping):
+        for name, value in values.items():
+            member = schema.get("properties", {}).get(name, {})
+            yield from tables(value, member, f"{field}.{name}" if field else name)
+    elif values and isinstance(values, list) and all(isinstance(row, dict) for row in values):
+        kind = type_of(schema)
+        row = kind.item if isinstance(kind, ListOf) else None
+        record = row if isinstance(row, Record) else Record({}, members={})
+        columns = {name: record.member(name).schema.get("format") for name in record.names(*values)}
+        yield AuditTable(field=field, columns=columns, rows=values)
+
+
 def description(snapshot: Mapping[str, Any]) -> str:
     """Return a snapshot's body, unless the values repeat it."""
     return "" if snapshot.get("body_is_result") else snapshot.get("body") or ""
@@ -74,10 +102,12 @@ def _audited_body(record: RequestRecord, question: Question) -> str:
     body = question.body or ""
     is_waiting = callback.RECEIVED in question.options
     before, prefix, _ = body.partition(callback.PROGRESS_PREFIX if is_waiting else callback.FATAL_PREFIX)
-    if not prefix:
-        return body
     # A requester must not be able to hide the body of another request by quoting the prefix.
-    task = dags.read_dag(record.dag_id, record.dag_version_id).get(record.task_id)
-    if task is not None and not dags.is_callback(task):
+    if not prefix or not _is_callback(record):
         return body
     return before.rstrip() if is_waiting else f"{before}{prefix} (payload omitted)"
+
+
+def _is_callback(record: RequestRecord) -> bool:
+    task = dags.read_dag(record.dag_id, record.dag_version_id).get(record.task_id)
+    return task is None or dags.is_callback(task)
