@@ -49,7 +49,10 @@ MUTATIONS = {
     ),
     "start-needs-every-parent": ("return None if None in denials else min(", "return min("),
     "retry-taken-for-clear": ("if attempt.max_tries != previous.max_tries or", "if attempt.max_tries or"),
-    "answer-refused-while-counting": ("if counting or request.status is RequestStatus.BUSY:", "if False:"),
+    "answer-refused-while-counting": (
+        "if request.vote_being_counted is not None:\n            return _D",
+        "if False:\n            return _D",
+    ),
     # Skipping
     "majority-is-one": ("instances // 2 + 1", "1"),
     "rejection-skips-first-index": (

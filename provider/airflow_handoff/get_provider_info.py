@@ -104,6 +104,17 @@ def get_provider_info() -> dict[str, Any]:
                         "example": "10",
                         "default": "8",
                     },
+                    "max_answer_wait": {
+                        "description": (
+                            "How long, in seconds, an HTTP request waits until its answer can be saved, "
+                            "before it gets status 425. Raise it for users of the Airflow UI, which does "
+                            "not retry, if tasks start slowly. Proxy timeouts must be 15 seconds longer."
+                        ),
+                        "version_added": "0.3.0",
+                        "type": "float",
+                        "example": "120",
+                        "default": "30",
+                    },
                     "notifier_timeout": {
                         "description": (
                             "The timeout for each notifier, in seconds. If it is exceeded, the task logs an "

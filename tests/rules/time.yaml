@@ -23,7 +23,7 @@
   - {at: 2h, grace: Approve, is: approved}
 
 - id: late-timer
-  why: An answer given before a timer fires counts, however late the timer is.
+  why: The task counts every stored answer. Only the API server knows whether it arrived after the deadline.
   ask: {assigned_users: [ada], remind_after: 1h, response_timeout: 3h, on_timeout: reject}
   then:
   - {at: 5h, ada: Approve, is: approved}

@@ -48,6 +48,12 @@ def checks_starts(ti: Any) -> bool:
     return comms.pull_plainly(ti, Call.CHECKS_STARTS) is True
 
 
+def has_delayed_answers(ti: Any) -> bool:
+    """Return whether an answer holds a ticket for this attempt."""
+    found = comms.pull_plainly(ti, Call.DELAYED_ANSWERS)
+    return isinstance(found, dict) and bool(found.get("tickets"))
+
+
 def requester(ti: Any) -> RequesterInfo | None:
     """Identify the requester, or return ``None`` without the plugin."""
     found: RequesterInfo | None = comms.pull_plainly(ti, Call.REQUESTER)

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from airflow_handoff._airflow import plugin_calls, traces
 from airflow_handoff._request import (
     arguments,
+    delayed,
     exclusions,
     files,
     opening,
@@ -312,6 +313,9 @@ class RequestRunner:
                     else Decided(state, decided.answer)
                 )
             case TimedOut():
+                if postponed := delayed.postponed(state, self.context["ti"], self.log):
+                    # Writing the row removes the defaults with which Airflow has answered.
+                    self.ask(postponed, notifiers=(), write=isinstance(parsed, events.DefaultsApplied))
                 return self._timed_out(after(state, decided, utcnow()), event)
             case events.Withdrawn(by=who, note=note):
                 self.hooks.summary["error_type"] = event["error_type"]

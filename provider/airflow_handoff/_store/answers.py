@@ -15,7 +15,7 @@ from airflow.triggers.base import TriggerEvent
 from airflow.utils.session import create_session
 from sqlalchemy import JSON, Text, cast, func, or_, select, type_coerce, update
 
-from airflow_handoff._store import audit_log
+from airflow_handoff._store import audit_log, tickets
 from airflow_handoff._store.records import (
     SUSPENDED_STATES,
     RequestRecord,
@@ -159,6 +159,7 @@ class ValidAnswer:
     :param kwargs: The serialized kwargs with which the task resumes.
     :param person: The respondent's ``id`` and ``name``.
     :param audit: The details of each audit log entry, by event.
+    :param ticket: The key of its ticket, if it was delayed.
     """
 
     record: RequestRecord
@@ -169,12 +170,14 @@ class ValidAnswer:
     username: str
     audit: Mapping[str, Mapping[str, Any]]
     display_name: str | None = None
+    ticket: str | None = None
 
 
 def write(answers: Sequence[ValidAnswer], trigger_classes: Sequence[str]) -> list[datetime | str]:
     """Store answers with their audit log entries and resume their tasks, in one transaction.
 
-    An answer is stored only if its locked request is exactly the one that it was validated against.
+    An answer is stored only if its locked request is exactly the one that it was validated against, and
+    no earlier answer holds a ticket.
 
     :returns: For each answer, its timestamp or the reason why it was not stored.
     """
@@ -187,14 +190,20 @@ def write(answers: Sequence[ValidAnswer], trigger_classes: Sequence[str]) -> lis
         of_tasks = select(HITLDetail).where(HITLDetail.ti_id.in_([task.id for task in tasks.values()]))
         locked = of_tasks.order_by(HITLDetail.ti_id).with_for_update(of=HITLDetail)
         details = {str(detail.ti_id): detail for detail in session.scalars(locked)}
+        waiting = tickets.read_all(session, [one.record for one in answers])
         return [
-            _write(session, one, tasks.get(ti_id), details.get(ti_id), trigger_classes)
+            _write(session, one, tasks.get(ti_id), details.get(ti_id), waiting[ti_id], trigger_classes)
             for ti_id, one in zip(ids, answers, strict=True)
         ]
 
 
 def _write(
-    session: Any, answer: ValidAnswer, locked: Any, detail: Any, trigger_classes: Sequence[str]
+    session: Any,
+    answer: ValidAnswer,
+    locked: Any,
+    detail: Any,
+    waiting: Sequence[tickets.Ticket],
+    trigger_classes: Sequence[str],
 ) -> datetime | str:
     if locked is None or locked.state not in SUSPENDED_STATES or detail is None:
         return "This request is no longer open: its task is not waiting."
@@ -203,6 +212,10 @@ def _write(
     row = answer.record.row
     if locked.next_kwargs != answer.record.next_kwargs or (row and row.created_at != detail.created_at):
         return "This request was asked again while it was answered."
+    if waiting and waiting[0].key != answer.ticket:
+        return "An earlier answer to this request is waiting to be saved."
+    if answer.ticket is not None:
+        session.add(tickets.release_entry(answer.record, answer.username, answer.ticket))
     if changed := answer.kwargs is not answer.record.next_kwargs:
         _store_kwargs(session, locked.id, answer.kwargs)
     task = session.get(TI, locked.id, populate_existing=changed)

@@ -33,6 +33,8 @@ class Event:
     START_DENIED = "handoff_start_denied"
     #: A part of a table or an attachment.
     FILE = "handoff_file"
+    #: Takes, renews or releases the place of a delayed answer.
+    TICKET = "handoff_ticket"
 
 
 class Variable:
@@ -91,6 +93,7 @@ class Call:
     CHECKS_STARTS = "handoff_checks_starts"
     SUPERSEDED_BY = "handoff_superseded_"
     RESUME_OLDER = "handoff_resume_older_"
+    DELAYED_ANSWERS = "handoff_delayed_answers"
 
 
 CALLS = tuple(key for name, key in vars(Call).items() if name.isupper())

@@ -20,6 +20,7 @@ BOUNDS: dict[str, tuple[float, float]] = {
     "poke_interval_max": (0.1, 86_400),
     "poke_rate": (0.01, 1_000),
     "settle_seconds": (0, 3_600),
+    "max_answer_wait": (1, 3_600),
     "metrics_interval": (0, 86_400),
     "notifier_timeout": (0.1, 86_400),
     "link_lifetime": (60, 31_536_000),

@@ -19,6 +19,8 @@ def suspended(state: RequestState, now: datetime, at_least: timedelta) -> Reques
     if state.policy is not None and state.asked_at is None:
         state = state.model_copy(update={"asked_at": now})
     due = next_timer(state)
+    if state.deadline and state.wakes_at and state.deadline <= now < state.wakes_at:
+        due = state.wakes_at  # The timeout was postponed for a delayed answer.
     return state.model_copy(update={"wakes_at": due and max(due, now + at_least), "channel": None})
 
 

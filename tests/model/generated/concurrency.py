@@ -39,6 +39,12 @@ class Call:
         self._events.put(resumed := Future())
         return asyncio.wrap_future(resumed)
 
+    def abort(self):
+        """End a request that is still delayed, which would keep the server from stopping."""
+        if self._waiting:
+            self._waiting.set_exception(RuntimeError("The test has ended."))
+            self._waiting = self._events.get(timeout=_TIMEOUT)
+
     def resume(self):
         """Resume the request until it is delayed again. Return whether it has finished."""
         if not self.result.done():

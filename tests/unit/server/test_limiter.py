@@ -68,10 +68,12 @@ def test_traced_invalid_answers_are_limited(monkeypatch: pytest.MonkeyPatch) -> 
 
     def read(_place: Any) -> Any:
         state = SimpleNamespace(events=("asked",), votes=())
-        return SimpleNamespace(state=state, status=None, vote_being_counted=None, digest=None)
+        idle = dict.fromkeys(("status", "vote_being_counted", "has_defaults_applied", "record"))
+        return SimpleNamespace(state=state, **idle)
 
     monkeypatch.setattr(answer.telemetry, "record_answer_error", note)
     monkeypatch.setattr(OpenRequest, "at", read)
+    monkeypatch.setattr("airflow_handoff._store.tickets.read", lambda record: [])
     monkeypatch.setattr(answer, "evaluate_answer", refuse)
     monkeypatch.setattr(
         answer.Viewer, "access", lambda viewer, request: Access(request, Respondent.of("ada"))

@@ -41,6 +41,10 @@ async def test_rule(api: Any, dag_id: str, monkeypatch: Any, case: dict[str, Any
         person, inputs = SignedUser(turn.answer.respondent), {**turn.answer.params_input, **comment}
         given = Submission(person, turn.answer.chosen_options, inputs, "link")
         answering = SERVICE.answer(TaskKey(dag_id, "run", name), given)
+        if case.get("id") == "late-timer":
+            with pytest.raises(ApiError, match="after the deadline"):
+                await answering
+            continue
         if not isinstance(turn.decided, Refused):
             assert (await answering).response["responded_at"]
             continue

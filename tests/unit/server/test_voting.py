@@ -15,13 +15,16 @@ import anyio
 import httpx
 import jwt
 import pytest
+from airflow.models import Log
 from airflow.sdk import DAG
+from airflow.utils.session import create_session
 from dev import rows
 from dev.harness import supervised
+from sqlalchemy import delete
 from starlette.applications import Starlette
 from starlette.routing import Mount
 
-from airflow_handoff._store import audit_log, records
+from airflow_handoff._store import audit_log, records, tickets
 from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Excluded, Level, Rules
@@ -140,6 +143,12 @@ def at_each_poll(monkeypatch: pytest.MonkeyPatch, *steps: Any) -> None:
     monkeypatch.setattr(answer, "asyncio", SimpleNamespace(sleep=lambda _: left.pop(0)()))
 
 
+def forget_tickets() -> None:
+    """Let the next vote overtake the delayed ones, as it does on an API server of an earlier release."""
+    with create_session() as session:
+        session.execute(delete(Log).filter_by(event="handoff_ticket"))
+
+
 def before_suspension(dag_id: str, earlier_kwargs: Any) -> Any:
     """Put the gate between writing its row and storing its state. The result completes the suspension."""
     kwargs = records.read_request(dag_id, "run", "gate", -1).next_kwargs
@@ -160,6 +169,7 @@ async def test_vote_that_arrives_before_suspension_waits_for_other_votes(api, da
 
     async def vote():
         await suspend()
+        forget_tickets()
         assert (await api.approve(dag_id, "gate", user="alice")).status_code == 200
         if case == "slow poll":
             await count()
@@ -191,6 +201,43 @@ async def test_vote_that_loses_a_race_does_not_approve_a_correction(api, dag_id,
     assert (response.status_code, "open" in response.json()) == (409, True), response.text
 
 
+async def test_vote_is_not_stored_if_an_earlier_one_took_a_ticket_after_its_validation(
+    api, dag_id, monkeypatch
+):
+    """Another API server can write the ticket at any time, so the order is checked under the lock."""
+    monkeypatch.setattr(answer.AnswerService, "max_wait", 0)
+    ask(dag_id, required_approvals=2)
+    ready = answer.AnswerService._ready
+
+    async def before_a_ticket(*arguments):
+        request, decided = await ready(*arguments)
+        tickets.write(request.record, "alice", tickets.Ticket(0, "veto", rows.utcnow()), tickets.now() + 600)
+        return request, decided
+
+    monkeypatch.setattr(answer.AnswerService, "_ready", before_a_ticket)
+    assert (await api.approve(dag_id, "gate", user="bob")).status_code == 425
+    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+
+
+@pytest.mark.parametrize(
+    ("setting", "settle", "in_ui", "in_client"),
+    [
+        ("30", "8", 30, 30),
+        ("30", "20", 35, 35),
+        ("5", "8", 5, 5),
+        ("120", "8", 120, 45),
+        ("soon", "8", 30, 30),
+    ],
+)
+async def test_longest_wait_is_a_setting(api, monkeypatch, setting, settle, in_ui, in_client):
+    """The Python client retries, and would time out during a longer wait."""
+    monkeypatch.setenv("AIRFLOW__HANDOFF__MAX_ANSWER_WAIT", setting)
+    monkeypatch.setenv("AIRFLOW__HANDOFF__SETTLE_SECONDS", settle)
+    service = answer.AnswerService.configured.__wrapped__(answer.AnswerService)
+    places = [service.place_for(answer.Submission(None, (), {}, one)) for one in ("airflow", "approve")]
+    assert [place.max_wait for place in places] == [in_ui, in_client]
+
+
 async def test_corrected_request_is_not_reported_as_answered(api, dag_id, monkeypatch):
     """The vote in its row does not close it."""
     ask(dag_id, required_approvals=3)
@@ -198,6 +245,7 @@ async def test_corrected_request_is_not_reported_as_answered(api, dag_id, monkey
 
     async def next_vote():
         rows.count(dag_id, "run", "gate")
+        forget_tickets()
         assert (await api.approve(dag_id, "gate", user="admin")).status_code == 200
 
     at_each_poll(monkeypatch, next_vote)

@@ -16,7 +16,7 @@ import jwt
 from airflow_handoff._airflow import accounts
 from airflow_handoff._airflow.plugin_calls import RequesterInfo
 from airflow_handoff._airflow.supervisor import limits
-from airflow_handoff._store import audit_log, dags, notes, records
+from airflow_handoff._store import audit_log, dags, notes, records, tickets
 from airflow_handoff._store.keys import Call, Event, XCom
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import settings
@@ -45,6 +45,7 @@ def _requester_contacts(record: RequestRecord) -> list[dict[str, str]]:
 _CALLS: dict[str, Callable[[RequestRecord], Any]] = {
     Call.ATTEMPTS: recovery.describe_attempts,
     Call.CHECKS_STARTS: lambda _: settings.switch("start_check"),
+    Call.DELAYED_ANSWERS: lambda record: {"tickets": len(tickets.read(record))},
     Call.REASSIGNMENTS: recovery.reassignments,
     Call.THREADS: recovery.threads,
     Call.REQUESTER: _requester,

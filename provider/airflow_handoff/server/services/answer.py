@@ -1,7 +1,8 @@
 """The answer service: load the request, validate the answer, store it and resume the task.
 
 An invalid answer gets a 4xx response and the request stays pending. An answer that arrives too early for
-Airflow to handle safely is delayed, without holding a database connection.
+Airflow to handle safely is delayed, without holding a database connection. Delayed answers keep their order
+through tickets; see ``tickets.py``.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
-from typing import Any
+from typing import Any, NamedTuple
 
 from pydantic_core import to_jsonable_python
 from sqlalchemy.exc import OperationalError
@@ -24,6 +25,7 @@ from starlette.concurrency import run_in_threadpool
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import answers, keys, records
 from airflow_handoff._store.records import TaskKey
+from airflow_handoff.compat import settings
 from airflow_handoff.compat.suspension import resume_delay
 from airflow_handoff.hitl.approvers import was_admitted
 from airflow_handoff.hitl.question import Respondent
@@ -37,13 +39,22 @@ from airflow_handoff.server.services import audit, other_providers, telemetry
 from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.identity import SignedUser
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.validation import Submission, as_decided, asked_again, evaluate_answer
+from airflow_handoff.server.services.tickets import Place
+from airflow_handoff.server.services.validation import (
+    Submission,
+    as_decided,
+    asked_again,
+    evaluate_answer,
+    is_late,
+)
 
 log = logging.getLogger(__name__)
 
 #: Seconds that a task may need to suspend after it has created its request.
 RUNNING_WAIT = 15.0
-#: Seconds between polls of such a task.
+#: The longest wait on the endpoints of the Python client, which retries and has an HTTP timeout of 60 s.
+CLIENT_WAIT = 45.0
+#: Seconds between polls of a task that is not ready.
 POLL_INTERVAL = 0.4
 #: Attempts to store an answer. After losing a race with a timer, the request may be pending again.
 ATTEMPTS = 4
@@ -59,6 +70,7 @@ AT_ONCE = 4
 RESUMABLE_TRIGGERS = ("airflow_handoff.triggers.hitl.HITLTrigger",)
 _REASONS = {
     "counting": "Another vote is being counted",
+    "earlier": "An earlier answer is waiting to be saved",
     "running": "The task is still running",
     "settling": "The task is not ready",
 }
@@ -73,6 +85,37 @@ class AcceptedAnswer:
     progress: str | None = None
 
 
+class _Delay(NamedTuple):
+    """Why an answer must wait, and the seconds until the next check."""
+
+    why: str
+    seconds: float
+
+
+class _Watch:
+    """Follows a request while an answer to it waits, and raises if its question changes."""
+
+    def __init__(self, task_key: TaskKey, request: OpenRequest, expected: Mapping[str, Any]) -> None:
+        self.request, self._task_key, self._expected = request, task_key, expected
+        self._compare_with = self._baseline()
+
+    async def reload(self) -> None:
+        self.request = await _read(self._task_key, self._compare_with)
+        # Only its row identifies the question of a busy request, and the next vote rewrites the row.
+        if self.request.status is not RequestStatus.BUSY:
+            self._compare_with = self._baseline()
+
+    def _baseline(self) -> OpenRequest | None:
+        """Return the request with the question that is answered, or ``None`` if that is yet to be stored.
+
+        The user may have seen a correction that is still being counted. Validation then checks the markers.
+        """
+        request, seen = self.request, self._expected.get("digest")
+        if request.state is None or not self._expected.get("ti_id") or seen == request.digest:
+            return request
+        return None if seen == request.once_counted().digest else request
+
+
 @dataclass(frozen=True)
 class AnswerService:
     """Accepts answers in one API server process.
@@ -80,22 +123,34 @@ class AnswerService:
     :param settle: The resume delay: how long a task must be suspended before it is answered.
     :param running_wait: Seconds to wait for a task that is about to suspend.
     :param turn: Limits the number of concurrent waiters for row locks.
+    :param configured_wait: ``[handoff] max_answer_wait``, unless it has its default value.
     """
 
     settle: timedelta
     running_wait: float = RUNNING_WAIT
     turn: contextlib.AbstractAsyncContextManager[Any] = field(default_factory=contextlib.nullcontext)
+    configured_wait: float | None = None
 
     @classmethod
     @functools.cache
     def configured(cls) -> AnswerService:
-        """Return the service of this process, configured by ``[handoff] settle_seconds``."""
-        return cls(resume_delay(), turn=WriteLimiter(1 if answers.is_sqlite() else AT_ONCE))
+        """Return the service of this process, with the settings in ``[handoff]``."""
+        wait = settings.number("max_answer_wait")
+        return cls(
+            resume_delay(),
+            turn=WriteLimiter(1 if answers.is_sqlite() else AT_ONCE),
+            configured_wait=None if wait == float(settings.default("max_answer_wait")) else wait,
+        )
 
     @property
     def max_wait(self) -> float:
-        """Seconds after which a delayed answer gets 425: 30, unless the resume delay is unusually long."""
-        return self.running_wait + max(self.running_wait, self.settle.total_seconds())
+        """Seconds after which a delayed answer gets 425. The default of 30 grows with a long resume delay."""
+        return self.configured_wait or self.running_wait + max(self.running_wait, self.settle.total_seconds())
+
+    def place_for(self, given: Submission) -> Place:
+        """Return the place of an answer among the delayed ones."""
+        is_from_client = given.channel in ("approve", "answer")
+        return Place(given, min(self.max_wait, CLIENT_WAIT) if is_from_client else self.max_wait, self.turn)
 
     async def answer(
         self, task_key: TaskKey, given: Submission, airflow: AirflowClient | None = None
@@ -106,7 +161,8 @@ class AnswerService:
         :raises ApiError: If the answer is not accepted.
         """
         try:
-            return await self._take(task_key, given, airflow)
+            async with self.place_for(given) as place:
+                return await self._take(task_key, place, airflow)
         except ApiError as error:
             telemetry.refused(error.code)
             raise
@@ -143,57 +199,58 @@ class AnswerService:
             for number in range(len(asked))
         ]
 
-    async def _take(
-        self, task_key: TaskKey, given: Submission, airflow: AirflowClient | None
-    ) -> AcceptedAnswer:
-        request = read = await _read(task_key)
-        give_up = time.monotonic() + self.max_wait
+    async def _take(self, task_key: TaskKey, place: Place, airflow: AirflowClient | None) -> AcceptedAnswer:
+        watch = _Watch(task_key, await _read(task_key), place.given.expected)
+        give_up = time.monotonic() + place.max_wait
         for attempt in itertools.count(1):
-            request, decided = await self._ready(task_key, given, request, read, give_up)
+            request, decided = await self._ready(watch, place, give_up)
             async with self.turn:
-                result = await self._write(request, given, decided, airflow)
+                result = await self._write(request, place, decided, airflow)
             if isinstance(result, AcceptedAnswer):
+                place.ticket = None  # The same transaction has released it.
                 return result
             if request.state and request.state.policy:
-                _check_can_wait(request, given, give_up if attempt < MAX_VOTE_ATTEMPTS else 0, "counting")
+                await _prepare_to_wait(
+                    request, place, give_up if attempt < MAX_VOTE_ATTEMPTS else 0, "counting"
+                )
             elif attempt >= ATTEMPTS:
                 break
-            request, read = await _read(task_key, request), request
+            await watch.reload()
         raise ApiError(409, str(result))
 
     async def _ready(
-        self, task_key: TaskKey, given: Submission, request: OpenRequest, read: OpenRequest, give_up: float
+        self, watch: _Watch, place: Place, give_up: float
     ) -> tuple[OpenRequest, Decision | None]:
-        """Validate the answer and wait until Airflow can safely accept it, at most until *give_up*.
+        """Wait until the answer is valid and can be stored, at most until *give_up*."""
+        has_waited = False
+        while isinstance(found := await self._check(watch.request, place), _Delay):
+            await _prepare_to_wait(watch.request, place, give_up, found.why)
+            if not has_waited:
+                telemetry.held(found.why)
+            has_waited = True
+            await asyncio.sleep(min(found.seconds, give_up - time.monotonic()))
+            await watch.reload()
+        return found
 
-        :param read: The request with the question that the answer is for. *request* is its latest version.
-        """
-        delayed = False
-        # The user may already have seen a correction that is being counted. Validation checks the digest.
-        is_ahead = (
-            request.digest != given.expected.get("digest") == request.once_counted().digest
-            if request.state
-            else False
-        )
-        while True:
-            counting = request.vote_being_counted is not None
-            if counting or request.status is RequestStatus.BUSY:
-                why, wait = "counting" if counting else "running", POLL_INTERVAL
-            elif (validated := await self._validate(request, given)) is None:
-                delayed, why, wait = True, "running", 0.0
-            elif (wait := request.settled_in(datetime.now(timezone.utc), self.settle)) <= 0:
-                return validated
-            else:
-                # Add a margin, because the resume delay must be strictly exceeded.
-                why, wait = "settling", wait + 0.02
-            _check_can_wait(request, given, give_up, why)
-            if not delayed:
-                telemetry.held(why)
-            delayed = True
-            await asyncio.sleep(min(wait, give_up - time.monotonic()))
-            request = await _read(task_key, None if is_ahead and given.expected.get("ti_id") else read)
-            # Only its row identifies the question of a busy request, and the next vote rewrites the row.
-            read = read if request.status is RequestStatus.BUSY else request
+    async def _check(
+        self, request: OpenRequest, place: Place
+    ) -> tuple[OpenRequest, Decision | None] | _Delay:
+        """Return the validated answer if it can be stored now, and otherwise why it must wait."""
+        await place.look(request)
+        if request.vote_being_counted is not None:
+            return _Delay("counting", POLL_INTERVAL)
+        is_running = request.status is RequestStatus.BUSY or request.has_defaults_applied
+        if is_running and not (is_late(request, place.given) and request.is_timing_out):
+            return _Delay("running", POLL_INTERVAL)
+        # Earlier answers can change whether this one is valid. Without a ticket, it may be late or denied.
+        if place.ticket and not place.is_first and request.status is RequestStatus.OPEN:
+            return _Delay("earlier", POLL_INTERVAL)
+        if (validated := await self._validate(request, place.given)) is None:
+            return _Delay("running", 0)
+        if (wait := request.settled_in(datetime.now(timezone.utc), self.settle)) > 0:
+            # Add a margin, because the resume delay must be strictly exceeded.
+            return _Delay("settling", wait + 0.02)
+        return validated if place.is_first else _Delay("earlier", POLL_INTERVAL)
 
     async def _validate(
         self, request: OpenRequest, given: Submission
@@ -226,11 +283,12 @@ class AnswerService:
             return await run_in_threadpool(answers.wake, request.record, event, RESUMABLE_TRIGGERS)
 
     async def _write(
-        self, request: OpenRequest, given: Submission, decided: Decision | None, airflow: AirflowClient | None
+        self, request: OpenRequest, place: Place, decided: Decision | None, airflow: AirflowClient | None
     ) -> AcceptedAnswer | str:
         """Store the answer, or return how the request has changed since it was validated."""
+        given, ticket = place.given, place.ticket and place.ticket.key
         if request.state is not None or request.record.non_python:
-            return (await run_in_threadpool(_store, [(request, given, decided)]))[0]
+            return (await run_in_threadpool(_store, [(request, given, decided)], ticket))[0]
         if airflow is None:
             raise ApiError(403, "Log in to answer this request.")
         response = await other_providers.forward(request, given, airflow)
@@ -238,12 +296,14 @@ class AnswerService:
         return AcceptedAnswer(response, request)
 
 
-def _check_can_wait(request: OpenRequest, given: Submission, give_up: float, why: str) -> None:
-    record = request.record
+async def _prepare_to_wait(request: OpenRequest, place: Place, give_up: float, why: str) -> None:
+    """Hold the answer's place, and raise if it cannot wait any longer."""
+    record, given = request.record, place.given
     # `airflow dags test` also runs the tasks of a paused Dag.
     if record.dag_paused and record.state == "scheduled" and record.triggered_by != "test":
         text = f"Dag {record.dag_id} is paused, so your answer cannot be counted and was not saved. "
         raise ApiError(409, f"{text}Answer again when the Dag is unpaused.", code="paused")
+    await place.hold(request)
     if time.monotonic() >= give_up:
         text = f"{_REASONS[why]}, so your answer was not saved. Try again in a few seconds."
         voter = record.row and record.row.responded_by
@@ -258,7 +318,8 @@ def _check_can_wait(request: OpenRequest, given: Submission, give_up: float, why
 async def _read(task_key: TaskKey, earlier: OpenRequest | None = None) -> OpenRequest:
     """Load the request at *task_key*, and raise if its question differs from *earlier*."""
     request = await run_in_threadpool(OpenRequest.at, task_key)
-    if earlier is not None and not request.same_question_as(earlier):
+    is_over = request.status is RequestStatus.OVER  # Validation explains why.
+    if earlier is not None and not is_over and not request.same_question_as(earlier):
         raise asked_again(request.once_counted())
     return request
 
@@ -293,7 +354,9 @@ def _progress(request: OpenRequest, decided: Decision | None) -> str | None:
     return f"{tally(request.state.model_copy(update={'votes': decided.votes}))} It is rejected."
 
 
-def _valid_answer(request: OpenRequest, given: Submission, decided: Decision | None) -> answers.ValidAnswer:
+def _valid_answer(
+    request: OpenRequest, given: Submission, decided: Decision | None, ticket: str | None
+) -> answers.ValidAnswer:
     user, kwargs, state = given.respondent_of(request), request.record.next_kwargs, request.state
     entries = {keys.Event.ANSWER: audit.answer_facts(request, given, decided)}
     if not isinstance(given.user, SignedUser):
@@ -316,6 +379,7 @@ def _valid_answer(request: OpenRequest, given: Submission, decided: Decision | N
         username=str(given.user.get_name()),
         audit=entries,
         display_name=None if isinstance(given.user, SignedUser) else apiserver.display_name(given.user),
+        ticket=ticket,
     )
 
 
@@ -329,16 +393,17 @@ def _write_with_retries(valid: Sequence[answers.ValidAnswer]) -> list[datetime |
 
 
 def _store(
-    validated: Sequence[tuple[OpenRequest, Submission, Decision | None]],
+    validated: Sequence[tuple[OpenRequest, Submission, Decision | None]], ticket: str | None = None
 ) -> list[AcceptedAnswer | str]:
     """Write answers in one transaction. Every answer to a Handoff request passes through here.
 
+    :param ticket: The key of the ticket, if a single answer was delayed.
     :returns: For each answer, the result or the reason why its request no longer accepts it.
     """
     validated = [
         (request, as_decided(request, given, decided), decided) for request, given, decided in validated
     ]
-    valid, results = [_valid_answer(*one) for one in validated], list[AcceptedAnswer | str]()
+    valid, results = [_valid_answer(*one, ticket) for one in validated], list[AcceptedAnswer | str]()
     written = _write_with_retries(valid)
     for (request, given, decided), answer, at in zip(validated, valid, written, strict=True):
         if isinstance(at, str):

@@ -35,7 +35,8 @@ from airflow_handoff.server.services import approval_keys, audit, recovery, runs
 from airflow_handoff.server.services.answer import POLL_INTERVAL, AnswerService
 from airflow_handoff.server.services.identity import SignedUser
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.validation import Submission
+from airflow_handoff.server.services.tickets import Place
+from airflow_handoff.server.services.validation import Submission, require_in_time
 
 #: Headers of a post.
 SIGNATURE, IDEMPOTENCY = "handoff-signature", "idempotency-key"
@@ -50,7 +51,7 @@ _ATTEMPTS = 20
 #: How templates, XComs and Dag params appear in a serialized argument.
 _UNRESOLVED = ("{{", "{%", '"xcomref"', "DagParam")
 #: Error codes that the answer service has already counted in metrics.
-_COUNTED_ELSEWHERE = frozenset({"answered", "asked_again", "busy"})
+_COUNTED_ELSEWHERE = frozenset({"answered", "asked_again", "busy", "late"})
 
 
 @dataclass(frozen=True)
@@ -85,6 +86,14 @@ class Posted:
             "held": held,
             "respondent": {"id": callback.SYSTEM.id, "name": self.who},
         }
+
+    def as_answer(self) -> Submission:
+        """Return the answer that a result gives. A progress update needs one only for its ticket."""
+        values = {callback.STATUS: self.post.status, callback.PAYLOAD: self.post.payload}
+        system = SignedUser(Respondent(id=callback.SYSTEM.id, name=self.who))
+        return Submission(
+            system, (callback.RECEIVED,), values, "callback", facts=self.facts(), arrived_at=self.received_at
+        )
 
     def accepted(self, facts: Mapping[str, Any]) -> CallbackTaken:
         """Build the response from an audit log entry."""
@@ -181,27 +190,33 @@ def _hash(data: bytes) -> str:
 
 
 async def _act(service: AnswerService, posted: Posted, terms: CallbackSettings) -> CallbackTaken:
-    for _ in range(_ATTEMPTS):
-        if (known := await run_in_threadpool(_known, posted)) is not None:
-            return known
-        asked = await _asked(service, posted.task_key)
-        if asked is None:
-            if await _keep_early(service, posted, terms):
-                return posted.accepted(posted.facts(held=True))
-        elif asked.state is not None and asked.state.callback is None:
-            text = f"Request {posted.address.key} is now waiting for a user, not for a callback."
-            raise ApiError(409, text, code="closed")
-        elif posted.post.status == "progress":
-            async with service.turn:
-                if await run_in_threadpool(_progress, asked, posted):
-                    return posted.accepted(posted.facts())
-        else:
-            return await _end(service, posted)
-    raise ApiError(425, "The request is being updated. Try again in a few seconds.", retry_after=5)
+    async with service.place_for(posted.as_answer()) as place:
+        for _ in range(_ATTEMPTS):
+            if (known := await run_in_threadpool(_known, posted)) is not None:
+                return known
+            asked = await _asked(service, posted.task_key, place)
+            if asked is None:
+                if await _keep_early(service, posted, terms):
+                    return posted.accepted(posted.facts(held=True))
+            elif asked.state is not None and asked.state.callback is None:
+                text = f"Request {posted.address.key} is now waiting for a user, not for a callback."
+                raise ApiError(409, text, code="closed")
+            elif posted.post.status == "progress":
+                require_in_time(asked, place.given)
+                async with service.turn:
+                    if await run_in_threadpool(_progress, asked, posted):
+                        return posted.accepted(posted.facts())
+            else:
+                place.ticket = None  # The answer service finds and releases it.
+                return await _end(service, posted, place.given)
+        raise ApiError(425, "The request is being updated. Try again in a few seconds.", retry_after=5)
 
 
-async def _asked(service: AnswerService, task_key: TaskKey) -> OpenRequest | None:
-    """Wait while the task suspends or resumes, then return its request, or ``None`` if there is none."""
+async def _asked(service: AnswerService, task_key: TaskKey, place: Place | None = None) -> OpenRequest | None:
+    """Wait while the task suspends or resumes, then return its request, or ``None`` if there is none.
+
+    :param place: Holds a ticket while waiting, so that the task does not time out in the meantime.
+    """
     give_up = time.monotonic() + service.running_wait
     while True:
         record = await run_in_threadpool(records.read_request, *task_key)
@@ -210,18 +225,20 @@ async def _asked(service: AnswerService, task_key: TaskKey) -> OpenRequest | Non
         asked = OpenRequest.of(record)
         if asked.status is RequestStatus.NOT_ASKED:
             return None
+        if place is not None:
+            await place.look(asked)
         if asked.status is not RequestStatus.BUSY:
             return asked
+        if place is not None:
+            require_in_time(asked, place.given)
+            await place.hold(asked)
         if time.monotonic() > give_up:
             raise ApiError(425, "The task is still running. Try again in a few seconds.", retry_after=5)
         await asyncio.sleep(POLL_INTERVAL)
 
 
-async def _end(service: AnswerService, posted: Posted) -> CallbackTaken:
+async def _end(service: AnswerService, posted: Posted, given: Submission) -> CallbackTaken:
     """Answer the request with the callback's result."""
-    values = {callback.STATUS: posted.post.status, callback.PAYLOAD: posted.post.payload}
-    system = SignedUser(Respondent(id=callback.SYSTEM.id, name=posted.who))
-    given = Submission(system, (callback.RECEIVED,), values, "callback", facts=posted.facts())
     try:
         await service.answer(posted.task_key, given)
     except ApiError:

@@ -9,9 +9,10 @@ from enum import Enum
 from pydantic import ValidationError
 
 from airflow_handoff._store import answers, dags, records
+from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord, TaskKey
 from airflow_handoff.exceptions import HandoffError, UnknownStateVersion
-from airflow_handoff.hitl import approvers
+from airflow_handoff.hitl import approvers, events
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.question import COMMENT, Answer, FormField, Question, Respondent
 from airflow_handoff.hitl.result import ENGLISH, in_full
@@ -138,7 +139,7 @@ class OpenRequest:
         """Return whether both have the same attempt and question."""
         if self.record.ti_id != other.record.ti_id:
             return False
-        if self.state and self.state.policy and other.state:
+        if self.state and other.state and (self.state.policy or other.has_defaults_applied):
             # Votes do not change the question, so a user who loaded it earlier can still vote.
             is_same = (self.digest, self.state.round) == (other.digest, other.state.round)
             # While a task resumes, its kwargs may describe an earlier question than its row.
@@ -147,6 +148,23 @@ class OpenRequest:
         # Each upsert updates created_at. Suspending again after a timer does not.
         mine, theirs = self.record.row, other.record.row
         return (mine and mine.created_at) == (theirs and theirs.created_at)
+
+    @property
+    def has_defaults_applied(self) -> bool:
+        """Whether Airflow has answered with the defaults, which the task discards for a delayed answer."""
+        row = self.record.row
+        return bool(self.state and self.status is RequestStatus.ANSWERED and row and not row.responded_by)
+
+    @property
+    def is_timing_out(self) -> bool:
+        """Whether the task was resumed to apply its timeout, so that its deadline cannot move any more."""
+        state = self.state
+        if state is None or not (state.deadline and state.wakes_at) or state.wakes_at < state.deadline:
+            return False
+        event = unwrapped(self.record.next_kwargs).get("event")
+        return bool(event) and isinstance(
+            events.parse(event, state), events.TimerFired | events.DefaultsApplied
+        )
 
     @property
     def vote_being_counted(self) -> Decision | None:

@@ -35,6 +35,7 @@ from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 #: The HTTP status for each validation failure.
 STATUS = {"answer": 400, "voted": 409, "excluded": 403, "not_assigned": 403, "person": 403}
 
+_TIMED_OUT = "This request has timed out."
 _ENDED = {"failed": "has failed", "success": "was marked a success", "skipped": "was skipped"}
 
 
@@ -47,6 +48,7 @@ class Submission:
     :param expected: Identifies the question that the user saw: any of ``digest``, ``try_number``, ``ti_id``,
         ``created_at``, ``blanks`` (see ``shown_question.py``) and ``asked_at`` (sent by Airflow 3.4 clients).
     :param facts: Extra fields for the audit log entry. If set, the form values are not logged.
+    :param arrived_at: When it reached the API server. This is compared with the deadline.
     """
 
     user: Any
@@ -55,6 +57,7 @@ class Submission:
     channel: str
     expected: Mapping[str, Any] = field(default_factory=dict)
     facts: Mapping[str, Any] = field(default_factory=dict)
+    arrived_at: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
 
     def respondent_of(self, request: OpenRequest) -> Respondent:
         """Return the user as a respondent of *request*."""
@@ -76,6 +79,8 @@ def evaluate_answer(access: Access, given: Submission) -> Decision | None:
     # Without permission on the Dag, the user must not learn anything about the request.
     if denial is not None and denial.code in (None, "barred"):
         raise _forbidden(denial)
+    if _has_timed_out(request):
+        raise ApiError(409, _TIMED_OUT, code="late")
     require_pending(request)
     if request.record.dag_gone and request.status is RequestStatus.OPEN:
         raise ApiError(
@@ -88,6 +93,7 @@ def evaluate_answer(access: Access, given: Submission) -> Decision | None:
         raise asked_again(request)
     if denial is not None:
         raise _forbidden(denial)
+    require_in_time(request, given)
     if request.state is None:
         _validate_against_row(request, given)
         return None
@@ -114,6 +120,32 @@ def as_decided(request: OpenRequest, given: Submission, decided: Decision | None
         return given
     patch = {name: value for name, value in decided.answer.params_input.items() if name in PATCH_FIELDS}
     return replace(given, params_input={**given.params_input, **patch})
+
+
+def is_late(request: OpenRequest, given: Submission) -> bool:
+    """Return whether an answer arrived after the deadline, which a running task may still move."""
+    record = request.record
+    of_program = record.times_out_at if record.non_python else None
+    deadline = request.state.deadline if request.state else of_program
+    return deadline is not None and given.arrived_at > deadline
+
+
+def require_in_time(request: OpenRequest, given: Submission) -> None:
+    """Raise if an answer arrived after a deadline that cannot move any more."""
+    if is_late(request, given) and (request.status is RequestStatus.OPEN or request.is_timing_out):
+        raise ApiError(409, f"{_TIMED_OUT} The answer arrived after the deadline.", code="late")
+
+
+def _has_timed_out(request: OpenRequest) -> bool:
+    """Return whether the task has applied its timeout, which its state does not show."""
+    record = request.record
+    if request.status is not RequestStatus.OVER or record.row is None or record.row.responded_at:
+        return False
+    task: Any = {name: getattr(record, name) for name in ("run_id", "task_id", "map_index")}
+    outcomes = audit_log.read_audit(
+        [keys.Event.OUTCOME], dag_ids=[record.dag_id], since=record.row.created_at, limit=100, **task
+    )
+    return any(one.facts.get("ti_id") == record.ti_id and one.facts.get("timedout") for one in outcomes)
 
 
 def _forbidden(denial: Denial) -> ApiError:

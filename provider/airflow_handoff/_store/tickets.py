@@ -1,0 +1,92 @@
+"""Tickets: audit log entries that hold the place of a delayed answer.
+
+A ticket does not contain the answer, so losing one loses only the order. Entries are never changed: the
+latest one with a key renews or releases that ticket. Places and expiry use the database's clock, which all
+API servers share.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from airflow.models.log import Log
+from airflow.utils.session import create_session
+from sqlalchemy import literal_column, select
+
+from airflow_handoff._store import audit_log
+from airflow_handoff._store.keys import Event
+from airflow_handoff._store.records import RequestRecord
+from airflow_handoff._store.sql import dialect, reading
+
+#: The current Unix time, with fractions of a second.
+_CLOCKS = {
+    "postgresql": "EXTRACT(EPOCH FROM clock_timestamp())",
+    "mysql": "UNIX_TIMESTAMP(NOW(6))",
+    "sqlite": "(julianday('now') - 2440587.5) * 86400",
+}
+
+
+class Ticket(NamedTuple):
+    """The place of an answer among those that are waiting for the same request.
+
+    :param place: When it arrived, by the database's clock.
+    :param key: Identifies the user and the content of the answer.
+    :param arrived_at: When it arrived, by the API server's clock. This is compared with the deadline.
+    """
+
+    place: float
+    key: str
+    arrived_at: datetime
+
+
+def read(record: RequestRecord) -> list[Ticket]:
+    """Return the valid tickets of an attempt, in order."""
+    with reading() as session:
+        return read_all(session, [record])[record.ti_id]
+
+
+def read_all(session: Any, records: Sequence[RequestRecord]) -> dict[str, list[Ticket]]:
+    """Return the valid tickets of several attempts in order, by attempt ID."""
+    columns = ("dag_id", "task_id", "run_id", "map_index")
+    same_tasks = (getattr(Log, name).in_({getattr(one, name) for one in records}) for name in columns)
+    query = select(Log.extra, _clock()).where(Log.event == Event.TICKET, *same_tasks).order_by(Log.id)
+    latest: dict[str, dict[str, Ticket]] = defaultdict(dict)
+    for extra, now in session.execute(query):
+        facts = json.loads(extra)
+        of_attempt, key = latest[facts["ti_id"]], facts["key"]
+        if facts.get("released") or facts["expires"] <= float(now):
+            of_attempt.pop(key, None)
+        else:
+            of_attempt[key] = Ticket(facts["place"], key, datetime.fromisoformat(facts["arrived_at"]))
+    return {one.ti_id: sorted(latest[one.ti_id].values()) for one in records}
+
+
+def now() -> float:
+    """Return the database's time."""
+    with reading() as session:
+        return float(session.scalar(select(_clock())))
+
+
+def write(record: RequestRecord, who: str, ticket: Ticket, expires: float) -> None:
+    """Take or renew a ticket."""
+    facts = {**ticket._asdict(), "arrived_at": ticket.arrived_at.isoformat(), "expires": expires}
+    audit_log.append(Event.TICKET, record, who, facts)
+
+
+def release(record: RequestRecord, who: str, key: str) -> None:
+    """Release a ticket in a separate transaction."""
+    with create_session(scoped=False) as session:
+        session.add(release_entry(record, who, key))
+
+
+def release_entry(record: RequestRecord, who: str, key: str) -> Any:
+    """Build the entry that releases a ticket, for the caller's transaction."""
+    return audit_log.entry(Event.TICKET, record, who, {"key": key, "released": True})
+
+
+def _clock() -> Any:
+    return literal_column(_CLOCKS[dialect()])
