@@ -53,6 +53,10 @@ MUTATIONS = {
         "if request.vote_being_counted is not None:\n            return _D",
         "if False:\n            return _D",
     ),
+    # Order and deadline
+    "tickets-ignored": ('if facts.get("released") or facts["expires"] <= float(now):', "if True:"),
+    "late-answer-accepted": ("deadline is not None and given.arrived_at > deadline", "False"),
+    "timeout-ignores-tickets": ("if not plugin_calls.has_delayed_answers(ti):", "if True:"),
     # Skipping
     "majority-is-one": ("instances // 2 + 1", "1"),
     "rejection-skips-first-index": (
@@ -132,6 +136,9 @@ RELEVANT = {
     "start-needs-every-parent": ("Shape (joins|bypass|branch|reject_branch),",),
     "retry-taken-for-clear": ("crash",),
     "answer-refused-while-counting": ("answer_while_counting", "required_approvals"),
+    "tickets-ignored": ("overtake",),
+    "late-answer-accepted": ("answer_late",),
+    "timeout-ignores-tickets": ("answer_in_time",),
     "chosen-branch-skipped": ("Shape branch",),
     "groups-ignored": ("'groups'",),
     "exclusive-step-keeps-assignees": ("'exclusive'",),

@@ -53,7 +53,8 @@ def test_the_selection_has_every_shape_operator_and_policy_argument():
 def test_the_selection_reaches_every_action_and_channel(airflow, reached):
     offered = endpoints.operations(airflow).keys()
     actions = {name for name, action in ACTIONS.items() if offered >= set(action.needs)}
-    assert {*actions, *CHANNELS, "delayed answer", "undisturbed run"} - reached.keys() == set()
+    delays = ("delayed answer", "ordered answers", "late answer", "answer processed after the deadline")
+    assert {*actions, *CHANNELS, *delays, "undisturbed run"} - reached.keys() == set()
 
 
 def test_the_selection_reaches_every_endpoint_with_which_a_user_changes_state(airflow, reached):

@@ -14,7 +14,7 @@ from sqlalchemy import delete, select
 from tests.model.generated import channels, endpoints, rules
 from tests.model.generated.channels import CHANNELS, Answer
 from tests.model.generated.history import History, now
-from tests.model.generated.plans import CALLBACK
+from tests.model.generated.plans import APPROVALS, CALLBACK
 from tests.model.generated.rules import require
 
 _USERS = (*rules.ASSIGNEES, "dan", "eve")
@@ -24,6 +24,7 @@ _STATES = ("success", "success", "success", "failed", "skipped")
 class Action(NamedTuple):
     """An action, with its relative frequency.
 
+    :param weight: 0 if plans add it only to the Dags that it fits.
     :param interferes: whether it can legitimately keep an approved task from running.
     :param needs: the operations of Airflow's API that it cannot do without.
     """
@@ -160,6 +161,65 @@ def answer_while_counting(history):
     if ti := _pending(history):
         history.decide(ti, history.random.random() < 0.8)
         history.answer(ti, _answer(history, ti), after_calls=history.random.choice((None, None, 0, 1, 2, 4)))
+
+
+def _while_counting(history):
+    """Cast a vote that leaves a request pending. Return its task, and two other users who may vote."""
+    _pending(history)
+    for ti in history.pending():
+        request = history.request(ti)
+        context = history.context(history.runs[ti.run_id], request.node, ti)
+        voted = {vote.user for state in request.states for vote in state.votes}
+        users = [user for user in history.eligible(ti, True) if user in rules.ASSIGNEES and user not in voted]
+        first = [
+            user for user in users if request.node.kind in APPROVALS and request.stays_pending(user, context)
+        ]
+        if first and len(users) > 2 and history.answer(ti, Answer(first[0], True)):
+            return ti, *history.random.sample([user for user in users if user != first[0]], 2)
+    return None
+
+
+def _delayed(history, ti, user, yes):
+    """Submit an answer while the previous one is being counted."""
+    sent = history.prepare(ti, Answer(user, yes, channel=history.random.choice(CHANNELS[:3])))
+    history.log.append(f"{user} submits {sent.answer}")
+    require(not sent.call.resume(), "answer not delayed", sent.answer)
+    return sent
+
+
+@action(0)
+def overtake(history):
+    """Submit two answers while a vote is being counted, and let the later one find the request open first."""
+    if found := _while_counting(history):
+        ti, *users = found
+        first, second = (_delayed(history, ti, user, history.random.random() < 0.5) for user in users)
+        history.advance()
+        require(not second.call.resume(), "answer overtaken", f"{second.answer} before {first.answer}")
+        history.complete(first)
+        history.complete(second)
+        history.reached["ordered answers"] += 1
+
+
+@action(0)
+def answer_in_time(history):
+    """Let the deadline pass while an answer is delayed."""
+    if found := _while_counting(history):
+        ti, user, _ = found
+        request, sent = history.request(ti), _delayed(history, ti, user, history.random.random() < 0.5)
+        request.has_delayed_answer = request.may_time_out_later = True
+        history.wait(10)
+        history.advance()
+        request.has_delayed_answer = False
+        history.reached["answer processed after the deadline"] += history.complete(sent)
+
+
+@action(0)
+def answer_late(history):
+    """Answer after the deadline, before the scheduler has noticed it."""
+    if ti := _pending(history):
+        history.wait(10)
+        history.decide(ti, True)
+        history.reached["late answer"] += 1
 
 
 @action(3)

@@ -8,6 +8,7 @@ import textwrap
 from collections import Counter, defaultdict
 from dataclasses import replace
 from datetime import datetime, timedelta, timezone
+from typing import NamedTuple
 
 from airflow.models import DagRun, Variable
 from airflow.models.hitl import HITLDetail
@@ -33,6 +34,17 @@ def now():
     return datetime.now(timezone.utc)
 
 
+class Sent(NamedTuple):
+    """An answer on its way, with the round and the quantity that were *shown*."""
+
+    ti: object
+    answer: Answer
+    notification: object
+    shown: tuple
+    arrived: datetime
+    call: Call
+
+
 class History:
     """A Dag, its runs, and the model of each run."""
 
@@ -48,6 +60,8 @@ class History:
         self.log = []
         #: How often each action, operation and channel was used.
         self.reached = Counter()
+        #: The HTTP requests of all answers.
+        self.calls = []
         self._instances, self._confs = {}, {}
         #: The length of the log when the scheduler last had nothing to do.
         self._settled_at = None
@@ -299,7 +313,14 @@ class History:
 
         :param after_calls: submit it while the next worker is running, after this many of its API calls.
         """
-        node, model = self.nodes[ti.task_id], self.runs[ti.run_id]
+        sent, calls = self.prepare(ti, answer), itertools.count()
+        if after_calls is not None:
+            self.step(during=lambda _: next(calls) == after_calls and sent.call.resume())
+        return self.complete(sent)
+
+    def prepare(self, ti, answer):
+        """Return an answer that is submitted when its call is first resumed."""
+        node = self.nodes[ti.task_id]
         notification = self.mailboxes[ti.run_id, node.name, ti.map_index].notification(answer)
         if node.kind == CALLBACK or (answer.channel in ("link", "slack") and not notification):
             answer, notification = answer._replace(channel="rest"), None
@@ -307,12 +328,13 @@ class History:
         if is_counting or node.kind == CALLBACK:
             answer = answer._replace(quantity=answer.quantity or shown[1])
         answer = answer._replace(yes=answer.yes or len(rules.options(node)) == 1)
-        call, calls = (
-            Call(lambda: channels.deliver(self.airflow, node, ti, answer, notification)),
-            itertools.count(),
-        )
-        if after_calls is not None:
-            self.step(during=lambda _: next(calls) == after_calls and call.resume())
+        self.calls.append(Call(lambda: channels.deliver(self.airflow, node, ti, answer, notification)))
+        return Sent(ti, answer, notification, tuple(shown), now(), self.calls[-1])
+
+    def complete(self, sent):
+        """Run workers while an answer is delayed, check the response, and return whether it was accepted."""
+        ti, answer, call = sent.ti, sent.answer, sent.call
+        node, model = self.nodes[ti.task_id], self.runs[ti.run_id]
         while not call.resume():
             self.log.append("    the answer is delayed")
             self.step()
@@ -324,24 +346,27 @@ class History:
         if status < 400:
             self.reached[answer.channel] += 1
             self.reached["update_hitl_detail"] += answer.channel == "airflow"
-            self._check_accepted(model, request, answer, notification, shown[0], context)
-        elif request and self._must_accept(ti, request, answer, notification, tuple(shown), context):
+            self._check_accepted(model, request, sent, context)
+        elif request and self._must_accept(request, sent, context):
             raise rules.Violation("valid answer refused", f"{answer} for {request.states}: {text}")
         return status < 400
 
-    def _check_accepted(self, model, request, answer, notification, seen_round, context):
+    def _check_accepted(self, model, request, sent, context):
+        answer, notification = sent.answer, sent.notification
         require(request, "answer to a closed question", answer)
         if request.node.kind == CALLBACK and None not in request.outcomes:
             return  # A repeated callback returns the first response.
+        require(not all(request.is_late(sent.arrived)), "late answer accepted", answer)
         require(not request.lacks_comment(answer.yes, answer.comment), "comment not required", answer)
         if notification:
             is_valid = notification.request is request and not notification.revoked
             require(is_valid, "obsolete notification accepted", answer)
             notification.used = answer.channel == "link"
-        request.accept(answer.user, answer.yes, answer.quantity, seen_round, context)
+        request.accept(answer.user, answer.yes, answer.quantity, sent.shown[0], context)
         model.respondents[request.node.name] |= request.respondents
 
-    def _must_accept(self, ti, request, answer, notification, shown, context):
+    def _must_accept(self, request, sent, context):
+        ti, answer, notification, shown, arrived, _ = sent
         if notification and (
             notification.revoked
             or notification.used
@@ -350,6 +375,7 @@ class History:
             return False
         return (
             all((state.round, state.quantity) == shown for state in request.states)
+            and not any(request.is_late(arrived))
             and not request.lacks_comment(answer.yes, answer.comment)
             and not self._is_superseded(self.runs[ti.run_id], (request.node.name, ti.map_index))
             and request.must_accept(answer.user, answer.yes, context)

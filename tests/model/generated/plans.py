@@ -421,6 +421,9 @@ def _fitting(nodes):
     given = {name for node in nodes for name in node.arguments}
     fits = {
         "wait": given & {"escalation", "on_timeout"},
+        "overtake": given & {"required_approvals", "groups"},
+        "answer_in_time": given & {"required_approvals", "groups"},
+        "answer_late": given & {"on_timeout"},
         "delegate": given & {"required_approvals", "groups"},
         "clear_with_downstream": any(node.kind == "teardown" for node in nodes),
         "change_pending_result": any(node.kind == "task.approval" for node in nodes),
@@ -455,6 +458,8 @@ def plans(seed, actions, *, short=False, loops=True) -> Iterator[Plan]:
                 names.insert(1, "mark_group")
             if any(node.arguments.get("notifies") and node.kind in APPROVALS for node in nodes.values()):
                 names.insert(0, "answer_while_counting")
+            if {"answer_late", "answer_in_time"} <= set(_fitting(nodes.values())):
+                names[:0] = ("overtake", "answer_in_time", "answer_late")
         else:
             names = [*_fitting(nodes.values()), *(make.draw(decks[False]) for _ in range(2))]
             names.sort(key=lambda name: actions[name].interferes)

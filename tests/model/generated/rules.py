@@ -128,6 +128,10 @@ class Request:
     may_forget: bool = False
     #: Whether its result was changed, so that it may ask again at any time.
     may_ask_again: bool = False
+    #: Whether an answer that arrived in time is delayed, so that the request must not time out.
+    has_delayed_answer: bool = False
+    #: Whether it had such an answer after the deadline, so that it may time out a little later.
+    may_time_out_later: bool = False
     #: Everyone who has answered, and those for whom they did.
     respondents: set[str] = field(default_factory=set)
 
@@ -167,6 +171,10 @@ class Request:
         if "escalation" in arguments and context.now - state.opened >= ESCALATE_AFTER:
             return {*ESCALATION, *(() if arguments["escalation"] == "exclusive" else assignees(self.node))}
         return set(assignees(self.node))
+
+    def is_late(self, arrived):
+        """Return for each possible state whether an answer has arrived after the deadline."""
+        return [arrived - state.opened >= TIMEOUT for state in self.states]
 
     def lacks_comment(self, yes, comment):
         """Return whether an answer is invalid without a comment."""
@@ -275,7 +283,9 @@ class Request:
 
     def tick(self, context):
         """Apply the timeout and the escalation step that are due."""
-        self.states = {after for state in self.states for after in self._ticked(state, context)}
+        if not self.has_delayed_answer:
+            ticked = {after for state in self.states for after in self._ticked(state, context)}
+            self.states = ticked | (self.states if self.may_time_out_later else set())
 
     def _ticked(self, state, context):
         action = self.node.arguments.get("on_timeout", "default" if has_defaults(self.node) else "fail")

@@ -45,6 +45,8 @@ def run(airflow, plan):
         failure, details = error.kind, str(error)
     except Exception as error:
         failure, details = type(error).__name__, traceback.format_exc()
+    for call in history.calls:
+        call.abort()
     steps = sum(not line.startswith((" ", "--")) for line in history.log)
     options = f"--seed {plan.seed} --only {plan.number}{' --short' * plan.short}"
     replay = f'Replay it with: make model-long ARGS="{options}"'
