@@ -188,6 +188,18 @@ def has_directory() -> bool:
     return _fab_base(type(_manager())) is not None
 
 
+def ignores_case() -> bool:
+    """Return whether users can log in with their username in any case, as with FAB and Keycloak."""
+    return any(base.__module__.startswith((_FAB, _KEYCLOAK)) for base in type(_manager()).__mro__)
+
+
+def ignores_case_on_worker() -> bool:
+    """Like :func:`ignores_case`, but from the name of the auth manager, which a worker cannot load."""
+    from airflow.configuration import conf
+
+    return str(conf.get("core", "auth_manager", fallback="")).startswith((_FAB, _KEYCLOAK))
+
+
 def records_editable_names() -> bool:
     """Return whether Airflow records users under a name that they can edit. This works on workers."""
     from airflow.configuration import conf
@@ -236,7 +248,7 @@ def _identifies(name: str, found: Account) -> bool:
     return (
         name == found.id
         if name.isdecimal()
-        else name == found.username or name.lower() == found.email.lower()
+        else name.lower() in (found.username.lower(), found.email.lower())
     )
 
 

@@ -12,8 +12,10 @@ from typing import Any, NamedTuple
 
 from pydantic import ValidationError
 
+from airflow_handoff._airflow import accounts
 from airflow_handoff.compat.errors import AirflowException
 from airflow_handoff.exceptions import HandoffError, InvalidQuestion
+from airflow_handoff.hitl.policy import Excluded
 from airflow_handoff.hitl.question import Respondent
 
 _KINDS = ("group", "role", "email")
@@ -109,13 +111,14 @@ def one_per_account(users: Sequence[Respondent]) -> Callable[[Respondent], Respo
     emails = _email_addresses(users) if len(forms) > 1 else {}
     by_id = {user.id: user for user in users if user.id != user.name}
     chosen: dict[str, Respondent] = {}
+    folded = str.lower if accounts.ignores_case_on_worker() else str
 
     def keys(user: Respondent) -> list[str]:
         email = emails.get(user.id) or (user.id if "@" in user.id else "")
         named = [one.id for one in by_id.values() if user.id == user.name and user.id in one.known_by]
         # A name that several accounts share identifies none of them.
         return [
-            f"id:{named[0] if len(named) == 1 else user.id}",
+            f"id:{folded(named[0] if len(named) == 1 else user.id)}",
             *([f"email:{email.lower()}"] if email else []),
         ]
 
@@ -126,6 +129,17 @@ def one_per_account(users: Sequence[Respondent]) -> Callable[[Respondent], Respo
     for user in sorted(users, key=lambda one: (one.id == one.name, "@" in one.id, one.id.isdecimal())):
         chosen.update(dict.fromkeys(keys(user), representative(user)))
     return representative
+
+
+def in_listed_case(excluded: Sequence[Excluded], users: Sequence[Respondent]) -> tuple[Excluded, ...]:
+    """Extend exclusions to the *users* who are listed under the same username in another case."""
+    spellings = (
+        Excluded(person=Respondent(id=one.person.id, name=user.id), reason=one.reason)
+        for one in excluded
+        for user in users
+        if user.id.lower() == one.person.name.lower() and not one.matches(user)
+    )
+    return (*excluded, *(spellings if accounts.ignores_case_on_worker() else ()))
 
 
 def _email_addresses(users: Sequence[Respondent]) -> Mapping[str, str]:

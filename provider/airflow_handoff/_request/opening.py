@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk.timezone import utcnow
 
-from airflow_handoff._request import arguments, assignees, exclusions, files, policy
+from airflow_handoff._request import arguments, assignees, exclusions, files, policy, unanswerable
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff.compat.params import inherited_names
 from airflow_handoff.hitl.policy import Rules
@@ -35,7 +35,12 @@ def new_state(given: RequestArguments, context: Context, *, may_approve: bool) -
     elif may_approve and policy.approves(given.policy, context):
         rules, users = BY_RULE, ()
     else:
-        rules = policy.read(given.policy, vars(given), exclusions.excluded(given, context))
+        try:
+            rules = policy.read(given.policy, vars(given), exclusions.excluded(given, context))
+        except unanswerable.TooManyExcluded as error:
+            if may_approve:  # Otherwise, the request is open already.
+                unanswerable.publish(context["ti"], str(given.subject or given.task_id), error)
+            raise
         users = rules.everyone
     if given.assigned_users is not None and not users and rules is not BY_RULE:
         log.warning("assigned_users is empty, so any user with permission on this Dag may answer.")

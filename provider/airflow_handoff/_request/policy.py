@@ -12,6 +12,7 @@ import msgspec
 
 from airflow_handoff._request import arguments, assignees
 from airflow_handoff._request.assignees import Resolver
+from airflow_handoff._request.unanswerable import TooManyExcluded
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.business_hours import BusinessHours
 from airflow_handoff.hitl.policy import (
@@ -336,9 +337,12 @@ def read(policy: Written, given: Mapping[str, Any], excluded: Iterable[Excluded]
     found = found.with_users(assignees.one_per_account(found.named))
     hours = policy.business_hours and policy.business_hours.resolved(datetime.now(timezone.utc))
     settings = {"comment": given["comment_mode"], "supersede": bool(policy.fields.get("supersede"))}
-    found = found.model_copy(update={**settings, "excluded": tuple(excluded), "business_hours": hours})
+    excluded = assignees.in_listed_case(tuple(excluded), found.named)
+    found = found.model_copy(update={**settings, "excluded": excluded, "business_hours": hours})
     found = _with_all(found, policy.fields)
     if problems := _contradictions(found, given["kind"], given):
+        if rule_problems(found) and not rule_problems(found.model_copy(update={"excluded": ()})):
+            raise TooManyExcluded(problems, found)
         raise InvalidQuestion(" ".join(problems))
     return found
 

@@ -63,6 +63,8 @@ class XCom:
     INVALID_ANSWERS = "handoff_refused"
     #: The shared downstream tasks that one map index votes to skip.
     SKIP_VOTES = "handoff_skip"
+    #: Why the task failed instead of opening its request.
+    NOT_OPENED = "handoff_not_opened"
     #: The downstream tasks that a decision excludes, for the start check.
     ROUTING = "handoff_routing"
     #: The downstream tasks that have the map indexes of a mapped task, for the start check.

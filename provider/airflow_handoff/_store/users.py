@@ -84,7 +84,9 @@ def _identified_by(names: Collection[str]) -> Any:
     User = _models().User
     ids = [min(int(name), _MAX_ID) for name in names if name.isdecimal()]
     emails = [name.lower() for name in names if "@" in name]
-    return User.id.in_(ids) | User.username.in_(list(names)) | func.lower(User.email).in_(emails)
+    # SQLite changes the case of ASCII letters only.
+    by_name = User.username.in_(list(names)) | func.lower(User.username).in_([one.lower() for one in names])
+    return User.id.in_(ids) | by_name | func.lower(User.email).in_(emails)
 
 
 def _full_name() -> Any:

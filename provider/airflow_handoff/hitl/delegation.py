@@ -74,7 +74,11 @@ class Delegated(BaseModel):
         rules, user = state.policy, Respondent(id=self.delegator_id or self.delegator, name=self.delegator)
         is_out = rules is not None and rules.excludes(user) is not None
         found, left = [], list(state.question.assigned_users)
-        for called in [self.delegator] if is_out else self.delegator_names:
+        # Only FAB and Keycloak report email addresses, and both ignore the case of usernames.
+        spellings = [
+            one.id for one in left if self.delegator_email and one.id.lower() == self.delegator.lower()
+        ]
+        for called in [self.delegator] if is_out else [*self.delegator_names, *spellings]:
             delegator = Respondent(id=called, name=called)
             if delegator.is_one_of(left):
                 found.append(Delegation(delegator=called, receiver=self.receiver, until=self.until))

@@ -134,7 +134,7 @@ def test_quorum_made_unreachable_by_exclusions_fails(driver: Driver) -> None:
     task = ask(required_approvals=2, assigned_users=[ADA, BOB], allow_self_approval=False)
     failed = driver.start(task)
     assert "2 approvals required, but only 1 user may answer (1 excluded)." in str(failed.error)
-    assert not driver.supervisor.of("CreateHITLDetailPayload")
+    assert "Add an assignee" in driver.supervisor.xcoms["ask", -1, "handoff_not_opened"]
 
 
 # Assignees

@@ -30,7 +30,7 @@ from airflow_handoff.server.pages.history import rows as history_rows
 from airflow_handoff.server.pages.html import home, markdown, page_of, render, render_template
 from airflow_handoff.server.pages.localization import days, formats_of
 from airflow_handoff.server.pages.status import decided_status, requesters_of, status_of, task_result
-from airflow_handoff.server.services import history, inbox
+from airflow_handoff.server.services import history, inbox, quorum
 from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.runs import Outcome, outcomes_of
@@ -211,6 +211,7 @@ def _current(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
     selectable, formats = query.view != "asked", formats_of(request)
     outcomes = {} if selectable else outcomes_of(found.requests)
     abandoned = have_left([one.record.row.assignees if one.record.row else () for one in found.requests])
+    out_of_reach = quorum.warnings(found.requests)
     rows, viewer = [], Viewer(user)
     shown = {one.record.dag_id for one in found.requests if selectable}
     viewer.assume_permission(permitted_dags(user, shown, inbox.READ, inbox.ANSWER))
@@ -218,6 +219,8 @@ def _current(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
     for index, one in enumerate(found.requests):
         row = _row(one.once_counted(), formats, abandoned[index], names)
         row |= {"url": page_of(request, one.record), "requester": names[requesters[index]]}
+        if out_of_reach[index] and row["status"].kind == "pending":
+            row |= {"warning": row["warning"] or "Quorum cannot be met", "notes": [out_of_reach[index]]}
         if selectable:
             row |= _selection(one, viewer, formats) | {"url": f"{row['url']}&{query.at(first + index)}"}
         elif row["status"].kind != "pending":

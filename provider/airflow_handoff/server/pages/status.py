@@ -14,7 +14,7 @@ from airflow_handoff.hitl.question import APPROVE, REJECT, Vote
 from airflow_handoff.hitl.text import starter
 from airflow_handoff.hitl.votes import can_fill, filled
 from airflow_handoff.server.pages.users import Names
-from airflow_handoff.server.services import approval_keys, audit, withdrawal
+from airflow_handoff.server.services import approval_keys, audit, quorum, withdrawal
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.runs import Outcome, outcomes_of
 from airflow_handoff.server.services.validation import over
@@ -152,7 +152,7 @@ def why_closed(request: OpenRequest) -> str:
         limit, ended = request.run_deadline, request.record.updated_at
         if request.record.state == "skipped" and limit and ended and limit <= ended:
             return "This request is no longer open because its Dag run timed out."
-        return over(request)
+        return quorum.why_not_opened(request) or over(request)
     if outcome["outcome"] == "superseded":
         return _SUPERSEDED
     if outcome["outcome"] == "timed_out":

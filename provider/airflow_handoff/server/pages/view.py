@@ -27,7 +27,7 @@ from airflow_handoff.server.pages.controls import Form
 from airflow_handoff.server.pages.html import markdown
 from airflow_handoff.server.pages.localization import submitted_formats
 from airflow_handoff.server.pages.status import Status, final_status, requester, status_of, task_result, verb
-from airflow_handoff.server.services import audit, delegations, superseding, withdrawal
+from airflow_handoff.server.services import audit, delegations, quorum, superseding, withdrawal
 from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.identity import SignedUser, respondent
@@ -132,6 +132,7 @@ def _pending(request: OpenRequest, user: Any, formats: Formats, only: str | None
         "newer_query": newer and links.request_query(*newer.record.coordinates[:4], newer.record.iteration),
         "corrections": corrections(request.state, formats, audit.masked) if request.state else (),
         "abandoned": row is not None and have_left([row.assignees])[0],
+        "out_of_reach": quorum.warnings([request])[0],
         "disabled": disabled,
         "read_only": set(offered) <= set(disabled.options),
         "delay": math.ceil(request.settled_in(now, AnswerService.configured().settle)),

@@ -54,6 +54,7 @@ def delegate(
     """
     now, approver = datetime.now(timezone.utc), respondent(user)
     delegator, delegator_id = _resolve_delegator(user, delegator)
+    receiver = identity.as_in_account(receiver)
     until, start = _aware(until), max(_aware(start or now), now)
     if until <= start:
         expected = "in the future" if start == now else "after start"
@@ -176,6 +177,7 @@ def reassign(request: OpenRequest, user: Any, delegator: str | None, receiver: s
     This applies to all of the task's requests in this Dag run, until *delegator* is reassigned again.
     """
     require_pending(request)
+    receiver = identity.as_in_account(receiver)
     state, record, caller, new = request.state, request.record, respondent(user), Respondent.of(receiver)
     if state is None or not state.question.assigned_users:
         raise ApiError(
@@ -246,7 +248,7 @@ def _may_answer(account: Any, dag_id: str | None) -> bool:
 
 def _resolve_delegator(user: Any, delegator: str | None) -> tuple[str, str | None]:
     """Return the delegator's name, and their ID if the delegator is the caller."""
-    approver = respondent(user)
+    approver, delegator = respondent(user), delegator and identity.as_in_account(delegator)
     if not delegator or delegator in approver.known_by:
         return (approver.name if approver.name in approver.known_by else approver.id), approver.id
     _check_variables(user, delegator, delegation.VARIABLE, f"delegate for {delegator}")

@@ -49,14 +49,26 @@ class SignedUser:
 def respondent(user: Any, assignees: Iterable[Respondent] = ()) -> Respondent:
     """Return *user* with their account ID, under the name by which *assignees* refer to them.
 
-    That is the username, unless they are listed only by email address. Tasks cannot look up accounts, so
-    this is how they match the answer to its assignee.
+    That is the username, unless they are listed in another case or only by email address. Tasks cannot look
+    up accounts, so this is how they match the answer to its assignee.
     """
     approver, assignees = Respondent(id=str(user.get_id()), name=str(user.get_name())), list(assignees)
-    if not assignees or approver.is_one_of(assignees) or not (email := accounts.email_of(user)):
+    if not assignees or approver.is_one_of(assignees):
+        return approver
+    # Only the IDs of assignees are compared, because a name next to an ID may be a display name.
+    spelled = next((one.id for one in assignees if one.id.lower() == approver.name.lower()), None)
+    if spelled is not None and accounts.ignores_case():
+        return Respondent(id=approver.id, name=spelled)
+    if not (email := accounts.email_of(user)):
         return approver
     listed = (name for one in assignees for name in one.known_by if name.lower() == email.lower())
     return Respondent(id=approver.id, name=next(listed, approver.name))
+
+
+def as_in_account(name: str) -> str:
+    """Return a username that a user has typed in the case in which its account has it."""
+    account = accounts.find([name]).get(name)
+    return account.username if account and account.username.lower() == name.lower() else name
 
 
 def require_session(user: Any) -> None:

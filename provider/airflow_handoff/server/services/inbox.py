@@ -89,9 +89,11 @@ def _waiting_for(
     def may_concern_user(text: str) -> bool:
         # The row lacks a delegation that was made while the task was running, or directly in the Variable.
         assignees = [Respondent.of(one) for one in json.loads(text) or ()]
-        names = {name for one in assignees for name in one.known_by}
+        names = {name.lower() for one in assignees for name in one.known_by}
         delegates = [
-            Respondent.of(one.receiver) for one in viewer.delegations if names & set(one.delegator_names)
+            Respondent.of(one.receiver)
+            for one in viewer.delegations
+            if names & set(map(str.lower, one.delegator_names))
         ]
         return viewer.admission((*assignees, *delegates))[1]
 

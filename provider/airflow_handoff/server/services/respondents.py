@@ -166,7 +166,8 @@ def with_exclusions(user: Any, state: RequestState) -> RequestState:
     """Extend an exclusion under any of *user*'s names to their account ID."""
     if state.policy is None or not state.policy.excluded or (account := account_of(user)) is None:
         return state
-    names = filter(None, (*apiserver.names(account), accounts.email_of(account)))
+    spelled = respondent(account, (one.person for one in state.policy.excluded)).name
+    names = filter(None, (*apiserver.names(account), accounts.email_of(account), spelled))
     reasons = filter(None, (state.policy.excludes(Respondent.of(name)) for name in names))
     return _excluding(state, (Excluded(person=respondent(user), reason=reason) for reason in reasons))
 
