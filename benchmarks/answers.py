@@ -8,6 +8,7 @@
     python benchmarks/answers.py standalone        # 40 answers, 8 concurrently, on `airflow standalone`
     python benchmarks/answers.py policy            # Answer to task completion, with and without a policy
     python benchmarks/answers.py batch             # Bulk answers to 28 and 100 requests in the inbox
+    python benchmarks/answers.py votes             # Time until eight simultaneous votes are counted
 
 Exits with 1 if Handoff loses an answer, a task resumes twice, a component dies or a target is missed.
 """
@@ -25,7 +26,7 @@ from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from datetime import datetime
+from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any
 
@@ -281,12 +282,51 @@ def measure_batch(version: str, count: int) -> dict[str, Any]:
     }
 
 
+def vote_at_once(stack: Stack, voters: list[str]) -> tuple[float, bool]:
+    """Send all votes together. Return the seconds until the task has finished, and whether all counted."""
+    run_id = stack.trigger("eight")
+    stack.wait_tasks("eight", run_id, {"ask": stack.suspended_state})
+    time.sleep(10)  # Exclude the resume delay of the first vote.
+
+    def vote(user: str) -> int:
+        statuses = (stack.answer("eight", run_id, "ask", "Approve", user=user).status_code for _ in range(20))
+        return next(status for status in statuses if status != 425)
+
+    began = datetime.now(timezone.utc)
+    with ThreadPoolExecutor(len(voters)) as pool:
+        statuses = set(pool.map(vote, voters))
+    state = stack.wait_run("eight", run_id)
+    task = stack.client().get(f"/api/v2/dags/eight/dagRuns/{run_id}/taskInstances/ask").json()
+    seconds = (datetime.fromisoformat(task["end_date"]) - began).total_seconds()
+    return round(seconds, 1), (statuses, state) == ({200}, "success")
+
+
+def measure_votes(version: str, count: int) -> dict[str, Any]:
+    """Measure the time until eight simultaneous votes are counted, *count* times."""
+    voters = [f"voter{number}" for number in range(8)]
+    users = {"admin": "admin", **dict.fromkeys(voters, "user")}
+    with Stack(version, DAGS / "order", database="postgresql", users=users, verbose=log) as stack:
+        for user in voters:
+            stack.client(user)
+        seconds, counted = zip(*(vote_at_once(stack, voters) for _ in range(count)), strict=True)
+    log(f"{version}: eight votes were counted in {seconds} s")
+    return {
+        "part": "votes",
+        "airflow": version,
+        "executor": "LocalExecutor",
+        "count": count,
+        "median_s": statistics.median(seconds),
+        "max_s": max(seconds),
+        "good": all(counted),
+    }
+
+
 def main() -> int:
     """Run the selected benchmark."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("part", choices=["resume", "settle", "standalone", "policy", "batch"])
+    parser.add_argument("part", choices=["resume", "settle", "standalone", "policy", "batch", "votes"])
     parser.add_argument("--versions", nargs="+", default=None)
     parser.add_argument("--executor", default="LocalExecutor")
     parser.add_argument("--count", type=int, default=None)
@@ -297,6 +337,8 @@ def main() -> int:
         results = [measure_policy(v, asked.count or 40) for v in asked.versions or [NEWEST]]
     elif asked.part == "batch":
         results = [measure_batch(v, asked.count or 28) for v in asked.versions or [NEWEST]]
+    elif asked.part == "votes":
+        results = [measure_votes(v, asked.count or 5) for v in asked.versions or [NEWEST]]
     elif asked.part == "standalone":
         results = [measure_standalone(v, asked.count or 40) for v in asked.versions or [NEWEST]]
     else:

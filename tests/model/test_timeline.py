@@ -141,6 +141,7 @@ def test_vote_that_cannot_be_saved_keeps_its_input(airflow, monkeypatch, paused,
         True,
         True,
     )
+    monkeypatch.setattr("airflow_handoff.server.slack.interactions.RETRY_FOR", 0)
     in_slack = run.answer("bob", quantity=77, channel="slack").text
     assert ("was not saved" in in_slack, "Quantity: 77" in in_slack) == (True, True), in_slack
 

@@ -133,7 +133,7 @@ async def test_delay_is_limited_while_other_votes_keep_arriving(api, dag_id, mon
     monkeypatch.setattr(answer, "POLL_INTERVAL", 0)
     monkeypatch.setattr(answer, "time", SimpleNamespace(monotonic=lambda: clock.now))
     response = await api.approve(dag_id, "gate", user="bob")
-    assert (response.status_code, len(votes)) == (425, 4)
+    assert (response.status_code, len(votes)) == (425, 3)
     assert response.json().keys() >= {"digest", "try_number"}
 
 

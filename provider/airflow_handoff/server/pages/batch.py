@@ -10,7 +10,9 @@ import base64
 import contextlib
 import json
 import textwrap
+import time
 from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime, timezone
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -26,7 +28,7 @@ from airflow_handoff.hitl.question import COMMENT, REJECT
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.services.answer import AnswerService
+from airflow_handoff.server.services.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.validation import Submission
 
@@ -45,31 +47,41 @@ class Result(NamedTuple):
 
     :param text: The error, or the voting progress.
     :param page: The URL of a request that must be reviewed individually.
+    :param is_delayed: Whether the answer must be sent again.
     """
 
     saved: bool
     text: str
     page: str = ""
+    is_delayed: bool = False
 
 
 class Summary(NamedTuple):
     """The result of a batch."""
 
     option: str
-    saved: int
-    votes: int
-    errors: Sequence[str]
-    skipped: Sequence[tuple[str, str]]
-    unlisted: int
+    saved: int = 0
+    votes: int = 0
+    errors: Sequence[str] = ()
+    skipped: Sequence[tuple[str, str]] = ()
+    unlisted: int = 0
 
-    @classmethod
-    def of(cls, option: str, results: Sequence[Result]) -> Summary:
+    def plus(self, results: Sequence[Result]) -> Summary:
         """Count the saved answers, and list the first of the others."""
         saved = [one for one in results if one.saved]
-        errors = [one.text for one in results if not (one.saved or one.page)][:_MAX_LISTED]
-        skipped = [(one.text, one.page) for one in results if one.page][: _MAX_LISTED - len(errors)]
-        unlisted = len(results) - len(saved) - len(errors) - len(skipped)
-        return cls(option, len(saved), sum(bool(one.text) for one in saved), errors, skipped, unlisted)
+        errors = [*self.errors, *(one.text for one in results if not (one.saved or one.page))]
+        skipped = [*self.skipped, *((one.text, one.page) for one in results if one.page)]
+        total, errors = len(errors) + len(skipped), errors[:_MAX_LISTED]
+        skipped = skipped[: _MAX_LISTED - len(errors)]
+        votes, unlisted = sum(bool(one.text) for one in saved), total - len(errors) - len(skipped)
+        return Summary(
+            self.option,
+            self.saved + len(saved),
+            self.votes + votes,
+            errors,
+            skipped,
+            self.unlisted + unlisted,
+        )
 
 
 class Selection(NamedTuple):
@@ -145,8 +157,9 @@ def _load(
 
 async def answer(
     sent: forms.Sent, user: Any, airflow: AirflowClient, url_of: Callable[[OpenRequest], str]
-) -> Summary:
-    """Answer the selected requests. A failure affects only its own request."""
+) -> dict[str, Result]:
+    """Answer the selected requests, and return the result of each. A failure affects only its own request."""
+    arrived_at, since = datetime.now(timezone.utc), time.monotonic()
     selected = list(dict.fromkeys(sent.getlist("request")))
     option, comment = sent.get("option", ""), sent.get("comment", "").strip()
     if not selected or not option:
@@ -158,7 +171,8 @@ async def answer(
     at_once = asyncio.Semaphore(_CONCURRENCY)
 
     def given(expected: Mapping[str, Any]) -> Submission:
-        return Submission(user, (option,), {COMMENT: comment} if comment else {}, "inbox", expected)
+        values = {COMMENT: comment} if comment else {}
+        return Submission(user, (option,), values, "inbox", expected, arrived_at=arrived_at)
 
     together = {
         packed: (known, given(expected))
@@ -180,10 +194,12 @@ async def answer(
             if known and (needs := needs_review(known, option)):
                 return Result(False, f"{name} {needs}", url_of(known))
             async with at_once:
-                alone = await service.answer(task_key, given(expected), airflow)
+                alone = await service.answer(task_key, given(expected), airflow, since=since)
+        except NotSavedYet as error:
+            return Result(False, error.reason, is_delayed=True)
         except HandoffError as error:
             reason = textwrap.shorten(str(error), _MAX_REASON, placeholder=" …")
             return Result(False, f"{name}: {reason}" if name else reason)
         return Result(True, alone.progress or "")
 
-    return Summary.of(option, await asyncio.gather(*map(one, selected)))
+    return dict(zip(selected, await asyncio.gather(*map(one, selected)), strict=True))

@@ -11,6 +11,7 @@ from urllib.parse import urlencode
 
 from fastapi import Request, Response
 from fastapi.routing import APIRouter
+from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import QueryParams
 from starlette.responses import RedirectResponse
 
@@ -29,6 +30,7 @@ from airflow_handoff.server.pages import batch, forms, users
 from airflow_handoff.server.pages.history import rows as history_rows
 from airflow_handoff.server.pages.html import home, markdown, page_of, render, render_template
 from airflow_handoff.server.pages.localization import days, formats_of
+from airflow_handoff.server.pages.retry import Retry
 from airflow_handoff.server.pages.status import decided_status, requesters_of, status_of, task_result
 from airflow_handoff.server.services import history, inbox, quorum
 from airflow_handoff.server.services.access import Viewer
@@ -295,11 +297,22 @@ async def answer_many(request: Request, user: User, airflow: Client) -> Response
     """Answer the selected requests, then redirect so that a reload does not submit them again."""
     sent, query = await forms.sent_by(request), _read(request.query_params)
     forms.check_mark(sent, _batch_of(user))
-    summary = await batch.answer(
+    results = await batch.answer(
         sent, user, airflow, lambda one: f"{page_of(request, one.record)}&{query.at(1)}"
     )
-    results = forms.sealed(summary, _batch_of(user))
-    return RedirectResponse(f"{home(request)}/inbox?{query.encode()}&results={results}", 303)
+    earlier = forms.unsealed(sent.get("results", ""), _batch_of(user)) or [sent["option"]]
+    summary = batch.Summary(*earlier).plus([one for one in results.values() if not one.is_delayed])
+    url, sealed = f"{home(request)}/inbox?{query.encode()}", forms.sealed(summary, _batch_of(user))
+    if not (delayed := [packed for packed, one in results.items() if one.is_delayed]):
+        return RedirectResponse(f"{url}&results={sealed}", 303)
+    fields = [(name, sent.get(name, "")) for name in ("mark", "option", "comment")]
+    fields += [("results", sealed), *(("request", packed) for packed in delayed)]
+    title = f"{len(delayed)} {'answers are' if delayed[1:] else 'answer is'} not saved yet."
+    retry = Retry(title, results[delayed[0]].text, url, fields)
+    so_far = summary if summary.saved or summary.errors or summary.skipped else None
+    response = await run_in_threadpool(_list, request, user, query, retry=retry, results=so_far)
+    response.status_code = 425
+    return response
 
 
 @router.get("/badge.svg")

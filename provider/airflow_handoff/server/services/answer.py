@@ -85,6 +85,17 @@ class AcceptedAnswer:
     progress: str | None = None
 
 
+class NotSavedYet(ApiError):
+    """Raised when an answer has waited as long as one HTTP request may.
+
+    :param reason: What it is waiting for, as a sentence.
+    """
+
+    def __init__(self, detail: str, reason: str, seen: Mapping[str, Any]) -> None:
+        super().__init__(425, detail, retry_after=5, **seen)
+        self.reason = reason
+
+
 class _Delay(NamedTuple):
     """Why an answer must wait, and the seconds until the next check."""
 
@@ -153,16 +164,23 @@ class AnswerService:
         return Place(given, min(self.max_wait, CLIENT_WAIT) if is_from_client else self.max_wait, self.turn)
 
     async def answer(
-        self, task_key: TaskKey, given: Submission, airflow: AirflowClient | None = None
+        self,
+        task_key: TaskKey,
+        given: Submission,
+        airflow: AirflowClient | None = None,
+        *,
+        since: float | None = None,
     ) -> AcceptedAnswer:
         """Validate and store an answer.
 
         :param airflow: A client with the user's credentials, required for other providers' requests.
-        :raises ApiError: If the answer is not accepted.
+        :param since: When the wait began (``time.monotonic``), if one HTTP request has several answers.
+        :raises ApiError: If the answer is not accepted. It is a :class:`NotSavedYet` if a retry can succeed.
         """
         try:
             async with self.place_for(given) as place:
-                return await self._take(task_key, place, airflow)
+                give_up = (time.monotonic() if since is None else since) + place.max_wait
+                return await self._take(task_key, place, airflow, give_up)
         except ApiError as error:
             telemetry.refused(error.code)
             raise
@@ -199,9 +217,10 @@ class AnswerService:
             for number in range(len(asked))
         ]
 
-    async def _take(self, task_key: TaskKey, place: Place, airflow: AirflowClient | None) -> AcceptedAnswer:
+    async def _take(
+        self, task_key: TaskKey, place: Place, airflow: AirflowClient | None, give_up: float
+    ) -> AcceptedAnswer:
         watch = _Watch(task_key, await _read(task_key), place.given.expected)
-        give_up = time.monotonic() + place.max_wait
         for attempt in itertools.count(1):
             request, decided = await self._ready(watch, place, give_up)
             async with self.turn:
@@ -306,13 +325,14 @@ async def _prepare_to_wait(request: OpenRequest, place: Place, give_up: float, w
     await place.hold(request)
     if time.monotonic() >= give_up:
         text = f"{_REASONS[why]}, so your answer was not saved. Try again in a few seconds."
-        voter = record.row and record.row.responded_by
+        reason, voter = f"{_REASONS[why]}.", record.row and record.row.responded_by
         if voter and given.respondent_of(request).is_same_as(Respondent.of(voter)):
-            text = "Your earlier vote was saved and is being counted. This answer was not saved."
+            reason = "Your earlier vote was saved and is being counted."
+            text = f"{reason} This answer was not saved."
         # A client sends these with its retry, so that it cannot approve a correction made in the meantime.
         has_votes = request.state is not None and request.state.policy is not None
-        seen: Any = {"digest": request.digest, "try_number": record.try_number} if has_votes else {}
-        raise ApiError(425, text, retry_after=5, **seen)
+        seen = {"digest": request.digest, "try_number": record.try_number} if has_votes else {}
+        raise NotSavedYet(text, reason, seen)
 
 
 async def _read(task_key: TaskKey, earlier: OpenRequest | None = None) -> OpenRequest:

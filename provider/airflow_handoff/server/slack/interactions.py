@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import logging
-from collections.abc import Mapping
-from dataclasses import dataclass
+import time
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, replace
 from datetime import datetime, timezone
 from typing import Any
 
@@ -24,7 +27,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.view import confirmation
 from airflow_handoff.server.services import recovery
 from airflow_handoff.server.services.access import Viewer
-from airflow_handoff.server.services.answer import AnswerService
+from airflow_handoff.server.services.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.identity import SignedUser
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.respondents import link_denial
@@ -38,8 +41,15 @@ from airflow_handoff.server.services.validation import (
 from airflow_handoff.server.slack import modal
 
 log = logging.getLogger(__name__)
+#: Seconds for which a delayed answer is retried. Slack's request has ended, so no HTTP timeout applies.
+RETRY_FOR = 30 * 60.0
+_RETRY_AFTER = 0.5
 _OUTDATED = "This message is outdated because the request has changed or is no longer pending."
 _OTHER_WORKSPACE = "Your answer was not saved, because Airflow is connected to another Slack workspace."
+_TRYING = (
+    f"Airflow keeps trying for {RETRY_FOR / 60:.0f} minutes. Your answer counts only once a message here says "
+    "that it was saved."
+)
 _NO_MODAL = (
     "The form could not be opened, and nothing was saved. Click the button again, or open the request."
 )
@@ -112,34 +122,50 @@ def modal_errors(interaction: Interaction) -> dict[str, str]:
 
 async def process(interaction: Interaction) -> None:
     """Act on an acknowledged interaction. The user is told of success only after the commit."""
+
+    async def reply(text: str) -> None:
+        to = {"channel": interaction.click.channel, "user": interaction.member}
+        await run_in_threadpool(client.chat_postEphemeral, text=slack.escaped(text), **to)
+
     try:
         client, teams = await run_in_threadpool(connect)
         if interaction.team not in teams:
             log.warning("Refusing a Slack interaction from workspace %r", interaction.team)
-            text: str | None = _OTHER_WORKSPACE
-        elif interaction.trigger_id:
-            text = await run_in_threadpool(_try_modal, client, interaction)
-        else:
-            text = slack.escaped(await _answer(interaction))
-        if text is not None:
-            to = {"channel": interaction.click.channel, "user": interaction.member}
-            await run_in_threadpool(client.chat_postEphemeral, text=text, **to)
+            await reply(_OTHER_WORKSPACE)
+        elif not interaction.trigger_id:
+            await reply(await _answer(interaction, reply))
+        elif text := await run_in_threadpool(_try_modal, client, interaction):
+            await reply(text)
     except Exception:
         log.exception("Could not respond to Slack member %s", interaction.member)
 
 
-async def _answer(interaction: Interaction) -> str:
-    try:
-        request, given = await run_in_threadpool(_submission, interaction)
-        accepted = await AnswerService.configured().answer(request.task_key, given)
-    except ApiError as error:
-        if error.code in ("busy", "paused"):
-            return f"{error.detail}{_entered(request, given)}"
-        return f"Your answer was not saved. {sentence(error.detail)}"
-    except Exception:
-        log.exception("Could not store the answer of Slack member %s", interaction.member)
-        return "Airflow could not confirm your answer. Try again in a few seconds."
-    return f"Answer saved. {confirmation(request, given.chosen_options)}\n{accepted.progress or ''}".strip()
+async def _answer(interaction: Interaction, reply: Callable[[str], Awaitable[None]]) -> str:
+    """Submit the answer until it is saved or refused, and return the final message."""
+    arrived_at, give_up, is_delayed = datetime.now(timezone.utc), time.monotonic() + RETRY_FOR, False
+    while True:
+        try:
+            request, given = await run_in_threadpool(_submission, interaction)
+            given = replace(given, arrived_at=arrived_at)
+            accepted = await AnswerService.configured().answer(request.task_key, given)
+        except ApiError as error:
+            if error.code not in ("busy", "paused"):
+                return f"Your answer was not saved. {sentence(error.detail)}"
+            if not isinstance(error, NotSavedYet) or time.monotonic() >= give_up:
+                return f"{error.detail}{_entered(request, given)}"
+            if not is_delayed:
+                with contextlib.suppress(Exception):  # The answer matters more than this message.
+                    await reply(
+                        f"Your answer is not saved yet. {error.reason} {_TRYING}{_entered(request, given)}"
+                    )
+        except Exception:
+            log.exception("Could not store the answer of Slack member %s", interaction.member)
+            return "Airflow could not confirm your answer. Try again in a few seconds."
+        else:
+            saved = confirmation(request, given.chosen_options)
+            return f"Answer saved. {saved}\n{accepted.progress or ''}".strip()
+        is_delayed = True
+        await asyncio.sleep(_RETRY_AFTER)
 
 
 def _entered(request: OpenRequest, given: Submission) -> str:

@@ -1,0 +1,16 @@
+// Submit the form of _retry.html. The server keeps a delayed answer's place for only a few seconds.
+(() => {
+  "use strict";
+  const form = document.querySelector("form[data-retry]");
+  const setAutomatic = (isOn) => {
+    form.querySelector("[data-automatic]").hidden = !isOn;
+    form.querySelector("[data-manual]").hidden = isOn;
+    // The response replaces this page, so anything entered in the meantime would be lost.
+    for (const other of document.forms) other.inert = isOn && other !== form;
+  };
+  setAutomatic(true);
+  form.focus();
+  setTimeout(() => HTMLFormElement.prototype.submit.call(form), 1000);
+  // A page that is restored with the Back button is no longer trying.
+  addEventListener("pageshow", (event) => event.persisted && setAutomatic(false));
+})();

@@ -1,0 +1,128 @@
+"""The order and the deadline of delayed answers, with two API servers and with slow pods."""
+
+from __future__ import annotations
+
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from datetime import datetime, timezone
+
+import httpx
+import pytest
+from dev.stack import NEWEST, ROOT, Stack, free_port
+
+from tests.system.browser import Browser
+from tests.system.pages import log_in, page_of
+from tests.system.remote import asking
+
+pytestmark = [pytest.mark.full, pytest.mark.needs("postgresql")]
+DAGS = ROOT / "tests" / "system" / "dags" / "order"
+VOTERS = ("alice", "bob", "carol")
+
+
+class TwoApiServers(Stack):
+    """Airflow with a second API server, as behind a load balancer."""
+
+    def __enter__(self):
+        self.second_port = free_port()
+        return super().__enter__()
+
+    @property
+    def component_names(self):
+        """The usual components and the second server."""
+        return (*super().component_names, "second-api-server")
+
+    def _command(self, name):
+        if name == "second-api-server":
+            return [*super()._command("api-server")[:-1], str(self.second_port)]
+        return super()._command(name)
+
+    def wait_healthy(self, timeout=600.0):
+        """Wait for the second server too."""
+
+        def responds():
+            with suppress(httpx.TransportError):
+                return self.client().get(self.url_of(1, "/handoff/v1/service")).is_success
+
+        super().wait_healthy(timeout)
+        self.until("the second API server", responds, timeout=timeout)
+
+    def url_of(self, server, path):
+        """Return a URL on server 0 or 1."""
+        return f"http://127.0.0.1:{(self.port, self.second_port)[server]}{path}"
+
+
+@pytest.fixture(scope="module")
+def servers(airflow_version):
+    """A deployment in which the voters are logged in."""
+    with TwoApiServers(airflow_version, DAGS, database="postgresql") as stack:
+        for user in VOTERS:
+            stack.client(user)
+        yield stack
+
+
+def vote(run, user, approved, server=0):
+    """Vote as a client does, which retries after 425."""
+    url = run.stack.url_of(server, f"{run.route}/approve/ask")
+    responses = (run.stack.client(user).post(url, json={"approved": approved}) for _ in range(10))
+    return next(response.status_code for response in responses if response.status_code != 425)
+
+
+def start_counting(run):
+    """Let the task count its votes."""
+    run.stack.client().post("/api/v2/variables", json={"key": run.run_id, "value": "go"}).raise_for_status()
+
+
+def test_veto_that_is_sent_a_second_earlier_wins_every_race(servers):
+    """The veto and the deciding approval go to different servers, while a vote is being counted."""
+    results, races = [], 20 if servers.version == NEWEST else 2
+    for number in range(races):
+        run = asking(servers, "veto")
+        assert vote(run, "alice", True) == 200
+        with ThreadPoolExecutor() as pool:
+            veto = pool.submit(vote, run, "bob", False, number % 2)
+            time.sleep(1)
+            approval = pool.submit(vote, run, "carol", True, 1 - number % 2)
+            time.sleep(number / races)  # Vary which of them polls first.
+            start_counting(run)
+        run.wait_run()
+        results.append((veto.result(), approval.result(), run.states()["pay"]))
+    assert results == [(200, 409, "skipped")] * races
+
+
+@pytest.mark.parametrize(("is_in_time", "expected"), [(True, (200, "success")), (False, (409, "skipped"))])
+def test_arrival_decides_whether_a_vote_is_in_time(servers, is_in_time, expected):
+    """The task is busy with the first vote until after the deadline."""
+    run = asking(servers, "deadline")
+    facts = servers.client().get(f"{run.route}/requests/ask").json()["handoff"]
+    deadline = datetime.fromisoformat(facts["expires_at"].replace("Z", "+00:00"))
+    assert vote(run, "alice", True) == 200
+    with ThreadPoolExecutor() as pool:
+        early = pool.submit(vote, run, "bob", True, 1) if is_in_time else None
+        servers.until("the deadline", lambda: (datetime.now(timezone.utc) - deadline).total_seconds() > 2)
+        sent = early or pool.submit(vote, run, "bob", True, 1)
+        start_counting(run)
+    run.wait_run()
+    assert (sent.result(), run.states()["pay"]) == expected, run.describe()
+
+
+@pytest.mark.needs("chromium", "chromedriver")
+def test_three_approvers_press_once_while_pods_take_40_seconds_to_start():
+    """The last one waits for two pods, which is longer than two HTTP requests may take."""
+    from dev.executors import KubernetesStack
+
+    with KubernetesStack(NEWEST, DAGS) as stack, ExitStack() as browsers:
+        run = asking(stack, "three")
+        stack.kubelet.delays.start = 40
+        tabs = [browsers.enter_context(Browser()) for _ in VOTERS]
+        for tab, user in zip(tabs, VOTERS, strict=True):
+            log_in(tab, stack, user)
+            tab.open(page_of(run, "ask"))
+            tab.run("document.querySelector('#comment').value = arguments[0]", f"Checked by {user}")
+        for tab in tabs:
+            tab.run("setTimeout(() => document.querySelector('button[value=Approve]').click(), 1000)")
+        assert run.wait_run(timeout=400) == "success", run.describe()
+        votes = {one["respondent"]["name"]: one["comment"] for one in run.xcom("ask")["votes"]}
+        assert votes == {user: f"Checked by {user}" for user in VOTERS}
+        for tab in tabs:
+            assert "Answer saved." in tab.text()
