@@ -47,8 +47,8 @@ _RETRY_AFTER = 0.5
 _OUTDATED = "This message is outdated because the request has changed or is no longer pending."
 _OTHER_WORKSPACE = "Your answer was not saved, because Airflow is connected to another Slack workspace."
 _TRYING = (
-    f"Airflow keeps trying for {RETRY_FOR / 60:.0f} minutes. Your answer counts only once a message here says "
-    "that it was saved."
+    f"Airflow keeps trying for {RETRY_FOR / 60:.0f} minutes. Your answer counts only once a message here "
+    "says that it was saved."
 )
 _NO_MODAL = (
     "The form could not be opened, and nothing was saved. Click the button again, or open the request."
