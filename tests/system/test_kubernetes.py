@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import math
+import re
 
 import pytest
+import yaml
 from dev.executors import KubernetesStack
 from dev.kubelet import Delays
-from dev.stack import NEWEST
+from dev.stack import NEWEST, ROOT
 
 from tests.system.remote import DAGS, SETTINGS, asking, pod_of, start, vote_at_once
 
@@ -117,3 +119,17 @@ def test_a_request_is_listed_while_the_pod_of_a_reminder_starts(k8s):
     assert ('"listed"' in listed.text, status.json()["status"]) == (True, "Interrupted")
     assert run.answer("ask", "Approve").status_code == 200
     assert run.wait_run() == "success", run.describe()
+
+
+@pytest.mark.full
+def test_kubernetes_accepts_the_documented_ingress(k8s):
+    """Its pattern exempts only the paths that authenticate their own requests."""
+    page = (ROOT / "docs" / "operations" / "kubernetes.md").read_text()
+    ingress = yaml.safe_load(re.search(r"apiVersion: networking.*?(?=```)", page, re.DOTALL)[0])
+    url = "/apis/networking.k8s.io/v1/namespaces/default/ingresses?fieldValidation=Strict"
+    created = k8s.cluster.client.post(url, json=ingress)
+    assert created.status_code == 201, created.text
+    pattern = ingress["spec"]["rules"][0]["http"]["paths"][0]["path"]
+    public = ["link", "static/a.css", "v1/slack", "v1/runs/r/callbacks/k", "v1/dags/d/runs/r/callbacks/k"]
+    private = ["inbox", "v1/audit", "v1/links/end", "v1/dags/d/runs/r/approve/k"]
+    assert [path for path in public + private if re.match(pattern, f"/handoff/{path}")] == public
