@@ -46,6 +46,7 @@ COLUMNS = {
     "digest": ("Digest", 20),
     "changes": ("Changes", 11),
     "tables": ("Released rows", 16),
+    "files": ("Files", 60),
 }
 _CHANGE_COLUMNS = {
     **{name: COLUMNS[name] for name in ("id", "when", "dag_id", "run_id", "task_id", "who", "for_whom")},
@@ -260,6 +261,8 @@ def _in_utc(text: str) -> datetime:
 def _cell(name: str, value: Any) -> Cell:
     if name == "when":
         return _in_utc(value).replace(microsecond=0)
+    if name == "files" and value:
+        return "\n".join(f"{one['name']} ({one['size']} bytes, SHA-256 {one['sha256']})" for one in value)
     if name == "channel" and value:
         return channels.label(value)
     if value is None or value == {} or (name, value) == ("map_index", -1):

@@ -38,7 +38,7 @@ class Payments:
     """The only run of a new Dag. After each action, its tasks run until none can make progress."""
 
     def __init__(self, airflow, build):
-        self.airflow, self.dag_id = airflow, f"payments_{next(_NUMBERS)}"
+        self.airflow, self.dag_id = airflow, f"payments_{next(_NUMBERS):04}"
         self.path, self.paid = f"/api/v2/dags/{self.dag_id}/dagRuns/R", _PAID[self.dag_id]
 
         def dag():

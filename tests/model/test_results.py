@@ -215,9 +215,8 @@ def test_a_huge_result_needs_a_body(airflow):
 
 def test_a_long_result_is_not_approved_from_chat(airflow, teams):
     """Each message that cuts it says so."""
-    run = Approval(airflow, [{"item": f"item {number}", "note": "x" * 50} for number in range(400)])
+    run = Approval(airflow, [{"item": f"item {number}", "note": "x" * 100} for number in range(400)])
     seen = run.messages(teams)
-    assert "item 399" in seen.pop("text email")
     assert all(("item 399" in text, "Open the request" in text) == (False, True) for text in seen.values())
     assert (list(airflow.slack.buttons("UADA")), "Approve" in seen["HTML email"]) == (
         ["Review request"],

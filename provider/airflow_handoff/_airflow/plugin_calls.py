@@ -68,6 +68,14 @@ def requester_contacts(ti: Any) -> list[dict[str, str]]:
         return []
 
 
+def earlier(ti: Any, user: Respondent) -> list[str]:
+    """Describe the run's earlier requests that *user* may read, or return nothing after an error."""
+    try:
+        return list(comms.pull_plainly(ti, Call.EARLIER + encoded(user.model_dump()))["lines"])
+    except Exception:
+        return []
+
+
 def unavailable_users(ti: Any, users: Iterable[Respondent]) -> list[str]:
     """Return the IDs of the users who are deactivated or may not read this Dag's requests."""
     return _list(ti, key_of(users))

@@ -48,6 +48,12 @@ class LogEntry:
     iteration: int | None = None
     id: int = 0
 
+    @property
+    def task_key(self) -> TaskKey:
+        """The task instance, without its loop iteration."""
+        index = -1 if self.map_index is None else self.map_index
+        return TaskKey(self.dag_id or "", self.run_id or "", self.task_id or "", index)
+
     @functools.cached_property
     def facts(self) -> Mapping[str, Any]:
         """The JSON object in ``extra``, or an empty one.
@@ -188,7 +194,8 @@ def read_of_same_tasks(entries: Sequence[LogEntry], events: Sequence[str]) -> li
     # SQLite uses no index for a list of tuples, and limits the depth of an expression.
     for start in range(0, len(tasks), 200):
         same = (and_(*map(operator.eq, columns, task)) for task in tasks[start : start + 200])
-        found += (one for one in read_where(or_(*same)) if one.event in events)
+        # As a function of the column, the event does not tempt the database to use its index.
+        found += read_where(or_(*same), func.lower(Log.event).in_(events))
     return sorted(found, key=lambda entry: (entry.when, entry.id))
 
 

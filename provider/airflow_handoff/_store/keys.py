@@ -94,6 +94,7 @@ class Call:
     ATTEMPTS = "handoff_attempts"
     CHECKS_STARTS = "handoff_checks_starts"
     SUPERSEDED_BY = "handoff_superseded_"
+    EARLIER = "handoff_earlier_for_"
     RESUME_OLDER = "handoff_resume_older_"
     DELAYED_ANSWERS = "handoff_delayed_answers"
 

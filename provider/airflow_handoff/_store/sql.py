@@ -18,6 +18,7 @@ _BORROWED: ContextVar[Any] = ContextVar("airflow_handoff_connection", default=No
 _KEYS = (
     *("body", "values", "types", "body_is_result", "truncated", "value", "description", "source", "schema"),
     *("type", "title", "format", "const", "items", "properties", "required", "comment"),
+    *("cells", "file", "table", "attachments", "name", "size", "sha256", "label", "before", "rows"),
 )
 #: The JSON in which questions and forms are stored, which a search must not find.
 _SYNTAX = (

@@ -286,21 +286,36 @@ def show(ref: RequestRef, try_number: int | None = None) -> Operation[Request]:
 
     :param try_number: An earlier attempt to read (Airflow 3.2 and later).
     """
-    dag, run, task = (quote(part, safe="") for part in (ref.dag_id, ref.run_id, ref.task_id))
-    known = f"/handoff/v1/dags/{dag}/runs/{run}/requests/{task}"
     params = {
         "map_index": ref.map_index,
         **ref.instance,
         **({} if try_number is None else {"try": try_number}),
     }
     try:
-        return _request((yield from ask(Call("GET", known, params))))
+        return _request((yield from ask(Call("GET", _request_path(ref), params))))
     except RequestNotFound:
         if ref.iteration is not None:
             raise  # Airflow's endpoint identifies iterations only by region.
         # Either the plugin or the request is missing. Airflow's endpoint distinguishes the two.
         path = ref.path if try_number is None else f"{ref.path}/tries/{try_number}"
         return _request((yield from ask(Call("GET", path))))
+
+
+def _request_path(ref: RequestRef) -> str:
+    dag, run, task = (quote(part, safe="") for part in (ref.dag_id, ref.run_id, ref.task_id))
+    return f"/handoff/v1/dags/{dag}/runs/{run}/requests/{task}"
+
+
+def files(ref: RequestRef, try_number: int | None = None) -> Operation[list[dict[str, Any]]]:
+    """List the ``name``, ``size`` and ``sha256`` of a request's files."""
+    params = {**ref.instance, **({} if try_number is None else {"try": try_number})}
+    return list(part((yield from ask(Call("GET", f"{_request_path(ref)}/files", params))), "files", list))
+
+
+def file(ref: RequestRef, sha256: str) -> Operation[bytes]:
+    """Download one of them."""
+    path = f"{_request_path(ref)}/files/{quote(sha256, safe='')}"
+    return bytes(part((yield from ask(Call("GET", path, ref.instance))), "content", bytes))
 
 
 def answer(

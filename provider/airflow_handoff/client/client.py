@@ -337,7 +337,8 @@ def _request(http: httpx.Client | httpx.AsyncClient, base_url: str, call: Call) 
 
 def _reply(response: httpx.Response) -> Reply:
     try:
-        body = response.json()
+        is_file = response.headers.get("content-type") == "application/octet-stream"
+        body = {"content": response.content} if is_file and response.is_success else response.json()
     except ValueError:
         body = response.text
     headers = response.headers

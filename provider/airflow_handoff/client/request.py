@@ -155,4 +155,9 @@ class Request:
             "progress": None if self.progress is None else dict(self.progress),
             "votes": list((self.handoff or {}).get("votes") or ()),
             "voted": self.voted,
+            **{
+                name: self.handoff[name]
+                for name in ("files", "table")
+                if self.handoff and self.handoff.get(name)
+            },
         }

@@ -127,13 +127,34 @@ def _annotate_tables(tokens: Sequence[Token]) -> None:
             column += 1
 
 
-def as_text(text: str | None, limit: int | None = MAX_CHARS) -> str:
-    """Render up to *limit* characters of Markdown as plain text, with tables aligned in columns."""
+def as_text(text: str | None, limit: int | None = MAX_CHARS, *, aligned: bool = True) -> str:
+    """Render up to *limit* characters of Markdown as plain text.
+
+    :param aligned: Whether to pad the columns of tables, which needs a monospaced font.
+    """
     if not text:
         return ""
     from markdown_it.tree import SyntaxTreeNode
 
-    return _blocks(SyntaxTreeNode(_parser().parse(text[:limit])))
+    tokens = _parser().parse(text[:limit])
+    for token in tokens:
+        token.meta["aligned"] = aligned
+    return _blocks(SyntaxTreeNode(tokens))
+
+
+def split_tables(text: str, max_rows: int, note: str = "") -> tuple[str, str]:
+    """Replace each table that has more rows by their number and *note*. Also return those tables."""
+    lines, moved = re.split(r"\r\n?|\n", text), list[str]()
+    blocks = [
+        (one.type, one.map[0], one.map[1]) for one in _parser().parse(text) if not one.level and one.map
+    ]
+    for (before, first, last), (kind, start, end) in reversed(list(pairwise([("", 0, 0), *blocks]))):
+        rows = end - start - 2
+        if kind == "table_open" and rows > max_rows and lines[start].strip("| "):
+            is_title = before == "heading_open" or (last == first + 1 and lines[first].startswith("**"))
+            moved.insert(0, "\n".join(lines[first if is_title else start : end]))
+            lines[start:end] = ["", f"{rows:,} rows{note}", ""]
+    return "\n".join(lines), "\n\n".join(moved)
 
 
 def preview(text: str | None) -> str:
@@ -169,7 +190,7 @@ def _block(node: SyntaxTreeNode) -> str:
             items = zip(marks, node.children, strict=True)
             return "\n".join(_indented(_blocks(item, "\n"), mark, " " * len(mark)) for mark, item in items)
         case "table":
-            return _table(_cells(node))
+            return _table(_cells(node), node.meta.get("aligned", True))
         case "hr":
             return "-" * 20
         case _:
@@ -198,7 +219,7 @@ def _inline(node: SyntaxTreeNode) -> str:
     return f"{text} ({address})" if address.removeprefix("mailto:") not in ("", text) else text
 
 
-def _table(rows: Sequence[Sequence[str]]) -> str:
+def _table(rows: Sequence[Sequence[str]], aligned: bool) -> str:
     """Format a table in columns, or one cell per line if it is too wide."""
     rows = [[" ".join(cell.split()) for cell in row] for row in rows]
     widths = [max(map(_width, column)) for column in zip(*rows, strict=True)]
@@ -208,6 +229,8 @@ def _table(rows: Sequence[Sequence[str]]) -> str:
     if sum(widths) + 2 * (len(widths) - 1) > MAX_COLUMNS:
         named = ["\n".join(f"{name}: {cell}" for name, cell in zip(head, row, strict=True)) for row in body]
         return "\n\n".join(f"Row {number}\n{row}" for number, row in enumerate(named, 1))
+    if not aligned:
+        return "\n".join(" | ".join(row) for row in rows)
     # Numeric columns are right-aligned.
     numbers = [all(map(_NUMBER.fullmatch, column)) for column in zip(*body, strict=True)] or [False] * len(
         head

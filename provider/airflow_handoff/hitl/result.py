@@ -97,14 +97,15 @@ def in_full(state: RequestState, formats: Formats = ENGLISH) -> str | None:
 
 def in_messages(state: RequestState) -> str:
     """Return the body for emails and chat messages, which list the form's values separately."""
-    result, files = state.result, _file_list(state.attachments, with_hashes=False)
-    parts = [description(state)]
-    if result is not None and not is_withheld(state):
-        parts += [
-            rendered(result, ENGLISH, only_in_form(state)),
-            _table_summary(result.table, with_rows=False),
-        ]
-    return "\n\n".join(filter(None, (*parts, files)))
+    result = state.result
+    shown = "" if result is None or is_withheld(state) else rendered(result, ENGLISH, only_in_form(state))
+    return "\n\n".join(filter(None, (description(state), shown, table_and_files(state))))
+
+
+def table_and_files(state: RequestState) -> str:
+    """Return what messages show instead of the table and the attachments."""
+    table = _table_summary(None if is_withheld(state) else state.table, with_rows=False)
+    return "\n\n".join(filter(None, (table, _file_list(state.attachments, with_hashes=False))))
 
 
 def only_in_form(state: RequestState) -> tuple[str, ...]:

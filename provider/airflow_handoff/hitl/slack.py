@@ -36,9 +36,9 @@ class Button(BaseModel):
 
 
 def can_answer(state: RequestState) -> bool:
-    """Return whether Slack can show all options and fields of a request."""
+    """Return whether Slack can show all options, fields and files of a request."""
     question = state.question
-    if state.ti_id is None or state.callback is not None or question.multiple:
+    if state.ti_id is None or state.callback is not None or question.multiple or state.files:
         return False
     options_fit = len(question.options) <= MAX_OPTIONS and max(map(len, question.options)) <= MAX_LABEL
     return options_fit and len(question.form) <= MAX_FIELDS and all(map(_fits, question.form.values()))

@@ -13,7 +13,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from airflow_handoff.hitl.approvers import at_level, level_at, listed
 from airflow_handoff.hitl.fields import CANONICAL, Formats, display, field_type
 from airflow_handoff.hitl.policy import Rules, needed_approvals, unfilled
-from airflow_handoff.hitl.question import APPROVE, Respondent, Vote
+from airflow_handoff.hitl.question import APPROVE, PATCH_FIELDS, Respondent, Vote
 from airflow_handoff.hitl.result import editing_fields, is_withheld
 from airflow_handoff.hitl.state import RequestState
 
@@ -156,7 +156,7 @@ def corrections(
         for name, (vote, new) in latest.items()
         for change in (
             ["the result."]
-            if name in hidden
+            if name in hidden or (state.table and name in PATCH_FIELDS)
             else display.changes(form, original, {name: new}, formats, redact)
         )
     ]
@@ -179,7 +179,9 @@ def _changes(state: RequestState, vote: Vote) -> str:
     changes = [
         f"{name} {_instead(now, was) if name in shown else 'corrected'}"
         for name, (was, now) in vote.changed.items()
+        if not (state.table and name in PATCH_FIELDS)
     ]
+    changes += ["changes to rows"] * (len(changes) < len(vote.changed))
     return f" with {listed(_first(changes, '{} more fields'))}" if changes else ""
 
 

@@ -48,6 +48,12 @@ Original request
 
 {{ handoff.form_text }}
 {% endif %}
+{% if handoff.earlier %}
+
+Earlier in this run
+
+{{ handoff.earlier|join("\\n") }}
+{% endif %}
 {% if handoff.omission %}
 
 {{ handoff.omission }}
@@ -84,6 +90,10 @@ Task and log: {{ handoff.task_page }}
 Run configuration
 
 {{ handoff.conf_text }}
+{% endif %}
+{% if handoff.tables %}
+
+{{ handoff.tables_text }}
 {% endif %}
 """
 
@@ -291,10 +301,12 @@ class RequestNotifier(BaseNotifier):
     def _fitted(self, notification: Notification, context: Context, most: int) -> str:
         """Render the message in at most *most* characters.
 
-        Content is dropped in this order: the run configuration, the form values with the links to single
-        options, the end of the body, the links to the run, and finally the signed link.
+        Content is dropped in this order: the run configuration, long tables, the form values with the links
+        to single options, the end of the body, the links to the run, and finally the signed link.
         """
-        notification = replace(notification, conf="")
+        notification = replace(notification.for_chat(most) if self.text == TEXT else notification, conf="")
+        if len(self._rendered(self.text, notification, context)) > most:
+            notification = notification.summarized()
         if notification.form and len(self._rendered(self.text, notification, context)) > most:
             notification = replace(notification, form="", option_links={}, omission=INCOMPLETE)
         alone = replace(notification, option_links={}, run_page="")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
@@ -31,6 +31,8 @@ log = logging.getLogger(__name__)
 ENDED = ("answered", "timed_out", "cancelled")
 #: Email clients clip long messages, which would hide the buttons.
 MAX_BODY = 20_000
+#: A longer table follows the buttons of an email, and is omitted if a message is too long.
+MAX_ROWS = 10
 #: A longer run configuration is omitted.
 MAX_CONF = 4_000
 
@@ -68,6 +70,9 @@ class Notification:
         channels. Also available as ``form_text`` and ``form_html``.
     :param logical_date: The formatted logical date of a scheduled or backfill run.
     :param omission: A sentence that says so if *body* and *form* do not show the whole result.
+    :param tables: The long tables in Markdown, if the default email has moved them below its buttons.
+    :param earlier: In an email, the run's earlier requests and their answers, if the recipient may read them.
+    :param aligned: Whether the tables in ``form_text`` are padded for a monospaced font.
     """
 
     person: Respondent | None
@@ -97,6 +102,39 @@ class Notification:
     logical_date: str = ""
     omission: str = ""
     at_deadline: str = ""
+    tables: str = ""
+    earlier: tuple[str, ...] = ()
+    aligned: bool = True
+
+    def summarized(self, *, keep_tables: bool = False) -> Notification:
+        """Return a copy in which each long table is replaced by its number of rows."""
+        note = ", listed below" if keep_tables else ""
+        (body, first), (form, second) = (
+            markdown.split_tables(one, MAX_ROWS, note) for one in (self.body, self.form)
+        )
+        if not (first or second):
+            return self
+        found = replace(
+            self, body=body, form=form, body_text=markdown.as_text(body, None, aligned=self.aligned)
+        )
+        if keep_tables:
+            return replace(found, tables=f"{first}\n\n{second}")
+        return replace(found, omission=self.omission or content.INCOMPLETE)
+
+    def for_chat(self, most: int) -> Notification:
+        """Return a copy for a proportional font, without long tables if a text has over *most* characters."""
+        found = replace(self, aligned=False, body_text=markdown.as_text(self.body, None, aligned=False))
+        return found if max(len(found.body_text), len(found.form_text)) <= most else found.summarized()
+
+    @property
+    def tables_html(self) -> str:
+        """The long tables as safe HTML."""
+        return markdown.as_html(self.tables)
+
+    @property
+    def tables_text(self) -> str:
+        """The long tables as plain text."""
+        return markdown.as_text(self.tables)
 
     @property
     def fits_html(self) -> bool:
@@ -111,7 +149,7 @@ class Notification:
     @property
     def form_text(self) -> str:
         """The form values as plain text."""
-        return markdown.as_text(self.form, None)
+        return markdown.as_text(self.form, None, aligned=self.aligned)
 
     @property
     def body_html(self) -> str:
@@ -332,7 +370,9 @@ class _Builder:
             "approval_key": state.approval_key,
             "kind": state.kind,
             "subject": question.subject,
-            "body": question.body,
+            "body": self._body if state.table and question.body else question.body,
+            "files": [{"name": one.name, "size": one.size} for one in state.attachments],
+            "omission": omission,
             "options": list(question.options),
             "multiple": question.multiple,
             "person": person.model_dump() if person else None,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime, time
 from typing import TYPE_CHECKING, Any
 
@@ -10,9 +10,9 @@ from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import result
 from airflow_handoff.hitl.approvers import at_level, listed
 from airflow_handoff.hitl.fields import display, field_type
-from airflow_handoff.hitl.question import APPROVED, Respondent, without_comment
+from airflow_handoff.hitl.question import APPROVED, PATCH_FIELDS, Respondent, without_comment
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.text import escaped
+from airflow_handoff.hitl.text import cut, escaped
 from airflow_handoff.hitl.votes import corrections, current_votes, progress
 
 if TYPE_CHECKING:
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 #: A recipient's locale is unknown, so values follow the language of the message.
 _FORMATS = result.ENGLISH
+MAX_CHANGES = 10
 INCOMPLETE = "This message does not show everything. Open the request to review all of it."
 #: A short label for the subject, and sentences for the message.
 Description = tuple[str, tuple[str, ...]]
@@ -53,6 +54,9 @@ def omission(state: RequestState, *, shows_form: bool) -> str:
     """Return a sentence if a message does not show everything that an approval releases."""
     if result.is_withheld(state):
         return "This message does not show the result. Open the request to review it."
+    if state.files:
+        what = " or ".join([*["rows"] * bool(state.table), *["attachments"] * bool(state.attachments)])
+        return f"This message does not include the {what}. Open the request to review them."
     return INCOMPLETE if result.only_in_form(state) and not shows_form else ""
 
 
@@ -65,14 +69,15 @@ def form_values(state: RequestState, event: Mapping[str, Any]) -> str:
     omitted = (
         () if is_open and repeats_result and result.only_in_form(state) else result.editing_fields(state)
     )
-    values = {name: value for name, value in without_comment(values).items() if name not in omitted}
+    values = {name: value for name, value in _without_patch(state, values).items() if name not in omitted}
     if state.callback is not None:
         return ""
     parts = [display.as_markdown(form, secrets.redacted(values), _FORMATS)]
     if shown and repeats_result and not is_open:
-        parts.insert(0, result.rendered(shown, _FORMATS))
+        parts[:0] = result.rendered(shown, _FORMATS), result.table_and_files(state)
     elif repeats_result and omitted:
-        labels = [escaped(field_type(field).label(name)) for name, field in form.items() if name in omitted]
+        names = (name for name in _without_patch(state, form) if name in omitted)
+        labels = [escaped(field_type(form[name]).label(name)) for name in names]
         parts.append(f"You can correct: {', '.join(labels)}.")
     if any(parts) and event.get("outcome") in APPROVED:
         parts.insert(0, "### Approved values")
@@ -85,10 +90,24 @@ def final_changes(state: RequestState, event: Mapping[str, Any]) -> list[str]:
         return []
     form = state.question.form
     before, after = display.original_values(form, current_votes(state)), event.get("values") or {}
-    changes = display.changes(form, before, after, _FORMATS, secrets.redacted)
+    changes = display.changes(form, _without_patch(state, before), after, _FORMATS, secrets.redacted)
     if changes and result.is_withheld(state):
         return ["The values were corrected."]
-    return [f"Changed {change}" for change in changes]
+    return _first([f"Changed {change}" for change in changes])
+
+
+def _without_patch(state: RequestState, values: Mapping[str, Any]) -> dict[str, Any]:
+    """Omit the comment and a table's patch, whose changes the table's summary lists."""
+    return {
+        name: one
+        for name, one in without_comment(values).items()
+        if not (state.table and name in PATCH_FIELDS)
+    }
+
+
+def _first(changes: Sequence[str]) -> list[str]:
+    more = len(changes) - MAX_CHANGES
+    return [cut(one, 500) for one in changes[:MAX_CHANGES]] + [f"And {more:,} more changes."] * (more > 0)
 
 
 def describe(
@@ -116,7 +135,7 @@ def describe(
         return "Still open", (f"Your answer was not accepted: {why}",)
     hidden = result.editing_fields(state) if result.is_withheld(state) else ()
     if (changed := corrections(state, _FORMATS, secrets.redacted, hidden)) or state.round > 1:
-        return "Changed", (*changed, *_change_request(state), *so_far)
+        return "Changed", (*_first(changed), *_change_request(state), *so_far)
     return "", so_far
 
 

@@ -150,6 +150,7 @@ class RequestSlackMessage(RequestNotifier):
             text = self._fitted(notification, context, MAX_MESSAGE)
             warning = forwarding_warning(is_custom and notification.signed)
             return {"text": escaped("\n".join([text, *warning]))}
+        whole, notification = notification, notification if is_custom else notification.for_chat(MAX_TEXT)
         body = self._rendered(self.text, notification, context) if is_custom else notification.body_text
         *content, links = blocks(notification, subject)
         if is_custom:
@@ -157,6 +158,7 @@ class RequestSlackMessage(RequestNotifier):
         state = request_of(context)
         # A truncated request must be read on its page, so that nothing is approved unseen.
         is_complete = len(body) <= MAX_TEXT and (is_custom or len(subject) <= MAX_HEADER)
+        is_complete = is_complete and notification.body == whole.body
         if state.result is not None:  # The modal shows the form's part of it.
             shows_result = notification.body_text in body or notification.body in body
             is_complete = is_complete and shows_result and not is_withheld(state)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
 from email.header import Header
 from email.headerregistry import HeaderRegistry, UniqueUnstructuredHeader
 from email.message import EmailMessage
@@ -12,15 +13,20 @@ from email.utils import getaddresses, localtime, make_msgid
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from airflow_handoff._airflow import mail
+from airflow_handoff._airflow import mail, plugin_calls
+from airflow_handoff.hitl.markdown import as_text
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.notifications.base import NotifierArguments, RequestNotifier
-from airflow_handoff.notifications.builder import Notification
+from airflow_handoff.hitl.text import cut
+from airflow_handoff.notifications.base import TEXT, NotifierArguments, RequestNotifier
+from airflow_handoff.notifications.builder import MAX_BODY, Notification
+from airflow_handoff.notifications.content import INCOMPLETE
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
     from typing_extensions import Unpack
 
+#: Gmail clips messages of about 102 KB. This leaves room for the headers that servers add.
+MAX_BYTES = 78_000
 #: Styled like the request page, and still readable in clients that ignore styles.
 HTML = """\
 <!doctype html>
@@ -93,6 +99,10 @@ Logical date: <strong>{{ handoff.logical_date }}</strong><br>
 {% if handoff.form and not decided %}
 <div class="card body">{{ handoff.form_html|safe }}</div>
 {% endif %}
+{% if handoff.earlier %}
+<div class="card news"><p><strong>Earlier in this run</strong></p>
+{% for line in handoff.earlier %}<p dir="auto">{{ line }}</p>{% endfor %}</div>
+{% endif %}
 {% if handoff.omission %}
 <p><strong>{{ handoff.omission }}</strong></p>
 {% endif %}
@@ -121,10 +131,28 @@ Logical date: <strong>{{ handoff.logical_date }}</strong><br>
 <p class="soft">Do not forward this email. Anyone with these links can answer as {{ handoff.person.name }}.
 Nothing happens until you confirm on the page that they open.</p>
 {% endif %}
+{% if handoff.tables %}
+<div class="card body">{{ handoff.tables_html|safe }}</div>
+{% endif %}
 </div>
 </body>
 </html>
 """
+
+
+def _versions(letter: Notification) -> Iterator[Notification]:
+    """Yield ever shorter versions of an email. Each has the summary and the buttons before any long table."""
+    if len(letter.body) + len(letter.form) < MAX_BYTES:
+        yield letter.summarized(keep_tables=True) if letter.is_open else letter
+    yield (short := letter.summarized())
+    for most in (MAX_BODY // 2, MAX_BODY // 20):
+        body, form = (_start(one, most) for one in (short.body, short.form))
+        yield replace(short, body=body, body_text=as_text(body), form=form, conf="", omission=INCOMPLETE)
+
+
+def _start(text: str, most: int) -> str:
+    """End with a whole line, because part of a number would look like a smaller one."""
+    return text if len(text) <= most else f"{text[:most].rpartition(chr(10))[0] or cut(text, most)}\n\n…"
 
 
 class _Subject(UniqueUnstructuredHeader):
@@ -192,6 +220,14 @@ class RequestMail(RequestNotifier):
         found = {text: [inbox.casefold() for _, inbox in getaddresses([text])] for text in addresses}
         return {text: inboxes if len(inboxes) == 1 and inboxes[0] else () for text, inboxes in found.items()}
 
+    def _notifications(self, context: Context) -> list[Notification]:
+        """Add the earlier requests of the run for those who are asked."""
+        found = super()._notifications(context)
+        for index, one in enumerate(found):
+            if one.person and one.is_open:
+                found[index] = replace(one, earlier=tuple(plugin_calls.earlier(context["ti"], one.person)))
+        return found
+
     def send(self, letter: Notification, subject: str, context: Context) -> str:
         """Send one multipart email."""
         message = EmailMessage(policy=_POLICY)
@@ -208,7 +244,13 @@ class RequestMail(RequestNotifier):
             message["In-Reply-To"] = letter.thread
         # Suppress out-of-office replies (RFC 3834).
         message["Auto-Submitted"] = "auto-generated"
-        message.set_content(self._rendered(self.text, letter, context))
-        message.add_alternative(self._rendered(self.html, letter, context, html=True), subtype="html")
+        for version in _versions(letter):
+            message.clear_content()
+            # A custom template has no place for moved tables.
+            text, html = (version if one in (TEXT, HTML) else letter for one in (self.text, self.html))
+            message.set_content(self._rendered(self.text, text, context))
+            message.add_alternative(self._rendered(self.html, html, context, html=True), subtype="html")
+            if len(message.as_bytes()) <= MAX_BYTES:
+                break
         mail.send(self.smtp_conn_id, message, self.from_email)
         return letter.thread or str(message["Message-ID"])

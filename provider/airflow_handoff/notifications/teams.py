@@ -41,6 +41,10 @@ class RequestTeamsMessage(RequestNotifier):
 
     def send(self, letter: Notification, subject: str, context: Context) -> None:
         """Post one card."""
+        if self.text == TEXT:
+            letter = letter.for_chat(MAX_CHARS)
+            if len(_card(subject, f"{letter.body_text}\n{letter.form_text}", [])) > MAX_CHARS * 3 // 4:
+                letter = letter.summarized()
         texts, facts = (
             [*letter.news, letter.body_text, letter.form_text, letter.omission],
             [f"Requested by {letter.started_by}"],

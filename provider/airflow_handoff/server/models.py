@@ -16,6 +16,7 @@ from pydantic import (
     model_serializer,
 )
 
+from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import MAX_COMMENT_CHARS
 from airflow_handoff.hitl.state import Kind
 from airflow_handoff.hitl.votes import VoteProgress
@@ -299,6 +300,24 @@ class Vote(BaseModel):
     channel: str | None = Field(None, description="How the answer was submitted, if known.")
 
 
+class TableFacts(BaseModel):
+    """The table of a request. The body has only its first rows."""
+
+    key: str | None = Field(
+        description="The column that identifies a row. If null, rows are numbered from 1."
+    )
+    editable: list[str]
+    allow_exclude: bool
+    rows: int = Field(description="The number of proposed rows.")
+    released_rows: int = Field(description="The number of rows that an approval releases.")
+
+
+class Files(BaseModel):
+    """The files of a request."""
+
+    files: list[File]
+
+
 class HandoffFacts(BaseModel):
     """The fields that Handoff adds to Airflow's HITL detail."""
 
@@ -323,6 +342,8 @@ class HandoffFacts(BaseModel):
     )
     voted: str | None = Field(None, description="The caller's vote, and the approvals still needed.")
     refused: list[Vote]
+    files: list[File] = Field(description="The attachments, and the files that have the table's rows.")
+    table: TableFacts | None = None
 
 
 class AuditEntry(_InLoop):
@@ -387,6 +408,7 @@ class AuditDecision(AuditEntry):
     dag_version: int | None
     bundle_version: str | None
     changes: list[AuditChange]
+    files: list[File] = Field(description="The attachments, and the files that have the rows.")
     tables: list[AuditTable] = Field(description="With `rows`, what the last counted answer released.")
 
 

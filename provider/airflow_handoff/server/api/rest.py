@@ -24,7 +24,7 @@ from airflow_handoff.server.caller import JSON_ONLY, Client, Index, InLoop, Name
 from airflow_handoff.server.errors import ApiError, handle_errors
 from airflow_handoff.server.limits import Limits
 from airflow_handoff.server.pages import app as pages
-from airflow_handoff.server.services import audit, callbacks, decisions, delegations, listing, runs
+from airflow_handoff.server.services import audit, callbacks, decisions, delegations, downloads, listing, runs
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.runs import RequestPath, Run
@@ -242,6 +242,39 @@ async def show_request(
     """Get a request with an additional ``handoff`` field. Earlier tries require Airflow 3.2+."""
     task_key = TaskKey(dag_id, run_id, task_id, map_index, iteration)
     return await listing.shown(task_key, try_number, user, airflow)
+
+
+async def _task_key(
+    dag_id: Name, run_id: Name, task_id: Name, map_index: Index = -1, iteration: InLoop = None
+) -> TaskKey:
+    return TaskKey(dag_id, run_id, task_id, map_index, iteration)
+
+
+@router.get("/dags/{dag_id}/runs/{run_id}/requests/{task_id}/files", responses=_READ)
+def list_files(
+    task_key: Annotated[TaskKey, Depends(_task_key)],
+    user: User,
+    try_number: Annotated[int | None, Query(alias="try", ge=1, le=2**31 - 1)] = None,
+) -> models.Files:
+    """List the attachments and row files of a request, also after its run is deleted."""
+    return models.Files(files=downloads.listed(user, task_key, try_number))
+
+
+@router.get(
+    "/dags/{dag_id}/runs/{run_id}/requests/{task_id}/files/{sha256}",
+    responses={**_READ, 200: {"content": {"application/octet-stream": {}}}},
+    response_class=Response,
+)
+def download_file(
+    task_key: Annotated[TaskKey, Depends(_task_key)],
+    sha256: Name,
+    user: User,
+    csv: Annotated[
+        str | None, Query(description="Return the rows of this field of the result as CSV.")
+    ] = None,
+) -> Response:
+    """Download a file that a request lists."""
+    return downloads.serve(user, task_key, sha256, csv)
 
 
 @router.post(

@@ -71,9 +71,9 @@ def fill(exchange: Exchange) -> BufferedResponse:
 
 
 def _link_to_the_page(detail: Any, managed: Mapping[Any, OpenRequest], root: str) -> None:
-    """Link to the request page if there is a form or a result, which the Airflow UI shows less clearly."""
+    """Link to the request page if there is a form, result or file, which it shows more clearly."""
     found = managed.get(shown_question.task_key_of(detail))
-    if found and found.state and (found.state.result or found.state.question.form):
+    if found and found.state and (found.state.result or found.state.files or found.state.question.form):
         query = request_query(*found.record.coordinates[:4], found.record.iteration)
         link = f"[Open the request page](<{root}/handoff/answer?{query}>)"
         detail["body"] = f"{link}\n\n{detail.get('body') or ''}".rstrip()

@@ -20,9 +20,11 @@ from airflow_handoff._store import audit_log, dags, notes, records, tickets
 from airflow_handoff._store.keys import Call, Event, XCom
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import settings
+from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.revocations import users_of
 from airflow_handoff.hitl.token import decoded
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
+from airflow_handoff.server.pages import stages
 from airflow_handoff.server.services import audit, files, identity, recovery, respondents, superseding
 from airflow_handoff.server.services.request import is_managed
 
@@ -63,6 +65,8 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
         {"id": one.id, "name": one.username} for one in accounts.with_role(decoded(text))
     ],
     Call.SUPERSEDED_BY: lambda record, text: superseding.superseded_by(record, decoded(text)),
+    # Airflow would log an empty list as a missing XCom.
+    Call.EARLIER: lambda record, text: {"lines": stages.in_words(record, Respondent.of(decoded(text)))},
     Call.RESUME_OLDER: lambda record, text: superseding.resume_older(record, decoded(text)),
     Call.UNAVAILABLE_USERS: lambda record, text: respondents.unavailable(users_of(text), record.dag_id),
 }

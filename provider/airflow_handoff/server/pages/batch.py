@@ -101,6 +101,8 @@ _SELECTION = TypeAdapter(Selection)
 
 def needs_review(asked: OpenRequest, option: str = "") -> str:
     """Return why a request cannot be answered in a batch, or an empty string."""
+    if asked.state and asked.state.files:
+        return "has a table" if asked.state.table else "has attachments"
     if asked.question.form:
         return "has a form"
     comment = asked.state.policy.comment if asked.state and asked.state.policy else None

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
+from urllib.parse import quote, urlencode
 
 from fastapi import Request, Response
 
@@ -12,11 +13,12 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
 from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff._store.keys import Event
-from airflow_handoff._store.records import TaskKey
+from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.approvers import listed
 from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.links import request_query
-from airflow_handoff.hitl.text import starter
+from airflow_handoff.hitl.text import starter, visible
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import users
 from airflow_handoff.server.pages.html import home, markdown, page_of, render
@@ -29,7 +31,7 @@ from airflow_handoff.server.pages.status import (
     why_closed,
 )
 from airflow_handoff.server.pages.timeline import action, logged
-from airflow_handoff.server.services import decisions, history, snapshots
+from airflow_handoff.server.services import changes, decisions, files, history, snapshots
 from airflow_handoff.server.services.history import Attempt
 from airflow_handoff.server.services.runs import outcomes_of
 
@@ -71,7 +73,9 @@ def record_page(request: Request, task_key: TaskKey, user: Any) -> Response:
         **users.header(user),
         task_key=task_key,
         names=names,
-        sections=[_summary(one, names) | _details(one, only, formats_of(request)) for one in attempts],
+        sections=[
+            _summary(one, names) | _details(one, only, formats_of(request), current) for one in attempts
+        ],
         current=current and current.row and page_of(request, current),
         deleted=not records.read_runs(task_key.run_id, task_key.dag_id),
         withheld=only is not None,
@@ -143,16 +147,23 @@ def _notes(attempt: Attempt, names: users.Names) -> Iterator[str]:
         yield f"Reassigned to {names[str(entry.facts.get('to'))]} by {names[entry.who or '']}"
 
 
-def _details(attempt: Attempt, only: str | None, formats: Formats) -> dict[str, Any]:
-    """Return the question and timeline. With *only*, other users' comments and channels are omitted."""
+def _details(
+    attempt: Attempt, only: str | None, formats: Formats, record: RequestRecord | None
+) -> dict[str, Any]:
+    """Return the question and timeline. With *only*, others' comments, changes and channels are omitted."""
     question, timeline = attempt.fact("question") or {}, []
     if received := [one for one in attempt.events(Event.ANSWER) if "body_sha256" in one.facts]:
         question = snapshots.in_entry(received[-1].facts) or {}
-    effects = decisions.effects_within(attempt.entries)
+    question, effects = (
+        snapshots.complete(attempt.task_key, question),
+        decisions.effects_within(attempt.entries),
+    )
     for line in filter(action, attempt.entries):
         entry = logged(line)
         if line.event == Event.ANSWER and only not in (None, line.who):
             entry = replace(entry, comment=None, notes=())
+        else:
+            entry = replace(entry, changes=list(changes.shown(line, formats)))
         subject = (line.facts.get("question") or question).get("subject")
         notes = [f"in answer to: {subject}"] if subject != question.get("subject") else []
         notes += ["not counted"] if line.id in effects and effects[line.id].counted is False else []
@@ -164,4 +175,31 @@ def _details(attempt: Attempt, only: str | None, formats: Formats) -> dict[str, 
         "form": markdown(snapshots.values_as_markdown(question, formats)),
         "truncated": question.get("truncated"),
         "timeline": timeline,
+        "files": list(_files(attempt, question, record or attempt.task_key)),
     }
+
+
+def _files(
+    attempt: Attempt, question: Mapping[str, Any], source: RequestRecord | TaskKey
+) -> Iterator[dict[str, Any]]:
+    """Yield each table and attachment, with the URL of its download if it is still stored."""
+    found: list[tuple[str, File, str | None]] = []
+    table, state = question.get("table") or {}, "Released" if attempt.is_released else "Last"
+    labels = {"proposed": "Proposed rows", "before": "Rows before", "released": "Released rows"}
+    counts = {"proposed": table.get("rows"), "released": table.get("released_rows")}
+    for name, file in snapshots.row_files(question).items():
+        if name != "released" or attempt.is_released:
+            count = f" ({counts[name]:,})" if name in counts else ""
+            found.append((labels[name] + count, file, table["field"] or "result"))
+    for one in snapshots.tables_in(question) if "file" in question else ():
+        found.append(
+            (f"{state} rows of {one.field} ({len(one.rows):,})", File(**question["file"]), one.field)
+        )
+    found += [(visible(one["name"]), File(**one), None) for one in question.get("attachments", ())]
+    path = "v1/dags/{}/runs/{}/requests/{}/files".format(
+        *(quote(one, safe="") for one in attempt.task_key[:3])
+    )
+    for label, file, field in found:
+        query = urlencode({"map_index": attempt.task_key.map_index, **({"csv": field} if field else {})})
+        url = files.read(source, file) is not None and f"{path}/{file.sha256}?{query}"
+        yield {"label": label, "file": file, "is_table": bool(field), "url": url}

@@ -21,7 +21,7 @@ from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store.inbox import Filters, Order
 from airflow_handoff.hitl.fields import Formats, field_type
 from airflow_handoff.hitl.markdown import preview
-from airflow_handoff.hitl.result import editing_fields
+from airflow_handoff.hitl.result import counts, description, editing_fields, rendered
 from airflow_handoff.hitl.values import shortened
 from airflow_handoff.hitl.votes import corrections
 from airflow_handoff.server.caller import Client, User
@@ -228,8 +228,8 @@ def _current(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
         elif row["status"].kind != "pending":
             row |= _answer(one, outcomes.get(one.record.ti_id), names)
         rows.append(row)
-    counts = Counter(option for one in found.requests for option in one.question.options)
-    options = [option for option, _ in counts.most_common()]
+    uses = Counter(option for one in found.requests for option in one.question.options)
+    options = [option for option, _ in uses.most_common()]
     return {"rows": rows, "total": found.total, "capped": found.capped, "options": options}
 
 
@@ -260,7 +260,13 @@ def _preview(request: OpenRequest, formats: Formats) -> str:
     state, result = request.state, request.state.result if request.state else None
     # After a correction, a body still has the original values.
     is_outdated = state is not None and result is None and corrections(state)
-    parts = [] if is_outdated else [preview(request.content(formats)[: batch.MAX_SOURCE])]
+    if state is not None and state.files:
+        parts, number = [counts(state.table)] if state.table else [], len(state.attachments)
+        parts += [f"{number} attachment{'s' * (number > 1)}"] if number else []
+        text = f"{description(state)}\n\n{rendered(result, formats) if result else ''}"
+    else:
+        parts, text = [], request.content(formats)
+    parts += [] if is_outdated else [preview(text[: batch.MAX_SOURCE])]
     shown = editing_fields(state) if state and result and not result.is_outdated else ()
     for name, field in question.form.items():
         if name not in shown and isinstance(field.value, str | int | float) and field.value != "":

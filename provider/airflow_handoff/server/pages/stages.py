@@ -1,9 +1,10 @@
-"""The earlier requests of a run, as shown on the page of a later one. Blocks on the database."""
+"""The earlier requests of a run, for the page and the email of a later one. Blocks on the database."""
 
 from __future__ import annotations
 
 import contextlib
 from collections.abc import Sequence
+from datetime import datetime, timezone
 from typing import Any, NamedTuple
 
 from airflow_handoff._airflow import apiserver
@@ -12,11 +13,14 @@ from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.graph import UnreadableDag
 from airflow_handoff.hitl.links import request_query
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.result import ENGLISH
+from airflow_handoff.hitl.text import cut
 from airflow_handoff.server.pages import timeline
 from airflow_handoff.server.pages.status import Status, final_status, status_of
 from airflow_handoff.server.pages.users import Names
 from airflow_handoff.server.services import approval_keys, starts
-from airflow_handoff.server.services.identity import account_of
+from airflow_handoff.server.services.identity import account_of, find_account
 from airflow_handoff.server.services.request import OpenRequest
 
 #: Only the latest stages are shown, because a mapped task can have thousands.
@@ -40,13 +44,16 @@ class Stages(NamedTuple):
     needs_login: bool = False
 
 
-def earlier(request: OpenRequest, user: Any, formats: Formats) -> Stages:
+def earlier(request: OpenRequest, user: Any, formats: Formats, at: datetime | None = None) -> Stages:
     """Return the requests that finished before this one was asked.
 
     A signed link grants access to one request only, so its user needs an account that may read the others.
+
+    :param at: When it is asked, if it has no row yet.
     """
     record = request.record
-    if record.row is None or not (finished := stages.finished_before(record, record.row.created_at)):
+    at = at or (record.row.created_at if record.row else None)
+    if at is None or not (finished := stages.finished_before(record, at)):
         return Stages()
     same_item = _same_item(record) if record.map_index >= 0 else {}
     finished = [one for one in finished if same_item.get(one[1], one[2]) == one[2]]
@@ -62,6 +69,19 @@ def earlier(request: OpenRequest, user: Any, formats: Formats) -> Stages:
     found = map(OpenRequest.leniently, inbox.load(ti_ids[-MAX_STAGES:]).values())
     names = Names(user)
     return Stages([_stage(one, formats, names) for one in found], len(finished))
+
+
+def in_words(record: RequestRecord, recipient: Respondent) -> list[str]:
+    """Describe the earlier requests for an email. Corrections are only counted, as results may be private."""
+    lines, account, now = [], find_account(recipient), datetime.now(timezone.utc)
+    for stage in earlier(OpenRequest(record, None), account, ENGLISH, now).shown if account else ():
+        lines.append(f"{cut(stage.subject, 200)} \N{EM DASH} {stage.status.text}")
+        for entry in stage.entries[-MAX_STAGES:]:
+            number = len(entry.changes)
+            lines += [f"{entry.user} made {number:,} change{'s' * (number > 1)}."] if number else []
+            is_said = entry.comment and not entry.is_void and entry.action != timeline.INVALID
+            lines += [f"{entry.user} commented: {cut(entry.comment or '', 300)}"] if is_said else []
+    return lines
 
 
 def _same_item(record: RequestRecord) -> dict[str, int]:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+import functools
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta, timezone
 from typing import Any
@@ -13,14 +14,19 @@ from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff._store.keys import Event
 from airflow_handoff.hitl import channels
 from airflow_handoff.hitl.fields import Formats, display
-from airflow_handoff.hitl.question import REJECT, Vote, comment_in
+from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Vote, comment_in
+from airflow_handoff.hitl.review import Patch
+from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.server.pages.status import requester, verb
-from airflow_handoff.server.services import audit, decisions
+from airflow_handoff.server.services import audit, changes, decisions, files
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.runs import Outcome, outcomes_of
 
 #: An audit log entry may be timestamped slightly before its answer.
 _CLOCK_SLACK = timedelta(seconds=1)
+#: Describes the old and new value of each form field.
+Compare = Callable[[Mapping[str, Any]], Sequence[display.Change]]
+INVALID = "sent an invalid answer"
 _ASKED_AGAIN = "asked again after a change"
 _WITHHELD = "Showing only your own answers to earlier attempts. Others require permission to read audit logs."
 
@@ -87,7 +93,8 @@ def answers(request: OpenRequest, formats: Formats, user: Any = None) -> tuple[l
     )
     outcome = {} if request.status is RequestStatus.OPEN else outcomes_of([request]).get(record.ti_id, {})
     # Users can edit the outcome XCom, so it only annotates entries of the audit log.
-    visible, recorded = _visible_answers(request, formats), list(_stored_votes(request, outcome, formats))
+    compare = _comparison(request, lines, outcome, formats)
+    visible, recorded = _visible_answers(request, compare), list(_stored_votes(outcome, compare))
     effects = decisions.effects_within(lines)
     current = {one.id for one in attempts.read(record).current} if record.try_number > 1 else {record.ti_id}
     is_auditor = user is not None and apiserver.may_access(user, "GET", "AUDIT_LOG", record.dag_id)
@@ -112,10 +119,10 @@ def answers(request: OpenRequest, formats: Formats, user: Any = None) -> tuple[l
                 f"attempt {line.try_number}",
                 *(again if not notes and (counted or asked_again) else ()),
             ]
-        changes = (match and match.changes) or (shown and shown.changes)
+        found = (match and match.changes) or (shown and shown.changes)
         entry = logged(line)
-        changes = changes or _changes(request, line.facts.get("changed") or {}, formats)
-        entries.append(replace(entry, changes=changes, notes=[*entry.notes, *notes]))
+        found = found or compare(line.facts.get("changed") or {}) or list(changes.shown(line, formats))
+        entries.append(replace(entry, changes=found, notes=[*entry.notes, *notes]))
     return _sorted([*entries, *visible]), withheld if user is not None else None
 
 
@@ -156,28 +163,24 @@ def _pop_match(entries: list[Entry], line: LogEntry) -> Entry | None:
     return None if index is None else entries.pop(index)
 
 
-def _visible_answers(request: OpenRequest, formats: Formats) -> list[Entry]:
+def _visible_answers(request: OpenRequest, compare: Compare) -> list[Entry]:
     """Return the answers in the request's state and in its HITL row."""
     state, row, entries = request.state, request.record.row, list[Entry]()
     if state is not None:
-        entries += _stored_votes(request, {"earlier": state.earlier, "votes": state.votes}, formats)
+        entries += _stored_votes({"earlier": state.earlier, "votes": state.votes}, compare)
         for invalid in state.refused:
             name = invalid.respondent.name if invalid.respondent else "A user"
-            entries.append(Entry(invalid.at, name, "sent an invalid answer", " ".join(invalid.reasons)))
+            entries.append(Entry(invalid.at, name, INVALID, " ".join(invalid.reasons)))
     if row and row.responded_at and request.status is not RequestStatus.NOT_ASKED:
-        form, comment = request.question.form, comment_in(row.params_input)
-        before = display.defaults(form)
-        changes = (
-            []
-            if REJECT in row.chosen_options
-            else display.changes(form, before, row.params_input, formats, audit.masked)
-        )
+        before, comment = display.defaults(request.question.form), comment_in(row.params_input)
+        changed = {name: (before[name], value) for name, value in row.params_input.items() if name in before}
+        found = [] if REJECT in row.chosen_options else compare(changed)
         name = (row.responded_by or {}).get("name") or "The timeout default"
-        entries.append(Entry(row.responded_at, name, verb(row.chosen_options), comment, changes))
+        entries.append(Entry(row.responded_at, name, verb(row.chosen_options), comment, found))
     return entries
 
 
-def _stored_votes(request: OpenRequest, stored: Outcome, formats: Formats) -> Iterator[Entry]:
+def _stored_votes(stored: Outcome, compare: Compare) -> Iterator[Entry]:
     counted = stored.get("votes") or ([stored["answer"]] if stored.get("answer") else ())
     for votes, notes in ((stored.get("earlier") or (), [_ASKED_AGAIN]), (counted, [])):
         for vote in map(Vote.model_validate, votes):
@@ -186,14 +189,30 @@ def _stored_votes(request: OpenRequest, stored: Outcome, formats: Formats) -> It
                 vote.respondent.name if vote.respondent else "",
                 verb(vote.chosen_options),
                 vote.comment,
-                _changes(request, vote.changed, formats),
+                compare(vote.changed),
                 notes,
                 [("on behalf of", vote.on_behalf_of.name)] if vote.on_behalf_of else (),
             )
 
 
-def _changes(request: OpenRequest, changed: Mapping[str, Any], formats: Formats) -> Sequence[display.Change]:
-    before, after = ({name: pair[side] for name, pair in changed.items()} for side in (0, 1))
-    return display.changes(
-        request.question.form if request.record.row else {}, before, after, formats, audit.masked
-    )
+def _comparison(
+    request: OpenRequest, lines: Sequence[LogEntry], outcome: Outcome, formats: Formats
+) -> Compare:
+    """Return a function that describes corrections. It reads the request's table once, if it needs it."""
+    own = (one.facts.get("question") for one in lines if one.facts.get("ti_id") == request.record.ti_id)
+    stored = next((one["table"] for one in (*own, outcome.get("result")) if one and one.get("table")), None)
+    table = request.state.table if request.state else stored and ShownTable.model_validate(stored)
+    read = functools.cache(lambda: files.read_table(request.record, table) if table else None)
+    form = request.question.form if request.record.row else {}
+
+    def compare(changed: Mapping[str, Any]) -> list[display.Change]:
+        before, after = ({name: pair[side] for name, pair in changed.items()} for side in (0, 1))
+        old, new = Patch.of(before), Patch.of(after)
+        others = {name: value for name, value in before.items() if not (table and name in PATCH_FIELDS)}
+        found = display.changes(form, others, after, formats, audit.masked)
+        review = read() if old != new else None
+        return found + (
+            [review.described(one, formats) for one in review.changes(old, new)] if review else []
+        )
+
+    return compare

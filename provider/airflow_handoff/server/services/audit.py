@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import json
 from collections.abc import Container, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta, timezone
 from typing import Any
@@ -18,8 +19,9 @@ from airflow_handoff._store.inbox import Filters
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat import secrets, settings
 from airflow_handoff.hitl.approvers import MayAnswer, eligibility
+from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import COMMENT, REJECT, Question, comment_in, without_comment
-from airflow_handoff.hitl.state import ShownResult
+from airflow_handoff.hitl.state import RequestState, ShownResult
 from airflow_handoff.hitl.verdict import Accepted, Counted, Decision
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Audit, AuditEntry
@@ -226,12 +228,13 @@ def answer_facts(request: OpenRequest, given: Submission, decided: Decision | No
         facts["on_behalf_of"] = delegator.model_dump()
     is_rejection = tuple(given.chosen_options) == (REJECT,)
     if settings.switch("audit_snapshots") and not is_rejection and not (state and state.callback):
-        found_changes = changes.of_form(request.question.form, final)
-        facts["changes"] = [one.model_dump(mode="json", exclude_defaults=True) for one in found_changes]
+        facts |= changes.facts(request, final)
+    if len(json.dumps(facts.get("changed"))) > changes.MAX_CHARS:
+        facts["changed"] = {}  # Two copies of a long list would displace the rest on MySQL.
     return {
         **facts,
         **given.facts,
-        **_context(request.record, request.question, final, state.result if state else None),
+        **_context(request.record, request.question, final, *_shown(state), is_answer=True),
     }
 
 
@@ -261,13 +264,17 @@ def record_outcome(record: RequestRecord, pushed: Any) -> None:
     names = ("approval_key", "outcome", "code", "timedout", "voters")
     facts = {name: outcome.get(name) for name in names}
     facts["digest"] = outcome.get("digest") or (request.state and request.state.digest)
-    shown = request.state.result if request.state else None
+    shown, attachments = _shown(request.state)
+    attachments = [File(**one) for one in outcome.get("attachments") or ()] or attachments
     if outcome.get("result"):  # The task has applied the corrections.
         shown, form = ShownResult.model_validate(outcome["result"]), question.form if question else {}
         question = question and question.filled_in({name: values[name] for name in form if name in values})
     facts |= {"kind": kind, "chosen_options": answer.get("chosen_options"), **_retries(record)}
     audit_log.append(
-        keys.Event.OUTCOME, record, "handoff", {**facts, **_context(record, question, values, shown)}
+        keys.Event.OUTCOME,
+        record,
+        "handoff",
+        {**facts, **_context(record, question, values, shown, attachments)},
     )
 
 
@@ -281,7 +288,7 @@ def closing_facts(request: OpenRequest) -> dict[str, Any]:
         if vote.respondent
     ]
     facts = {"approval_key": state and state.approval_key, "voters": to_jsonable_python(voters)}
-    return {**facts, **_retries(record), **_context(record, question, {}, state.result if state else None)}
+    return {**facts, **_retries(record), **_context(record, question, {}, *_shown(state))}
 
 
 def mark_entry(ti_id: str, user: Any) -> Any:
@@ -311,11 +318,18 @@ def _last_event(record: RequestRecord) -> str | None:
     return next((one.event for one in reversed(entries) if one.facts.get("ti_id") == record.ti_id), None)
 
 
+def _shown(state: RequestState | None) -> tuple[ShownResult | None, Sequence[File]]:
+    return (state.result, state.attachments) if state else (None, ())
+
+
 def _context(
     record: RequestRecord,
     question: Question | None,
     values: Mapping[str, Any],
     result: ShownResult | None = None,
+    attachments: Sequence[File] = (),
+    *,
+    is_answer: bool = False,
 ) -> dict[str, Any]:
     """Return what makes an entry readable after its run is deleted. The history's search needs it last."""
     account = requesters.recorded(record) if record.started_by else None
@@ -331,5 +345,6 @@ def _context(
         "bundle_version": record.bundle_version,
     }
     if question is not None and settings.switch("audit_snapshots"):
-        facts["question"] = snapshots.of(record, question, values, result)
+        snapshot = snapshots.of(record, question, values, result, attachments)
+        facts["question"] = snapshot if is_answer else snapshots.searchable(record, snapshot)
     return facts

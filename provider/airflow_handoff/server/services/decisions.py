@@ -17,7 +17,7 @@ from airflow_handoff._store.keys import Event
 from airflow_handoff.hitl.markdown import as_text
 from airflow_handoff.hitl.question import APPROVE, APPROVED
 from airflow_handoff.server.models import Audit, AuditDecision
-from airflow_handoff.server.services import audit, snapshots
+from airflow_handoff.server.services import audit, changes, snapshots
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 
 _CLOSING = (Event.OUTCOME, Event.WITHDRAWN, Event.MARKED)
@@ -78,10 +78,16 @@ def described(
         effect, question = effects[line.id] if line.event == Event.ANSWER else own, fields["question"] or {}
         final = (effect.released and effect.released.facts.get("question")) or {}
         has_rows = rows and (effect.is_last or line.dag_id in only_own)
+        tables, corrections = (
+            snapshots.released(line.task_key, final) if has_rows else [],
+            changes.recorded(line),
+        )
+        is_incomplete = tables is None or corrections is None or snapshots.is_truncated(final or question)
         fields["who"] = None if line.event == Event.OUTCOME else line.who
         # Airflow may record a display name, which could not be compared with the approver's username.
         fields["requester"] = (line.facts.get("requester") or {}).get("username") or fields["requester"]
         fields["comment"] = fields["comment"] or line.facts.get("note") or None
+        submitted = {} if "table" in question else audit.masked(fields["params_input"])
         entry = AuditDecision(
             **fields,
             counted=effect.counted,
@@ -89,14 +95,13 @@ def described(
             decision=decision,
             subject=(question or final).get("subject"),
             body=plain(snapshots.description(question or final)) or None,
-            values=final.get("values") or question.get("values") or audit.masked(fields["params_input"]),
-            truncated=bool(question.get("truncated") or line.facts.get("omitted")),
+            values=(final or question).get("values") or submitted,
+            truncated=is_incomplete or bool(line.facts.get("omitted")),
             dag_version=line.facts.get("dag_version"),
             bundle_version=line.facts.get("bundle_version"),
-            changes=line.facts.get("changes") or [],
-            tables=list(snapshots.tables(final.get("values"), {"properties": final.get("types") or {}}))
-            if has_rows
-            else [],
+            changes=corrections or [],
+            files=snapshots.files_in(final or question, is_released=bool(final)),
+            tables=tables or [],
         )
         yield line, entry
 

@@ -13,6 +13,7 @@ from airflow_handoff._store import audit_log, history, inbox
 from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import TaskKey
+from airflow_handoff.hitl.question import APPROVED
 from airflow_handoff.server.services import audit
 from airflow_handoff.server.services.inbox import READ, is_pending
 from airflow_handoff.server.services.request import OpenRequest
@@ -43,14 +44,17 @@ class Attempt:
         if self.request:
             return self.request.task_key
         entry = self.entries[-1]
-        index = -1 if entry.map_index is None else entry.map_index
-        iteration = entry.iteration or self.fact("iteration")
-        return TaskKey(entry.dag_id or "", entry.run_id or "", entry.task_id or "", index, iteration)
+        return entry.task_key._replace(iteration=entry.iteration or self.fact("iteration"))
 
     @property
     def outcome(self) -> Mapping[str, Any]:
         """The outcome that the task reported, or an empty mapping."""
         return next((entry.facts for entry in reversed(self.events(Event.OUTCOME))), {})
+
+    @property
+    def is_released(self) -> bool:
+        """Whether its result was approved."""
+        return self.outcome.get("outcome") in APPROVED
 
     def events(self, event: str) -> list[LogEntry]:
         """Return the entries of one event type."""

@@ -26,7 +26,7 @@ from airflow_handoff.hitl.votes import describe_vote, progress
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse
-from airflow_handoff.server.models import HandoffFacts, Person, Requests, Vote
+from airflow_handoff.server.models import HandoffFacts, Person, Requests, TableFacts, Vote
 from airflow_handoff.server.services import shown_question
 from airflow_handoff.server.services.access import Access, Viewer
 from airflow_handoff.server.services.identity import require_session
@@ -277,6 +277,8 @@ def _facts(state: RequestState, access: Access, viewer: _Viewer) -> HandoffFacts
             )
             for invalid in state.refused
         ],
+        files=list(state.files),
+        table=TableFacts.model_validate(state.table, from_attributes=True) if state.table else None,
     )
 
 

@@ -1,0 +1,75 @@
+"""The ``handoff download`` command."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from pathlib import Path
+
+import click
+
+from airflow_handoff.client import calls, present, profile
+from airflow_handoff.client.cli import WRITE_ERRORS, client_of, epilog, with_connection
+from airflow_handoff.client.errors import RequestNotFound, ServerUnreachable
+from airflow_handoff.client.reference import RequestRef
+
+
+@click.command(
+    epilog=epilog(
+        """\
+  handoff download payment_run/manual__1/review --to evidence
+  handoff download payment_run/manual__1/review bank-statement.pdf
+""",
+        *WRITE_ERRORS,
+    )
+)
+@click.argument("request_name", metavar="REQUEST")
+@click.argument("names", nargs=-1, metavar="[NAME]...")
+@click.option(
+    "--to", "folder", type=click.Path(file_okay=False, path_type=Path), default=".", help="Target directory."
+)
+@click.option("--try", "try_number", type=click.IntRange(min=1), help="An earlier attempt.")
+@with_connection
+def download(
+    connection: profile.Connection,
+    *,
+    request_name: str,
+    names: tuple[str, ...],
+    folder: Path,
+    try_number: int | None,
+) -> None:
+    """Download the attachments and rows of a request, or only the named files, and print their paths.
+
+    Each file is checked against its SHA-256. Existing files are never overwritten.
+    """
+    ref, missing = RequestRef.parse(request_name), []
+    with client_of(connection) as client:
+        files = client.run(calls.files(ref, try_number))
+        known = [file["name"] for file in files]
+        if not files or set(names) - set(known):
+            raise RequestNotFound(present.plain(f"The files of {ref} are: {', '.join(known) or 'none'}."))
+        for file in (file for file in files if not names or file["name"] in names):
+            try:
+                content = client.run(calls.file(ref, file["sha256"]))
+            except RequestNotFound as error:
+                missing.append(str(error))
+                continue
+            if hashlib.sha256(content).hexdigest() != file["sha256"]:
+                raise ServerUnreachable(f"The download of {file['name']!r} does not match its SHA-256.")
+            click.echo(_save(folder, file["name"], content))
+    if missing:
+        raise RequestNotFound(" ".join(missing))
+
+
+def _save(folder: Path, name: str, content: bytes) -> Path:
+    """Write a visible file inside *folder*, whatever the name that the Dag has given it."""
+    path = folder / re.sub(r"\A[.\s]|[^\w. ()+,=@-]", "_", name).encode()[-200:].decode(
+        errors="ignore"
+    ).lstrip(".")
+    folder.mkdir(parents=True, exist_ok=True)
+    if path.exists() and not (path.is_file() and path.read_bytes() == content):
+        path = path.with_name(f"{hashlib.sha256(content).hexdigest()[:8]}-{path.name}")
+    if not (path.is_file() and path.read_bytes() == content):
+        with path.open("xb") as file:
+            file.write(content)
+    return path

@@ -1,0 +1,62 @@
+"""List and serve the files of a request, also after its run is deleted. Blocks on the database."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from starlette.responses import Response
+
+from airflow_handoff import workbook
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._store import records
+from airflow_handoff._store.records import TaskKey
+from airflow_handoff.hitl.files import File
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.services import files, history, snapshots
+from airflow_handoff.server.services.request import OpenRequest
+
+
+def listed(user: Any, task_key: TaskKey, try_number: int | None) -> list[File]:
+    """Return the files of an attempt, by default the latest."""
+    record, attempts = _read(user, task_key)
+    if record and try_number in (None, record.try_number) and (state := OpenRequest.of(record).state):
+        return list(state.files)
+    for attempt in attempts:
+        if try_number in (None, attempt.entries[0].try_number):
+            return snapshots.files_in(attempt.fact("question") or {}, is_released=attempt.is_released)
+    raise ApiError(404, f"There is no record of {task_key}{f' in attempt {try_number}' * bool(try_number)}.")
+
+
+def serve(user: Any, task_key: TaskKey, sha256: str, table: str | None) -> Response:
+    """Return a file that the request lists or has listed.
+
+    :param table: The field whose rows to return as CSV.
+    """
+    record, attempts = _read(user, task_key)
+    state = OpenRequest.of(record).state if record else None
+    known = [snapshots.of_files(state.table, state.attachments)] if state else []
+    known += [entry.facts.get("question") or {} for one in attempts for entry in reversed(one.entries)]
+    found = ((one, file) for one in known for file in snapshots.files_in(one) if file.sha256 == sha256)
+    snapshot, file = next(found, ({}, None))
+    if file is None:
+        raise ApiError(404, f"The request {task_key} has no file with this SHA-256.")
+    if (content := files.read(record or task_key, file)) is None:
+        raise ApiError(404, f"{file.name!r} is no longer stored. Only its name, size and hash are left.")
+    if table is None:
+        return files.download(file.name, content)
+    if file in snapshots.row_files(snapshot).values():
+        tables = [snapshots.as_table(snapshot["table"], json.loads(content))]
+    else:
+        is_values = file.model_dump() == snapshot.get("file")
+        tables = snapshots.tables_in(json.loads(content)) if is_values else []
+    for one in tables:
+        if one.field == table:
+            return files.download(f"{table}-{file.name[:-5]}.csv", workbook.as_csv(one.columns, one.rows))
+    raise ApiError(400, f"{file.name!r} has no table {table!r}.")
+
+
+def _read(user: Any, task_key: TaskKey) -> tuple[records.RequestRecord | None, list[history.Attempt]]:
+    if not apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id):
+        raise ApiError(403, f"You may not read requests of the Dag {task_key.dag_id}.")
+    return records.read_request(*task_key), history.recorded(user, task_key)
