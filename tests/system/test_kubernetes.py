@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import math
 import re
 
 import pytest
 import yaml
 from dev.executors import KubernetesStack
-from dev.kubelet import Delays
+from dev.kubelet import PODS, Delays
 from dev.stack import NEWEST, ROOT
 
 from tests.system.remote import DAGS, SETTINGS, asking, pod_of, start, vote_at_once
@@ -133,3 +134,16 @@ def test_kubernetes_accepts_the_documented_ingress(k8s):
     public = ["link", "static/a.css", "v1/slack", "v1/runs/r/callbacks/k", "v1/dags/d/runs/r/callbacks/k"]
     private = ["inbox", "v1/audit", "v1/links/end", "v1/dags/d/runs/r/approve/k"]
     assert [path for path in public + private if re.match(pattern, f"/handoff/{path}")] == public
+
+
+@pytest.mark.full
+def test_the_doctor_checks_a_runtime_in_its_own_pod(k8s):
+    """The pod has only the coordinator settings, as on the Kubernetes page."""
+    env = [{"name": name, "value": value} for name, value in SETTINGS.items() if "__SDK__" in name]
+    container = {"name": "doctor", "image": "any", "command": ["handoff", "doctor", "--json"], "env": env}
+    metadata = {"name": "doctor", "annotations": {"run_id": "doctor"}}
+    manifest = {"metadata": metadata, "spec": {"restartPolicy": "Never", "containers": [container]}}
+    k8s.cluster.client.post(PODS, json=manifest).raise_for_status()
+    k8s.until("the doctor", lambda: [pod for pod in k8s.kubelet.pods("doctor") if pod.exit_code is not None])
+    report = json.loads(k8s.cluster.client.get(f"{PODS}/doctor/log").text.splitlines()[-1])
+    assert [one["check"] for one in report["findings"] if one["level"] != "ok"] == ["queues-unread"]
