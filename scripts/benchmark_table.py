@@ -57,6 +57,8 @@ def answers(results: Any) -> Iterator[str]:
                 name = f"Tasks not resumed out of {count}, concurrent answers on SQLite"
                 peer = (STANDARD, count - standard["resumed"])
                 yield row(name, airflow, "", count - handoff["resumed"], peer, "<= 0")
+            case "votes":
+                yield row("Eight simultaneous votes until all are counted", airflow, "s", result["median_s"])
 
 
 def hitl(results: Any) -> Iterator[str]:
