@@ -44,6 +44,16 @@ class Forms(HTMLParser):
             self.forms[-1][1][self._textarea], self._textarea = data.strip(), None
 
 
+def post_form(airflow, user, action, values):
+    """Submit an answer, and confirm it if a summary of the changes appears."""
+    response = airflow.call(user, "POST", action, data=values)
+    if response.status_code == 200 and "Nothing is saved yet" in response.text:
+        return airflow.call(
+            user, "POST", action, data=Forms(response.text).forms[0][1] | {"option": values["option"]}
+        )
+    return response
+
+
 class Run:
     """The only run of a new Dag, triggered by rita."""
 
@@ -173,7 +183,7 @@ class Run:
         action, values = next((form for form in forms if re.search("/(answer|link)", form[0])), (url, {}))
         for field, value in data.items():
             values |= {name: value for name, label in labels if label.lower() == field}
-        return self.airflow.call(user, "POST", action, data=values | {"option": option})
+        return post_form(self.airflow, user, action, values | {"option": option})
 
     def delegate(self, user, to):
         """Let *to* answer for *user*."""

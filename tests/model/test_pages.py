@@ -66,11 +66,12 @@ def test_page_shows_display_names_with_usernames(airflow):
     """The timeline keeps the username, because users can edit their display name."""
     run = Run(airflow, APPROVAL, assigned_users=["ada"])
     run.advance()
-    assert "Waiting for Ada Example" in page(run)
+    assert "Waiting for Ada Example" in page(run, "bob")
+    assert "Waiting for you" in page(run)
     run.answer("ada", quantity=5, channel="page")
     run.advance()
     assert run.received == [{"quantity": 5}]
-    assert "Ada Example (ada)</strong> approved" in page(run)
+    assert "Ada Example (ada)</strong> approved" in page(run, "bob")
 
 
 def test_login_returns_to_the_page_from_the_home_page(airflow):

@@ -15,7 +15,7 @@ from pydantic import BaseModel, Field, model_validator
 from pydantic.alias_generators import to_camel
 from tests import results
 from tests.model.payments import Payments, pay
-from tests.model.run import Forms
+from tests.model.run import Forms, post_form
 from tests.results import Invoice, Line, missing, text_of
 from tests.unit.notifications.receivers import web_server
 
@@ -89,7 +89,7 @@ class Approval(Payments):
         """Approve on a page, without running the task."""
         action, values = Forms(self.get(url, user).text).forms[0]
         changed = {name.replace("_", "-"): text for name, text in fields.items()}
-        return self.airflow.call(user, "POST", action, data=values | changed | {"option": "Approve"})
+        return post_form(self.airflow, user, action, values | changed | {"option": "Approve"})
 
     def snapshots(self):
         """Return the question of each answer in the audit log."""
@@ -278,7 +278,7 @@ def test_case_no_total(airflow):
     assert "Total\t 2.501,00" in run.page(**{"accept-language": "de"})
     old_link = run.link("bob")
     run.submit(run.url, "ada", field_2_0_1="3")
-    assert ("checking" in run.page(), "You approved" in run.page()) == (True, False)
+    assert ("being validated" in run.page(), "You approved;" in run.page()) == (True, False)
     assert "2,501.00" not in run.page("bob")
     airflow.advance(run.dag_id)
     for text in (run.page("bob"), *run.email("bob"), run.row()["body"]):
@@ -326,7 +326,7 @@ def test_case_approved_then_reopened(airflow):
     link = run.link()
     edits = {"field_0": "90", "field_3_remove": "field-3-0", "comment": "Discount"}
     sent = text_of(run.submit(link, **edits).text)
-    assert ("Approved" in sent, "You approved" in sent, "checking" in sent) == (False, False, True)
+    assert ("Approved" in sent, "You approved" in sent, "being validated" in sent) == (False, False, True)
     airflow.advance(run.dag_id)
     assert "Your answer was not accepted: net and VAT must add up to gross." in run.email()[0]
     for page in (run.get(link, None), run.get(run.url)):

@@ -37,6 +37,7 @@ from dev.services import has_tool
 from dev.stack import NEWEST, ROOT, VERSIONS, Stack
 
 from tests.collector import Collector, collecting
+from tests.system import languages
 from tests.system.coordinator_settings import COORDINATOR_ENV, PROGRAMS, QUEUES
 from tests.system.keys import LINK_KEY
 from tests.system.languages import available
@@ -366,3 +367,21 @@ def runs(campaign: Campaign, request: pytest.FixtureRequest) -> list[Run]:
 def run(runs: list[Run]) -> Run:
     """The first run that this test declares."""
     return runs[0]
+
+
+@pytest.fixture(scope="session")
+def axe(tmp_path_factory: pytest.TempPathFactory) -> str:
+    """The source of axe-core, from npm."""
+    folder = tmp_path_factory.mktemp("axe")
+    install = [
+        "npm",
+        "install",
+        "--silent",
+        "--no-audit",
+        "--no-fund",
+        "--prefix",
+        str(folder),
+        "axe-core@4.10",
+    ]
+    available(lambda: languages.run(install, folder))
+    return (folder / "node_modules" / "axe-core" / "axe.min.js").read_text()

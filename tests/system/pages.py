@@ -55,8 +55,11 @@ def link_of(run: Any, task_id: str, **changed: Any) -> str:
     return f"{run.stack.url}/handoff/link?token={LinkKeys.parse(LINK_KEY).sign(LinkClaim(**facts))}"
 
 
-def keep(browser: Browser, name: str) -> None:
-    """Save phone and desktop screenshots in light and dark mode, and check for overflow."""
+def keep(browser: Browser, name: str, height: int | None = None) -> None:
+    """Save phone and desktop screenshots in light and dark mode, and check for overflow.
+
+    :param height: The height of the screen. By default, it is that of the page.
+    """
     SHOTS.mkdir(parents=True, exist_ok=True)
     for width, kind in ((PHONE, "phone"), (DESK, "desk")):
         browser.resize(width, 900)
@@ -64,15 +67,15 @@ def keep(browser: Browser, name: str) -> None:
             "return document.documentElement.scrollWidth - document.documentElement.clientWidth"
         )
         assert wide <= 0, f"{name} is {wide} px too wide at {width}"
-        height = browser.run("return document.documentElement.scrollHeight")
-        browser.resize(width, min(max(height, 600), 5000))
+        full = browser.run("window.scrollTo(0, 0); return document.documentElement.scrollHeight")
+        browser.resize(width, height or min(max(full, 600), 5000))
         for scheme, shade in (("dark", "-dark"), ("light", "")):
             browser.prefer(scheme)
             (SHOTS / f"{name}-{kind}{shade}.png").write_bytes(base64.b64decode(browser.picture()))
 
 
-def faults(browser: Browser, axe: str) -> list[str]:
-    """Return serious and critical accessibility violations in light and dark mode."""
+def faults(browser: Browser, axe: str, *, minor: bool = False) -> list[str]:
+    """Return serious and critical accessibility violations, or all of them, in light and dark mode."""
     browser.run(axe)
     script = """
       const done = arguments[arguments.length - 1];
@@ -86,7 +89,7 @@ def faults(browser: Browser, axe: str) -> list[str]:
     return [
         f"{item['id']}: {[node['html'][:120] for node in item['nodes']]}"
         for item in found
-        if item["impact"] in ("serious", "critical")
+        if minor or item["impact"] in ("serious", "critical")
     ]
 
 

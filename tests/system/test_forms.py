@@ -40,6 +40,8 @@ def test_invoice_is_corrected_in_german_and_approved_in_english(stack: Stack) ->
             assert "due in 4 hours" in browser.text(), "the Dag run times out first"
             if typed:
                 browser.run(f"{PRICE}.value = arguments[0]", typed)
+                press(browser, "Approve")
+                browser.until("the summary", lambda: "1.250,50 → 1.199,90" in browser.text())
             press(browser, "Approve")
             browser.until("the confirmation", lambda: "Answer saved" in browser.text())
         assert run.wait_run() == "success"
@@ -102,6 +104,8 @@ def test_invoice_passes_two_stages_by_link_and_login(stack: Stack) -> None:
             browser.run(f"{PRICE}.value = arguments[0]", price)
             browser.run("document.getElementById('comment').value = 'Only after the credit note'")
             press(browser, "Approve")
+            browser.until("the summary", lambda: "Check your changes" in browser.text())
+            press(browser, "Approve")
             look(name, text)
         assert "purchase order" in read_email(2, "refused")
         assert "14,558.40" in read_email(3, "approved")
@@ -123,7 +127,8 @@ def test_dictionary_keeps_its_types_and_standard_form_has_choices(run: Any) -> N
 
     def submit(task_id: str, values: dict[str, str]) -> Any:
         page = client.get(page_of(run, task_id), headers={"accept-language": "de-DE"})
-        return client.post(page.url, data=form_of(page) | values)
+        confirmed = {name: value for name, value in form_of(page).items() if name != "unconfirmed"}
+        return client.post(page.url, data=confirmed | values)
 
     assert run.answer("review", "Approve", {"price": "about forty"}).status_code == 400
     ambiguous = submit("review", {"option": "Approve", "field-3": "1.200"})

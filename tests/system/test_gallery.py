@@ -16,7 +16,6 @@ import pytest
 from dev.stack import ROOT
 
 from tests.system.browser import DOWN, ENTER, SPACE, TAB, Browser
-from tests.system.languages import available, run
 from tests.system.pages import EVIL, faults, keep, walk
 
 pytestmark = pytest.mark.needs("chromium", "chromedriver")
@@ -45,24 +44,6 @@ def gallery(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Any]
         assert ready_line, (home / "log").read_text()[-3000:]
         yield json.loads(ready_line)
         server.terminate()
-
-
-@pytest.fixture(scope="module")
-def axe(tmp_path_factory: pytest.TempPathFactory) -> str:
-    """The source of axe-core, from npm."""
-    folder = tmp_path_factory.mktemp("axe")
-    install = [
-        "npm",
-        "install",
-        "--silent",
-        "--no-audit",
-        "--no-fund",
-        "--prefix",
-        str(folder),
-        "axe-core@4.10",
-    ]
-    available(lambda: run(install, folder))
-    return (folder / "node_modules" / "axe-core" / "axe.min.js").read_text()
 
 
 @pytest.fixture(scope="module")

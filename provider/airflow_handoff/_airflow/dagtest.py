@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any
 from airflow_handoff._airflow.inprocess import in_process_api, write_dag
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl.files import unpacked
 
 if TYPE_CHECKING:
     from airflow.sdk import DAG
@@ -420,7 +421,7 @@ def read_file(waiting: Waiting, sha256: str) -> bytes | None:
     from airflow_handoff._store import files, records
 
     record = records.read_attempt(waiting.ti_id)
-    return files.from_xcom(record, sha256) if record else None
+    return unpacked(files.from_xcom(record, sha256), sha256) if record else None
 
 
 def read_xcom(run: RunEnd, task_id: str, key: str, map_index: int, iteration: int | None = None) -> Any:

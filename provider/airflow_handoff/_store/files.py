@@ -1,4 +1,7 @@
-"""Read the files of requests from XComs, and keep lasting copies in the audit log."""
+"""Read the files of requests from XComs, and keep lasting copies in the audit log.
+
+The content is compressed and in Base64. Callers must verify its hash.
+"""
 
 from __future__ import annotations
 
@@ -9,21 +12,20 @@ from airflow.utils.session import create_session
 
 from airflow_handoff._store import audit_log, formats, keys, xcoms
 from airflow_handoff._store.records import RequestRecord, TaskKey
-from airflow_handoff.hitl.files import unpacked
 
 #: The Base64 characters in one entry, which must fit MySQL's ``TEXT`` column.
 _PART_CHARS = 60_000
 
 
-def from_xcom(record: RequestRecord, sha256: str) -> bytes | None:
-    """Return a file that an attempt has pushed, unless it was deleted or changed."""
+def from_xcom(record: RequestRecord, sha256: str) -> str:
+    """Return a file that an attempt has pushed, or an empty string."""
     stored = xcoms.read_xcoms_of([record], keys.XCom.FILE + sha256).get(record.coordinates)
     formats.FILE.check(stored)
-    return unpacked(stored.get("data"), sha256) if isinstance(stored, Mapping) else None
+    return str(stored.get("data")) if isinstance(stored, Mapping) else ""
 
 
-def from_audit_log(task_key: TaskKey, sha256: str) -> bytes | None:
-    """Return the lasting copy of a task's file, if there is a complete one."""
+def from_audit_log(task_key: TaskKey, sha256: str) -> str:
+    """Return the lasting copy of a task's file, or an empty string."""
     entries = audit_log.read_audit(
         [keys.Event.FILE],
         dag_ids=[task_key.dag_id],
@@ -34,13 +36,11 @@ def from_audit_log(task_key: TaskKey, sha256: str) -> bytes | None:
         limit=5_000,
     )
     parts = {int(one.facts.get("part", 0)): str(one.facts.get("data")) for one in entries}
-    return unpacked("".join(parts[number] for number in sorted(parts)), sha256)
+    return "".join(parts[number] for number in sorted(parts))
 
 
 def copy_to_audit_log(record: RequestRecord, sha256: str, data: str) -> None:
-    """Add a file in the format of :func:`~airflow_handoff.hitl.files.packed`, unless the task has it."""
-    if from_audit_log(record.coordinates, sha256) is not None:
-        return
+    """Add a file in as many entries as it needs."""
     with create_session(scoped=False) as session:
         for number, start in enumerate(range(0, len(data), _PART_CHARS)):
             facts = {"sha256": sha256, "part": number, "data": data[start : start + _PART_CHARS]}

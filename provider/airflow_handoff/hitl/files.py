@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import hashlib
 import zlib
-from typing import Any
 
 from pydantic import BaseModel, ConfigDict
 
@@ -40,10 +39,10 @@ def packed(content: bytes) -> str:
     return base64.b64encode(zlib.compress(content)).decode()
 
 
-def unpacked(text: Any, sha256: str) -> bytes | None:
+def unpacked(text: str, sha256: str) -> bytes | None:
     """Reverse :func:`packed`. Return ``None`` unless the content has the given hash."""
     try:
         content = zlib.decompressobj().decompress(base64.b64decode(text), MAX_TOTAL_BYTES)
-    except (TypeError, ValueError, zlib.error):
+    except (ValueError, zlib.error):
         return None
     return content if hashlib.sha256(content).hexdigest() == sha256 else None

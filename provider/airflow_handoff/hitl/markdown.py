@@ -24,6 +24,9 @@ _NUMBER = re.compile(r"[-+]?[\d.,' ]*\d")
 _BLANK_HEAD = re.compile(r"<thead>\s*<tr>\s*(?:<th></th>\s*)+</tr>\s*</thead>\s*")
 #: On a phone, the rows of a table with this many columns are stacked. Scrolling would cut off a number.
 _STACKED_COLUMNS = 4
+#: On a page, a longer table scrolls instead, with its header in view.
+FEW_ROWS = 5
+_TABLE = re.compile(r"<table[^>]*>(.*?)</table>", re.DOTALL)
 _SHORT_NUMBER = re.compile(r"-?\d[\d.,'\u2019\u00a0\u202f]{0,30}")
 #: An address without a scheme, after ``www.``. Other bare names, such as ``model.py``, are not links.
 _AFTER_WWW = re.compile(r"^[\w-]+(?:\.[\w-]+)+(?:/[^\s<]*[^\s<.,:;!?)])?")
@@ -103,8 +106,17 @@ def as_html(text: str | None, limit: int | None = MAX_CHARS, *, on_page: bool = 
     shown = _BLANK_HEAD.sub("", parser.renderer.render(tokens, parser.options, {}))
     # The pages' Content-Security-Policy forbids inline styles.
     shown = re.sub(r'(<t[hd]) style="text-align:(\w+)"', r'\1 align="\2"', shown)
+    shown = _TABLE.sub(_scrolling, shown) if on_page else shown
     # Do not leak the page's URL to linked sites.
     return shown.replace("<a href=", '<a rel="noopener noreferrer nofollow" target="_blank" href=')
+
+
+def _scrolling(table: re.Match[str]) -> str:
+    if "<thead>" not in table[1] or table[1].count("<tr>") <= FEW_ROWS + 1:
+        return table[0]
+    frame = '<div class="scroll" role="group" aria-label="Table" tabindex="0">'
+    rows = re.sub(r'<span class="column" hidden>[^<]*</span>', "", table[1])
+    return f'{frame}<table class="grid">{rows}</table></div>'
 
 
 def _annotate_tables(tokens: Sequence[Token]) -> None:

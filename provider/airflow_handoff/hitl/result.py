@@ -21,7 +21,9 @@ TOO_LARGE = (
 )
 
 
-def rendered(result: ShownResult, formats: Formats, omit: Collection[str] = ()) -> str:
+def rendered(
+    result: ShownResult, formats: Formats, omit: Collection[str] = (), *, numbered: bool = False
+) -> str:
     """Return a result as Markdown, without the fields in *omit*."""
     if result.value is None:
         return TOO_LARGE
@@ -34,7 +36,7 @@ def rendered(result: ShownResult, formats: Formats, omit: Collection[str] = ()) 
         value := {key: item for key, item in value.items() if key not in omit}
     ):
         return ""
-    return tables.of_value(value, formats, json.loads(result.types))
+    return tables.of_value(value, formats, json.loads(result.types), numbered=numbered)
 
 
 def computed(result: ShownResult) -> set[str]:

@@ -120,8 +120,15 @@ class Review:
         old, new = self.before.get(key), self.proposed.get(key)
         if old is None or new is None:
             return "added" if old is None else "removed"
-        is_same = all(kind.same(old.get(name), new.get(name)) for name, kind in self.columns.items())
+        is_same = old == new or all(
+            kind.same(old.get(name), new.get(name)) for name, kind in self.columns.items()
+        )
         return None if is_same else "changed"
+
+    def can_exclude(self, key: str) -> bool:
+        """Return whether a row can be excluded. With ``before``, only a difference can."""
+        exists = key in self.proposed or key in (self.before or ())
+        return self.table.allow_exclude and exists and (self.before is None or bool(self.difference(key)))
 
     def released_keys(self, patch: Patch) -> list[str]:
         """Return the rows that *patch* releases. An excluded row keeps its state in ``before``."""

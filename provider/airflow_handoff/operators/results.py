@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 import json
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
@@ -14,16 +13,15 @@ from pydantic import BaseModel, RootModel
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff.compat import comms, secrets
+from airflow_handoff.hitl.fields.tables import fits_control
 from airflow_handoff.hitl.markdown import MAX_CHARS
 from airflow_handoff.hitl.question import field_name
 from airflow_handoff.hitl.result import ENGLISH, rendered
 from airflow_handoff.hitl.state import ShownResult, ShownTable
-from airflow_handoff.hitl.text import visible
 from airflow_handoff.operators import corrections
 
 #: Subclasses come before their base classes.
 _FORMATS = {Decimal: "decimal", datetime: "date-time", date: "date", time: "time", timedelta: "duration"}
-_FRACTION_OF_A_SECOND = re.compile(r"\d\d:\d\d:\d\d\.\d")
 
 
 def shown(
@@ -53,7 +51,7 @@ def shown(
     edited = tuple(key for key in editable if field_name(key) in fields)
     found = ShownResult(
         edited=edited,
-        in_form=tuple(key for key in edited if editable[key] == full[key] and _fits_control(full[key])),
+        in_form=tuple(key for key in edited if editable[key] == full[key] and fits_control(full[key])),
         is_private=is_private,
         table=table,
     )
@@ -82,17 +80,6 @@ def _content(value: Any) -> Any:
     except TypeError:  # Only a custom XCom backend can store it.
         return str(value)
     return encoded.get("__data__", encoded) if isinstance(encoded, dict) else encoded
-
-
-def _fits_control(value: Any) -> bool:
-    """Return whether an input shows all of a JSON value."""
-    if isinstance(value, str):
-        return visible(value, block=True) == value == value.strip() and not _FRACTION_OF_A_SECOND.search(
-            value
-        )
-    if isinstance(value, dict):
-        return all(map(_fits_control, (*value, *value.values())))
-    return all(map(_fits_control, value)) if isinstance(value, list) else True
 
 
 def schema(values: Sequence[Any]) -> dict[str, Any]:

@@ -87,7 +87,7 @@ def test_case_thousands_point() -> None:
     }
     plain = {(str(amount), amount) for amount in amounts}
     every = plain.union(*spellings.values(), [("12,500", Decimal("12.500"))])
-    kind = type_of(DECIMAL, "1250.50")
+    kind = type_of(DECIMAL, "125")
     for locale, own in spellings.items():
         for text, amount in every:
             try:
@@ -100,10 +100,15 @@ def test_case_thousands_point() -> None:
 
 @pytest.mark.parametrize(
     ("schema", "current", "text", "value"),
-    [({"type": "integer"}, 1, "1.200", 1200), (DECIMAL, "1.250", "1,275", "1.275")],
+    [
+        ({"type": "integer"}, 1, "1.200", 1200),
+        (DECIMAL, "1.250", "1,275", "1.275"),
+        (DECIMAL, "12.50", "1.200", "1200.00"),
+        ({}, 1250.5, "1.200", 1200),
+    ],
 )
 def test_the_field_can_settle_an_ambiguous_number(schema: Any, current: Any, text: str, value: Any) -> None:
-    """It either has no decimal places, or three."""
+    """It has no decimal places or three, is an amount with cents, or is shown with a thousands separator."""
     assert type_of(schema, current).parse(text, Formats("de")) == value
 
 

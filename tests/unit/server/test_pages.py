@@ -99,14 +99,14 @@ async def test_a_page_is_answered_by_its_form_without_a_script(api: Api, dag_id:
     assert answered(dag_id) == ("admin", ["Approve"], {"n": 7, "comment": "Fine"})
     after = await api.call("GET", sent.headers["location"].removeprefix(ROOT_PATH), cookie=True)
     assert "Answer saved" in after.text
-    assert "The task is checking the answer of admin" in after.text
+    assert "Answered by you, and being validated" in after.text
     assert "Your answer to “Buy it?” counts once" in after.text
     assert "<form" not in after.text
     late = await send(api, address(dag_id), values, user="alice")
     assert late.status_code in (403, 409)
     again = await send(api, address(dag_id), values)
     assert again.status_code == 409
-    assert "answered by admin." in again.text
+    assert "answered by you." in again.text
 
 
 @pytest.mark.asyncio
@@ -492,8 +492,8 @@ async def test_case_quorum_on_one_thing_on_our_page(api: Api, dag_id: str) -> No
         assert (await send(api, address(dag_id), values, user="alice")).status_code == 303
         rows.count(dag_id, "run", "ask")
         page = await api.call("GET", address(dag_id), cookie=True, user="bob")
-        (top,) = re.findall(r'(?s)corrections"><li>([^<]*)</li>.*A claim of 500', page.text)
-        assert top.endswith(said)
+        (top,) = re.findall(r'(?s)corrections">(.*?)</p>.*A claim of 500', page.text)
+        assert re.sub("<[^>]+>", "", top).endswith(said)
         assert f'value="{amount}"' in page.text
     page = await api.call("GET", address(dag_id), cookie=True, user="alice")
     same = await send(

@@ -105,7 +105,7 @@ async def test_a_page_shows_a_vote_that_is_being_counted(api, dag_id):
         other = (await api.call("GET", address, user="bob", cookie=True)).text
         for page in (voter, other):
             assert "1 of 2" in page
-            assert "alice</strong> approved" in page
+            assert f"{'You' if page is voter else 'alice'}</strong> approved" in page
             assert ("is being processed" in page) is not counted
             assert "status approved" not in page
         assert "You approved; " in voter

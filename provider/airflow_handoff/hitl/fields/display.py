@@ -135,6 +135,6 @@ def _row_type(kind: FieldType, value: Any) -> Record | None:
     return kind.item if is_table and isinstance(kind, ListOf) and isinstance(kind.item, Record) else None
 
 
-def as_markdown(form: Form, values: Mapping[str, Any], formats: Formats) -> str:
+def as_markdown(form: Form, values: Mapping[str, Any], formats: Formats, *, numbered: bool = False) -> str:
     """Format form values as Markdown tables."""
-    return tables.of_type(_record(form), values, formats) if values else ""
+    return tables.of_type(_record(form), values, formats, numbered=numbered) if values else ""

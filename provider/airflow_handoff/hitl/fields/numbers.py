@@ -154,7 +154,11 @@ class Number(FieldType):
         integer_part, mark, digits = match.groups()
         notation, limit = _notation(formats.locale), self.max_places
         # The field settles it if it cannot have three decimal places, or if it shows them.
-        is_thousands = mark == notation.separator and limit is not None and limit < 3
+        # It also does if it is an amount with cents, or if its own value is shown with this separator.
+        places = decimal_places(self.sample) if limit is None else 0
+        has_cents = places == 2 and isinstance(self, DecimalNumber)
+        is_shown = has_cents or (places in (1, 2) and abs(to_decimal(self.sample)) >= 1000)
+        is_thousands = mark == notation.separator and (is_shown or (limit is not None and limit < 3))
         is_fraction = mark == notation.point and (limit or decimal_places(self.sample)) == 3
         if is_thousands or is_fraction:
             return

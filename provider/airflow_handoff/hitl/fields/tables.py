@@ -21,7 +21,7 @@ from airflow_handoff.hitl.fields.schema import type_of
 from airflow_handoff.hitl.text import escaped, visible
 
 #: Wider records and longer lists get their own sections.
-_MAX_COLUMNS, _MAX_LIST_CHARS = 12, 80
+_MAX_COLUMNS, _MAX_NUMBERED_COLUMNS, _MAX_LIST_CHARS = 12, 30, 80
 _ANY, _NUMBER = FieldType({}), Number({})
 _BULLET, _STEP = "\N{BULLET}", "\N{SINGLE RIGHT-POINTING ANGLE QUOTATION MARK}"
 _OPEN, _CLOSE = "\N{LEFT DOUBLE QUOTATION MARK}", "\N{RIGHT DOUBLE QUOTATION MARK}"
@@ -36,6 +36,7 @@ _WORDS = {EMPTY, "Yes", "No", *_BLANKS.values()}
 _MISLEADING = re.compile(rf"-?\d+(([.,'\u2019 ]\d{{2,3}})+([.,]\d+)?|[.,]\d+)\Z|{_OPEN}|.*{_BULLET}")
 #: A key that reads well as a label, such as ``cost_center``.
 _IDENTIFIER = re.compile(r"[a-z][a-z0-9]*(_[a-z0-9]+)*")
+_FRACTION_OF_A_SECOND = re.compile(r"\d\d:\d\d:\d\d\.\d")
 
 
 class _Part(NamedTuple):
@@ -44,27 +45,32 @@ class _Part(NamedTuple):
     value: Any
 
 
-def of_value(value: Any, formats: Formats, schema: Mapping[str, Any] | None = None) -> str:
+def of_value(
+    value: Any, formats: Formats, schema: Mapping[str, Any] | None = None, *, numbered: bool = False
+) -> str:
     """Render a JSON value. Mappings and lists become tables, and text becomes a code block.
 
     :param schema: Provides the labels, and identifies decimals and dates.
+    :param numbered: Whether to give every flat row one numbered line, for a page that can scroll sideways.
     """
-    return of_type(type_of(schema), value, formats)
+    return of_type(type_of(schema), value, formats, numbered=numbered)
 
 
-def of_type(kind: FieldType, value: Any, formats: Formats) -> str:
+def of_type(kind: FieldType, value: Any, formats: Formats, *, numbered: bool = False) -> str:
     """Like :func:`of_value`, for a field type."""
-    return "\n\n".join(_blocks(_Part("", kind, value), formats))
+    return "\n\n".join(_blocks(_Part("", kind, value), formats, numbered))
 
 
-def _blocks(part: _Part, formats: Formats) -> Iterator[str]:
+def _blocks(part: _Part, formats: Formats, numbered: bool) -> Iterator[str]:
     """Yield the blocks of a value. Each heading is a full path, because Markdown cannot nest tables."""
     heading = [f"**{escaped(part.label)}**"] if part.label else []
     children = _children(part)
     if not children:
         is_text = isinstance(part.value, str) and part.value and _formatted(part, formats) is None
         yield from (*heading, _fenced(part.value) if is_text else escaped(_scalar(part, formats)))
-    elif not isinstance(part.value, Mapping) and (table := _columns(children, formats)):
+    elif not isinstance(part.value, Mapping) and (
+        table := (_numbered if numbered else _columns)(children, formats)
+    ):
         yield from (*heading, table)
     else:
         cells = [(child, _cell(child, formats)) for child in children]
@@ -72,7 +78,7 @@ def _blocks(part: _Part, formats: Formats) -> Iterator[str]:
             yield from (*heading, _table([["", ""], ["---", "---"], *pairs]))
         for child in (child for child, cell in cells if cell is None):
             path = f"{part.label} {_STEP} {child.label}" if part.label else child.label
-            yield from _blocks(child._replace(label=path), formats)
+            yield from _blocks(child._replace(label=path), formats, numbered)
 
 
 def _children(part: _Part) -> list[_Part]:
@@ -97,6 +103,17 @@ def labels(fields: Mapping[str, FieldType]) -> dict[str, str]:
 def cell_text(kind: FieldType, value: Any, formats: Formats) -> str:
     """Format a single value as plain text."""
     return _scalar(_Part("", kind, value), formats)
+
+
+def fits_control(value: Any) -> bool:
+    """Return whether an input shows all of a JSON value."""
+    if isinstance(value, str):
+        return visible(value, block=True) == value == value.strip() and not _FRACTION_OF_A_SECOND.search(
+            value
+        )
+    if isinstance(value, dict):
+        return all(map(fits_control, (*value, *value.values())))
+    return all(map(fits_control, value)) if isinstance(value, list) else True
 
 
 def of_rows(columns: Mapping[str, FieldType], rows: Sequence[Mapping[str, Any]], formats: Formats) -> str:
@@ -125,6 +142,32 @@ def _columns(rows: Sequence[_Part], formats: Formats) -> str | None:
         return None
     parts = [_children(row._replace(value={key: row.value[key] for key in first})) for row in rows]
     cells = [[_cell(part, formats) for part in row] for row in parts]
+    return None if any(None in row for row in cells) else _grid(parts, cells)
+
+
+def _numbered(rows: Sequence[_Part], formats: Formats) -> str | None:
+    """Like :func:`_columns`, but rows may lack fields and have line breaks."""
+    if not all(isinstance(row.value, Mapping) for row in rows):
+        return None
+    names = dict.fromkeys(name for row in rows for name in row.value)
+    if not 0 < len(names) <= _MAX_NUMBERED_COLUMNS:
+        return None
+    kind = rows[0].kind if isinstance(rows[0].kind, Record) else Record({}, members={})
+    columns = labels({name: kind.member(name) for name in kind.names(names)})
+    parts, cells = [], []
+    for number, row in enumerate(rows, 1):
+        line = [_Part(label, kind.member(name), row.value.get(name)) for name, label in columns.items()]
+        texts = [
+            escaped(_scalar(one, formats)) if isinstance(one.value, str) else _cell(one, formats)
+            for one in line
+        ]
+        parts.append([_Part("#", _ANY, number), *line])
+        cells.append(
+            [
+                str(number),
+                *(text if name in row.value else "" for name, text in zip(columns, texts, strict=True)),
+            ]
+        )
     return None if any(None in row for row in cells) else _grid(parts, cells)
 
 

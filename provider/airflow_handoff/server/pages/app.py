@@ -23,7 +23,18 @@ from airflow_handoff._store.records import TaskKey
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.server.caller import Client, InLoop, User
 from airflow_handoff.server.errors import ApiError, handle_database_errors
-from airflow_handoff.server.pages import export, forms, history, link, lists, out_of_office, users, view
+from airflow_handoff.server.pages import (
+    attachments,
+    entered,
+    export,
+    forms,
+    history,
+    link,
+    lists,
+    out_of_office,
+    users,
+    view,
+)
 from airflow_handoff.server.pages.html import SecurityHeaders, home, page_of, render
 from airflow_handoff.server.pages.localization import formats_of
 from airflow_handoff.server.scope import RETURN_COOKIE
@@ -71,7 +82,7 @@ def _page(request: Request, asked: OpenRequest, user: Any, status: int = 200, **
     formats = formats_of(request)
     page = view.build(asked, user, formats, action=action, mark=mark, navigation=navigation, **rest)
     page |= view.for_account(page, user)
-    return render(request, "answer.html", status, page=page, **users.header(user))
+    return render(request, view.template(page), status, page=page, **users.header(user))
 
 
 @router.get("/answer")
@@ -133,16 +144,18 @@ async def submit_reassignment(request: Request, task_key: TaskKeyParam, user: Us
 
 @router.post("/answer")
 async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airflow: Client) -> Response:
-    """Process the form: submit the answer, or add a row to a table."""
+    """Process the form: submit the answer, download a file, or show the input on another page."""
     sent = await forms.sent_by(request)
     forms.check_mark(sent, f"user:{user.get_id()}")
     asked = await _found(task_key, user)
-    if "add" in sent:
+    if "download" in sent:
+        return await run_in_threadpool(attachments.download, asked, sent["download"])
+    if "add" in sent or "go" in sent:
         return await run_in_threadpool(_redisplay, request, asked, user, sent)
     try:
         if not await run_in_threadpool(apiserver.may_access, user, "PUT", "HITL_DETAIL", task_key.dag_id):
             raise ApiError(403, f"You may not answer requests of the Dag {task_key.dag_id}.")
-        given = await run_in_threadpool(forms.submission, user, sent, asked, "page")
+        given = await run_in_threadpool(entered.submission, user, sent, asked, "page")
         await AnswerService.configured().answer(task_key, given, airflow)
     except ApiError as error:
         return await run_in_threadpool(_redisplay, request, await _found(task_key, user), user, sent, error)
@@ -155,14 +168,8 @@ async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airf
 def _redisplay(
     request: Request, asked: OpenRequest, user: Any, sent: forms.Sent, error: ApiError | None = None
 ) -> Response:
-    """Show the page again. The user's values are kept unless the question has changed."""
-    if forms.is_current(sent, asked):
-        return _page(request, asked, user, error.status if error else 200, sent=sent, error=error)
-    if error is None or error.code == "asked_again":
-        error = ApiError(
-            409, "Your answer was not saved because the request changed after you opened it. Review it again."
-        )
-    return _page(request, asked, user, error.status, error=error, comment=sent.get("comment", ""))
+    """Show the page again, with the user's input."""
+    return _page(request, asked, user, error.status if error else 200, sent=sent, error=error)
 
 
 @router.get("/to/{packed}")
@@ -214,7 +221,8 @@ def _message(request: Request, status: int, text: str, **more: Any) -> Response:
 def _handle_api_error(request: Request, error: Any) -> Response:
     by_link = request.url.path.endswith("/link")
     current = link.current_page(request, error.record) if isinstance(error, link.Outdated) else None
-    response = _message(request, error.status, error.detail, by_link=by_link, current=current)
+    unsent = error.unsent if isinstance(error, link.Outdated) else ()
+    response = _message(request, error.status, error.detail, by_link=by_link, current=current, unsent=unsent)
     if error.retry_after is not None:
         response.headers["Retry-After"] = str(error.retry_after)
     return response

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+import json
 import re
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
 
 from airflow_handoff._store import keys
 from airflow_handoff.hitl import result
-from airflow_handoff.hitl.fields import Formats, display
+from airflow_handoff.hitl.fields import Formats, display, tables, type_of
+from airflow_handoff.hitl.fields.containers import ListOf, Record
+from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.markdown import MAX_CHARS
-from airflow_handoff.hitl.question import COMMENT
+from airflow_handoff.hitl.question import APPROVE, COMMENT, PATCH_FIELDS, field_name
+from airflow_handoff.hitl.review import Patch
+from airflow_handoff.hitl.state import ShownResult, ShownTable
+from airflow_handoff.server.pages.controls import Form, Table
 from airflow_handoff.server.pages.html import markdown
 from airflow_handoff.server.pages.status import Status
 from airflow_handoff.server.services import audit, snapshots
@@ -22,27 +28,54 @@ _VOTE_COUNT = re.compile(r"(\A|\n\n)\*\*\d+ \w+ \d+\\?: .*\.\*\*\Z")
 _MAX_ROW_CHARS = 3 * MAX_CHARS
 
 
-def of(request: OpenRequest, status: Status, formats: Formats) -> dict[str, Any]:
-    """Return the HTML of each part."""
+class Stored(NamedTuple):
+    """The files of a request, and the patch of its table unless that is the one in the table's own file."""
+
+    table: ShownTable | None = None
+    attachments: Sequence[File] = ()
+    patch: Patch | None = None
+
+
+def stored(request: OpenRequest) -> Stored:
+    """Return the files of a pending request from its state, and those of a closed one from the audit log."""
+    state, row = request.state, request.record.row
+    if state is None:
+        snapshot = _outcome_snapshot(request) if request.status is RequestStatus.OVER else {}
+        table = ShownTable.model_validate(snapshot["table"]) if snapshot.get("table") else None
+        return Stored(table, [File.model_validate(one) for one in snapshot.get("attachments") or ()])
+    approved = row.params_input if row and row.responded_at and APPROVE in row.chosen_options else {}
+    return Stored(
+        state.table, state.attachments, Patch.of(display.defaults(state.question.form) | dict(approved))
+    )
+
+
+def of(request: OpenRequest, status: Status, formats: Formats, *, has_table: bool) -> dict[str, Any]:
+    """Return the HTML of each part, apart from a table under review."""
     state, row, form = request.state, request.record.row, request.question.form
     if row is None:
         return {}
     is_pending = status.kind == "pending"
     values = display.defaults(form) | ({} if status.kind == "closed" else dict(row.params_input))
     values.pop(COMMENT, None)
+    listed = {name: value for name, value in values.items() if not (has_table and name in PATCH_FIELDS)}
     page: dict[str, Any] = {
-        "submitted": "" if is_pending else markdown(display.as_markdown(form, values, formats))
+        "submitted": "" if is_pending else markdown(display.as_markdown(form, listed, formats, numbered=True))
     }
     if state is not None and (shown := state.result) is not None:
         if not is_pending and values != display.defaults(form):
             shown = shown.model_copy(update={"is_outdated": True})
+        calculated = _calculated_columns(shown, form, formats) if is_pending else {}
+        in_form = (*shown.in_form, *(key for key in shown.edited if field_name(key) in calculated))
         return page | {
+            "calculated": calculated,
             "body": markdown(result.description(state)),
-            "released": markdown(result.rendered(shown, formats, shown.in_form), None),
-            "recalculated": is_pending and bool(shown.edited) and '"readOnly"' in shown.types,
+            "released": markdown(result.rendered(shown, formats, in_form, numbered=True), None),
+            "recalculated": is_pending and shown.is_correctable and '"readOnly"' in shown.types,
             "is_current": True,
         }
-    if request.status is RequestStatus.OVER and (snapshot := _final_result(request)):
+    is_over = request.status is RequestStatus.OVER
+    snapshot = snapshots.complete(request.record, _outcome_snapshot(request)) if is_over else {}
+    if "types" in snapshot and not snapshot.get("truncated"):
         submitted = markdown(snapshots.values_as_markdown(snapshot, formats))
         return {"body": markdown(snapshots.description(snapshot)), "submitted": submitted, "is_current": True}
     # For a callback, the row's body includes the latest progress update.
@@ -52,9 +85,30 @@ def of(request: OpenRequest, status: Status, formats: Formats) -> dict[str, Any]
     return page | {"truncated": len(body) > limit}
 
 
-def _final_result(request: OpenRequest) -> Mapping[str, Any] | None:
-    """Return the snapshot of a finished task's result, which includes the last correction."""
+def _calculated_columns(
+    shown: ShownResult, form: display.Form, formats: Formats
+) -> dict[str, dict[str, list[str]]]:
+    """Return the calculated cells of each editable list, by field and label, so that it is shown once."""
+    if shown.value is None or shown.is_outdated or set(shown.edited) <= set(shown.in_form):
+        return {}
+    value, types, found = json.loads(shown.value), json.loads(shown.types).get("properties", {}), {}
+    for key in shown.edited:
+        name, kind = field_name(key), type_of(types.get(key))
+        if not (isinstance(kind, ListOf) and isinstance(kind.item, Record) and None not in value[key]):
+            continue
+        columns = {column: one for column, one in kind.item.members.items() if one.schema.get("readOnly")}
+        rows = [{column: cell for column, cell in row.items() if column not in columns} for row in value[key]]
+        is_table = isinstance(Form({name: form[name]}, formats).controls[name], Table)
+        if is_table and rows == form[name].value and tables.fits_control(rows):
+            found[name] = {
+                label: [tables.cell_text(columns[column], row.get(column), formats) for row in value[key]]
+                for column, label in tables.labels(columns).items()
+            }
+    return found
+
+
+def _outcome_snapshot(request: OpenRequest) -> Mapping[str, Any]:
+    """Return the snapshot of a finished task's request, which includes the last correction."""
     entries = audit.read_entries(request.task_key, keys.Event.OUTCOME, limit=1000)
     own = (one.facts for one in reversed(entries) if one.facts.get("ti_id") == request.record.ti_id)
-    snapshot: Mapping[str, Any] = next(own, {}).get("question") or {}
-    return snapshot if "types" in snapshot and not snapshot.get("truncated") else None
+    return next(own, {}).get("question") or {}

@@ -15,13 +15,17 @@ from msgspec import UNSET
 from starlette.datastructures import QueryParams
 
 from airflow_handoff.hitl.fields import FieldType, Formats, InvalidInput, Path, field_type
-from airflow_handoff.hitl.fields.base import Choice
+from airflow_handoff.hitl.fields.alignment import aligned
+from airflow_handoff.hitl.fields.base import Choice, to_json
 from airflow_handoff.hitl.fields.containers import ListOf, Record
+from airflow_handoff.hitl.markdown import FEW_ROWS
 from airflow_handoff.hitl.question import COMMENT, FormField
+from airflow_handoff.hitl.text import cut, visible
 from airflow_handoff.hitl.values import input_errors
+from airflow_handoff.hitl.verdict import MAX_INPUT_BYTES
 
-#: Longer lists are edited as JSON.
-MAX_ROWS = 200
+#: A list with more rows than the first limit is edited as JSON if it is too large to be an answer.
+_FEW_ROWS, MAX_ROWS = 200, 1_000
 #: Strings that may be longer than this get a text area.
 _LONG_TEXT = 200
 _DATE, _TIME = r"\d{4}-\d\d-\d\d", r"\d\d:\d\d(:\d\d)?"
@@ -101,7 +105,7 @@ class Control:
         """Load the submitted content."""
         # Browsers omit checkboxes that are not checked.
         if self.widget != "fixed" and (self.id in sent or self.widget in ("boolean", "choices")):
-            self.texts = [_newlines(text) for text in sent.getlist(self.id)]
+            self.texts = [newlines(text) for text in sent.getlist(self.id)]
 
     def fill(self, value: Any) -> None:
         """Show *value* as if the user had entered it."""
@@ -125,10 +129,28 @@ class Control:
         """Return the innermost control for a location in the value."""
         return self
 
+    def inputs(self) -> Iterator[tuple[str, str]]:
+        """Yield the names and values that a browser would submit for this control alone."""
+        return ((self.id, text) for text in self.texts)
+
+    def edits(self) -> Iterator[str]:
+        """Describe what the user has changed."""
+        if self.touched:
+            yield f"{self.label}: {quoted(self.texts)}"
+
+    def take_over(self, old: Control) -> Iterator[str]:
+        """Copy the changes from the control of an earlier value, and describe those that conflict."""
+        if type(old) is not type(self):
+            yield from (f"{edit} was not kept." for edit in old.edits())
+        elif old.touched and self.kind.same(self.current, old.current):
+            self.texts = old.texts
+        elif old.touched and old.texts != self.texts:
+            yield conflict(self.label, old.texts, self.texts)
+
     def _initial(self) -> list[str]:
         if self.kind.control == "boolean":
             return ["true"] if self.current else []
-        return [_newlines(self.kind.edit(self.current, self.formats))]
+        return [newlines(self.kind.edit(self.current, self.formats))]
 
     def _parse(self) -> Any:
         return self.kind.parse(self.texts[-1], self.formats)
@@ -191,7 +213,7 @@ class Group(Control):
             )
             required = name in self.kind.schema.get("required", ())
             label = f"{self.label}, {kind.label(name)}"
-            self.children[name] = _control(f"{self.id}-{index}", label, kind, value, required, self.formats)
+            self.children[name] = create(f"{self.id}-{index}", label, kind, value, required, self.formats)
 
     @property
     def touched(self) -> bool:
@@ -223,6 +245,18 @@ class Group(Control):
     def find(self, path: Path) -> Control:
         """Return the innermost control for a location in the value."""
         return self.children[str(path[0])].find(path[1:]) if path and path[0] in self.children else self
+
+    def edits(self) -> Iterator[str]:
+        """Describe the changes to each member."""
+        return (edit for child in self.children.values() for edit in child.edits())
+
+    def take_over(self, old: Control) -> Iterator[str]:
+        """Copy the changes to each member."""
+        if not isinstance(old, Group):
+            yield from super().take_over(old)
+            return
+        for name, child in self.children.items():
+            yield from child.take_over(old.children[name])
 
     def _parse(self) -> dict[str, Any]:
         values = {**(self.current or {}), **{name: child.value() for name, child in self.children.items()}}
@@ -293,20 +327,72 @@ class Table(Control):
         """Return the innermost control for a location in the value."""
         return self.remaining[int(path[0])].find(path[1:]) if path else self
 
+    @property
+    def is_long(self) -> bool:
+        """Whether the rows need the width of the page, and are too many or too wide to be stacked."""
+        columns = len(self.kind.item.members) if isinstance(self.kind.item, Record) else 1
+        return len(self.rows) > FEW_ROWS or columns > 5
+
+    def inputs(self) -> Iterator[tuple[str, str]]:
+        """Yield the inputs that add and remove rows."""
+        yield from ((f"{self.id}-new", "1") for _ in self.rows[len(self.current or ()) :])
+        yield from ((f"{self.id}-remove", name) for name in sorted(self.removed))
+
+    def edits(self) -> Iterator[str]:
+        """Describe the changes to each row."""
+        for row in self.rows:
+            yield from [f"{row.label} removed"] if row.id in self.removed else row.edits()
+
+    def take_over(self, old: Control) -> Iterator[str]:
+        """Copy the changes to each row that is still there, and the new rows."""
+        if not isinstance(old, Table):
+            yield from super().take_over(old)
+            return
+        for was, now in aligned(old.current or (), self.current or ()):
+            if was is None:
+                continue
+            before, row = old.rows[was], None if now is None else self.rows[now]
+            if before.id not in old.removed:
+                yield from (
+                    row.take_over(before)
+                    if row
+                    else (f"{edit} was not kept, because the row was removed." for edit in before.edits())
+                )
+            elif row and row.kind.same(row.current, before.current):
+                self.removed.add(row.id)
+            elif row:
+                yield f"{row.label} was not removed, because it has been corrected."
+        for before in (row for row in old.remaining if row.original is UNSET):
+            self._append(UNSET)
+            yield from self.rows[-1].take_over(before)
+
     def _append(self, item: Any) -> None:
         index = len(self.rows)
         label = f"{self.label}, row {index + 1}"
-        self.rows.append(_control(f"{self.id}-{index}", label, self.kind.item, item, True, self.formats))
+        self.rows.append(create(f"{self.id}-{index}", label, self.kind.item, item, True, self.formats))
 
     def _parse(self) -> list[Any]:
         return [row.value() for row in self.remaining]
 
 
-def _newlines(text: str) -> str:
+def quoted(texts: Sequence[str]) -> str:
+    """Format the content of a control for a message."""
+    return f"“{visible(cut(text, 200))}”" if (text := ", ".join(texts)) else "nothing"
+
+
+def conflict(label: str, entered: Sequence[str], current: Sequence[str] | None) -> str:
+    """Explain that a change was not kept, because the value is now *current* or is gone."""
+    now = "can no longer be changed" if current is None else f"is now {quoted(current)}"
+    return f"{label} {now}. You entered {quoted(entered)}, which was not kept."
+
+
+def newlines(text: str) -> str:
+    """Undo the line endings that browsers send."""
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
-def _control(name: str, label: str, kind: FieldType, value: Any, required: bool, formats: Formats) -> Control:
+def create(name: str, label: str, kind: FieldType, value: Any, required: bool, formats: Formats) -> Control:
+    """Return the control for a value, which may be ``UNSET``."""
     current = None if value is UNSET else value
     kind = kind if current is None else replace(kind, sample=current)
     cls: type[Control] = Control
@@ -327,7 +413,8 @@ def _list_class(item: FieldType, values: Sequence[Any]) -> type[Control]:
         is_scalar_list = fits and item.control in ("text", "number", "code")
     if is_scalar_list:
         return ScalarList
-    return Table if len(values) <= MAX_ROWS else Control
+    fits = len(values) <= MAX_ROWS and len(to_json(values).encode(errors="replace")) <= MAX_INPUT_BYTES
+    return Table if fits or len(values) <= _FEW_ROWS else Control
 
 
 class Form:
@@ -340,7 +427,7 @@ class Form:
         self.controls: dict[str, Control] = {}
         for index, (name, spec) in enumerate(fields.items()):
             kind, value = field_type(spec), spec.value if spec.has_default else UNSET
-            control = _control(f"field-{index}", kind.label(name), kind, value, True, formats)
+            control = create(f"field-{index}", kind.label(name), kind, value, True, formats)
             if isinstance(control, Group | Table) and control.id in (sent or ()):
                 # A page from an earlier version edits this field as JSON.
                 control = Control(
@@ -370,3 +457,22 @@ class Form:
         """Return each error found by :meth:`values`, with a link to its control."""
         parts = (part for control in self.controls.values() for part in control.walk())
         return [(f"{part.label}: {error}", f"#{part.id}") for part in parts for error in part.errors]
+
+    def inputs(self) -> list[tuple[str, str]]:
+        """Return the names and values that a browser would submit."""
+        return [one for control in self.controls.values() for part in control.walk() for one in part.inputs()]
+
+    def edits(self) -> list[str]:
+        """Describe what the user has changed."""
+        return [edit for control in self.controls.values() for edit in control.edits()]
+
+    def take_over(self, old: Form) -> list[str]:
+        """Copy the changes from a form with earlier values, and describe those that conflict."""
+        return [
+            text for name, control in self.controls.items() for text in control.take_over(old.controls[name])
+        ]
+
+    def row_id(self, path: Path) -> str | None:
+        """Return the ID of a table's row, given its field and index."""
+        control = self.controls.get(str(path[0])) if len(path) == 2 else None
+        return f"{control.id}-{path[1]}" if isinstance(control, Table) else None

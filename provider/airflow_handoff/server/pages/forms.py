@@ -13,13 +13,9 @@ from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
-from airflow_handoff.hitl.question import COMMENT, REJECT
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.pages.controls import Form
-from airflow_handoff.server.pages.localization import submitted_formats
 from airflow_handoff.server.services import signing
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.validation import Submission, asked_again, require_pending
 
 #: The lifetime of a CSRF token, in seconds.
 MAX_AGE = 24 * 3600
@@ -61,32 +57,6 @@ async def after_counting(asked: OpenRequest, seconds: float = 5.0) -> OpenReques
         await asyncio.sleep(0.2)
         asked = await run_in_threadpool(OpenRequest.at, asked.task_key)
     return asked
-
-
-def is_current(sent: Sent, asked: OpenRequest) -> bool:
-    """Return whether the form was rendered for the request's current question."""
-    same_attempt = asked.record.row is not None and sent.get("ti_id") == asked.record.ti_id
-    return same_attempt and sent.get("digest") == asked.once_counted().digest
-
-
-def submission(user: Any, sent: Sent, asked: OpenRequest, channel: str) -> Submission:
-    """Convert a form to an answer to the question that the user saw.
-
-    :raises InvalidForm: If a field is invalid, unless the user rejects an approval.
-    """
-    current, chosen = asked.once_counted(), tuple(sent.getlist("option"))
-    require_pending(current)
-    if current.question.form and not is_current(sent, asked):
-        raise asked_again(current)  # The controls belong to other fields or rows.
-    form = Form(current.question.form, submitted_formats(sent), sent)
-    values = form.values()
-    rejects = chosen == (REJECT,) and current.state is not None and current.state.kind == "approval"
-    if form.errors() and not rejects:
-        raise InvalidForm(400, "The form has errors.")
-    if comment := sent.get("comment", "").replace("\r\n", "\n").strip():
-        values[COMMENT] = comment
-    expected = {"ti_id": sent.get("ti_id", ""), "digest": sent.get("digest", "")}
-    return Submission(user, chosen, values, channel, expected)
 
 
 def notice(user: Any, title: str, text: str = "") -> str:

@@ -21,7 +21,7 @@ from airflow_handoff.server.pages.localization import due, formats_of, relative
 
 #: Nothing from other hosts, no inline scripts, and no frames outside of Airflow.
 POLICY = (
-    "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; form-action 'self'; "
+    "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self' data:; form-action 'self'; "
     "base-uri 'none'; frame-ancestors {ancestors}"
 )
 

@@ -18,12 +18,13 @@ from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import QueryParams
 
 from airflow_handoff._store import records
+from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.token import InvalidLink, LinkClaim
 from airflow_handoff.hitl.votes import current_votes
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import Rate
-from airflow_handoff.server.pages import forms, view
+from airflow_handoff.server.pages import attachments, entered, forms, view
 from airflow_handoff.server.pages.html import home, page_of, render
 from airflow_handoff.server.pages.localization import formats_of
 from airflow_handoff.server.pages.status import why_closed
@@ -56,6 +57,8 @@ class Outdated(ApiError):
     def __init__(self, detail: str, record: records.RequestRecord) -> None:
         super().__init__(410, detail)
         self.record = record
+        #: The changes that the user had made on the link's page.
+        self.unsent: list[str] = []
 
 
 def current_page(request: Request, record: records.RequestRecord) -> str | None:
@@ -78,6 +81,13 @@ class Opened:
     def digest(self) -> str:
         """A hash that identifies the token without revealing it."""
         return hashlib.sha256(self.token.encode()).hexdigest()
+
+    def options(self, request: OpenRequest) -> tuple[str, ...] | None:
+        """Return the options that the link is limited to. Whoever may approve may also reject."""
+        option, state = self.claim.option, request.state
+        if option == APPROVE and state is not None and state.kind == "approval":
+            return APPROVE, REJECT
+        return None if option is None else (option,)
 
 
 def _open(request: Request, token: str, *, reads: bool = False) -> Opened:
@@ -122,6 +132,15 @@ def _asked(link: Opened) -> OpenRequest:
     return asked
 
 
+def _asked_with(link: Opened, sent: forms.Sent) -> OpenRequest:
+    """Like :func:`_asked`, but list the user's changes if the link has ended."""
+    try:
+        return _asked(link)
+    except Outdated as error:
+        error.unsent = entered.unsent(OpenRequest.leniently(error.record), sent)
+        raise
+
+
 def _why_changed(state: RequestState | None) -> str:
     """Explain that a pending request has changed. Its new values are not for the holder of an old link."""
     votes = [vote for vote in (current_votes(state) if state else ()) if vote.changed and vote.respondent]
@@ -159,38 +178,42 @@ def _page(request: Request, asked: OpenRequest, link: Opened, status: int = 200,
         asked,
         link.person,
         formats_of(request),
-        only=link.claim.option,
+        only=link.options(asked),
         action=f"{home(request)}/link",
         mark=forms.mark(f"link:{link.digest}"),
         token=link.token,
         **rest,
     )
-    return render(request, "answer.html", status, page=page, who=link.claim.person.name, by_link=True)
+    return render(request, view.template(page), status, page=page, who=link.claim.person.name, by_link=True)
 
 
 @router.post("/link")
 async def answer_link(request: Request) -> Response:
-    """Process the form of a link's page: submit the answer, or add a row to a table."""
+    """Process the form of a link's page: submit the answer, download a file, or show another page."""
     if request.scope.get(HIDDEN_QUERY):
         # The page sends the token in the body, because URLs are logged.
         raise ApiError(400, "Open the link, then answer on its page.")
     sent = await forms.sent_by(request)
-    link = await run_in_threadpool(_open, request, sent.get("token", ""))
+    answers = not {"add", "go", "download"} & set(sent)
+    link = await run_in_threadpool(_open, request, sent.get("token", ""), reads=not answers)
     forms.check_mark(sent, f"link:{link.digest}")
-    _slow_down(_ANSWERS, link.digest)
-    asked = await run_in_threadpool(_asked, link)
-    if "add" in sent:
+    if answers:
+        _slow_down(_ANSWERS, link.digest)
+    asked = await run_in_threadpool(_asked_with, link, sent)
+    if "download" in sent:
+        return await run_in_threadpool(attachments.download, asked, sent["download"])
+    if not answers:
         return await run_in_threadpool(_page, request, asked, link, sent=sent)
-    only = link.claim.option
+    only = link.options(asked)
     try:
-        if only is not None and sent.getlist("option") != [only]:
-            raise ApiError(403, f"This link is for {only!r} only.")
+        if only is not None and sent.getlist("option") not in ([option] for option in only):
+            raise ApiError(403, f"This link is for {' or '.join(map(repr, only))} only.")
         # The signed claims identify the question, not the form's hidden fields.
         expected = {"ti_id": link.claim.ti_id, "digest": link.claim.digest}
-        given = await run_in_threadpool(forms.submission, link.person, sent, asked, "link")
+        given = await run_in_threadpool(entered.submission, link.person, sent, asked, "link")
         await AnswerService.configured().answer(asked.task_key, replace(given, expected=expected))
     except ApiError as error:
-        again, shown = await run_in_threadpool(_asked, link), {"sent": sent, "error": error}
+        again, shown = await run_in_threadpool(_asked_with, link, sent), {"sent": sent, "error": error}
         return await run_in_threadpool(_page, request, again, link, error.status, **shown)
     return await run_in_threadpool(_confirm, request, link, asked, given.chosen_options)
 

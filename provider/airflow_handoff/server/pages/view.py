@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timezone
 from typing import Any
@@ -16,18 +17,20 @@ from airflow_handoff._store import records
 from airflow_handoff.hitl import deadlines, links
 from airflow_handoff.hitl.approvers import listed, open_to
 from airflow_handoff.hitl.comments import comment_box
-from airflow_handoff.hitl.fields import CANONICAL, Formats, tables
+from airflow_handoff.hitl.fields import CANONICAL, Formats, display, tables
 from airflow_handoff.hitl.question import REJECT, Respondent
+from airflow_handoff.hitl.review import Patch
 from airflow_handoff.hitl.values import shortened
 from airflow_handoff.hitl.verdict import Counted
-from airflow_handoff.hitl.votes import corrections, progress
+from airflow_handoff.hitl.votes import progress
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.pages import content, forms, stages, timeline, users
-from airflow_handoff.server.pages.controls import Form
+from airflow_handoff.server.pages import attachments, content, forms, stages, summary, timeline, users
+from airflow_handoff.server.pages.draft import Draft
+from airflow_handoff.server.pages.entered import Entered, Unconfirmed
+from airflow_handoff.server.pages.grid import Grid
 from airflow_handoff.server.pages.html import markdown
-from airflow_handoff.server.pages.localization import submitted_formats
 from airflow_handoff.server.pages.status import Status, final_status, requester, status_of, task_result, verb
-from airflow_handoff.server.services import audit, delegations, quorum, superseding, withdrawal
+from airflow_handoff.server.services import audit, delegations, files, quorum, superseding, withdrawal
 from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.identity import SignedUser, respondent
@@ -44,14 +47,14 @@ def build(
     user: Any,
     formats: Formats,
     *,
-    only: str | None = None,
+    only: Sequence[str] | None = None,
     sent: forms.Sent | None = None,
     error: ApiError | None = None,
     **page: Any,
 ) -> dict[str, Any]:
     """Return the content that both logged-in users and the users of signed links see.
 
-    :param only: The only option that the user's link allows.
+    :param only: The options that the user's link allows.
     :param sent: The user's input, to display again.
     :param error: Why the input was not accepted.
     :param page: The form's ``action`` and CSRF ``mark``, a link's ``token``, and a ``notice``.
@@ -61,33 +64,45 @@ def build(
     # A voter must not be told that their correction counts before the task has checked it.
     if not (vote and vote.changed and vote.respondent and vote.respondent.is_same_as(me)):
         request = request.once_counted()
-    names = page["names"] = users.Names()
+    names = page["names"] = users.Names(None if isinstance(user, SignedUser) else user)
     row, status = request.record.row, status_of(request, names)
-    page |= {"request": request, "requester": names.with_username(requester(request)), "status": status}
+    page |= {"request": request, "requester": names[requester(request)], "status": status}
     login = None if isinstance(user, SignedUser) else user
     page["timeline"], page["withheld"] = timeline.timeline(request, formats, login)
     page["stages"] = stages.earlier(request, user, formats)
+    if isinstance(error, Unconfirmed):
+        error = None
     if error is not None:
         # The message has the answer's time in UTC, which the timeline shows in the user's time zone.
         by = error.facts.get("answered_by")
-        title = f"This request has already been answered by {by}." if by else error.detail
+        title = f"This request has already been answered by {names[by]}." if by else error.detail
         page["notice"] = {"kind": "bad", "title": title}
     if row is None:
         return page
-    page |= content.of(request, status, formats)
+    stored = content.stored(request)
+    page |= content.of(request, status, formats, has_table=stored.table is not None)
+    page["attachments"] = list(attachments.previews(request.record, stored.attachments))
     if status.kind == "pending":
         page["details"] = list(_details(request, names))
-        pending = _pending(request, user, formats, only) | _form(request, formats, sent, error)
-        return page | pending | ({} if sent or error else _after_refusal(request, user, pending["form"]))
+        page |= _pending(request, user, only)
+        return page | _input(
+            page, user, Entered.of(request, sent) if sent else Entered.initial(request, formats), error
+        )
+    if stored.table and (review := files.read_table(request.record, stored.table)):
+        patch = stored.patch or review.patch
+        page |= {"grid": Grid(review, formats, patch, patch, sent=sent or forms.Sent()), "has_rows": True}
+    page["lacks_rows"] = stored.table is not None and "grid" not in page
     if (
         request.status is RequestStatus.ANSWERED
         and row.responded_by
         and _is_checked(request, row.chosen_options)
     ):
         waited = (datetime.now(timezone.utc) - (row.responded_at or row.created_at)).total_seconds()
-        checking = Status("checking", f"The task is checking the answer of {row.responded_by.get('name')}")
+        checking = Status(
+            "checking", f"Answered by {names[str(row.responded_by.get('name'))]}, and being validated"
+        )
         return page | {"status": checking, "refresh": int(min(60, max(2, waited / 2)))}
-    return page | {"status": final_status(request, status)}
+    return page | {"status": final_status(request, status, names)}
 
 
 def _is_checked(request: OpenRequest, options: Sequence[str]) -> bool:
@@ -97,7 +112,7 @@ def _is_checked(request: OpenRequest, options: Sequence[str]) -> bool:
     return state is not None and bool(state.question.form) and not rejects
 
 
-def _after_refusal(request: OpenRequest, user: Any, form: Form) -> dict[str, Any]:
+def _after_refusal(request: OpenRequest, user: Any, entered: Entered) -> dict[str, Any]:
     """Show why the task refused the user's last answer, and restore the input from the audit log."""
     state, me = request.state, respondent(user, request.question.assigned_users)
     own = [
@@ -112,7 +127,10 @@ def _after_refusal(request: OpenRequest, user: Any, form: Form) -> dict[str, Any
     last = answers[-1] if answers else {}
     if last.get("digest") != request.digest:  # The question has changed since.
         return {}
-    for name, value in (last.get("params_input") or {}).items():
+    form, values = entered.form, display.defaults(request.question.form) | (last.get("params_input") or {})
+    if entered.review:
+        entered.draft = Draft.between(entered.review, entered.current, Patch.of(values), form.formats)
+    for name, value in values.items():
         if name in form.controls and value != form.controls[name].original:
             form.controls[name].fill(value)
     lines = [(sentence(reason), "") for reason in own[-1].reasons]
@@ -120,17 +138,17 @@ def _after_refusal(request: OpenRequest, user: Any, form: Form) -> dict[str, Any
     return {"notice": {**notice, "lines": lines}, "comment": last.get("comment") or ""}
 
 
-def _pending(request: OpenRequest, user: Any, formats: Formats, only: str | None) -> dict[str, Any]:
+def _pending(request: OpenRequest, user: Any, only: Sequence[str] | None) -> dict[str, Any]:
     question, row, now = request.question, request.record.row, datetime.now(timezone.utc)
-    offered = tuple(option for option in question.options if only in (None, option))
+    offered = tuple(option for option in question.options if only is None or option in only)
     pick = "checkbox" if question.multiple and only is None else "radio"
     disabled = obstacle(request, Viewer(user))
     newer, state = superseding.warning(request), request.state
     defaults = state.defaults if state else row and row.defaults
+    rule = state.policy.comment if state and state.policy else None
     return {
         "newer": newer,
         "newer_query": newer and links.request_query(*newer.record.coordinates[:4], newer.record.iteration),
-        "corrections": corrections(request.state, formats, audit.masked) if request.state else (),
         "abandoned": row is not None and have_left([row.assignees])[0],
         "out_of_reach": quorum.warnings([request])[0],
         "disabled": disabled,
@@ -140,6 +158,7 @@ def _pending(request: OpenRequest, user: Any, formats: Formats, only: str | None
         "options": offered,
         "defaults": [option for option in defaults or () if option in offered],
         "comment_box": comment_box(question, state, row.fields if row else ()),
+        "comment_need": "required to reject" if rule == "required_on_reject" else rule or "optional",
         "at_deadline": _at_deadline(request),
     }
 
@@ -152,30 +171,62 @@ def _at_deadline(request: OpenRequest) -> str:
     return deadlines.of_defaults(row.defaults) if row and is_own else ""
 
 
-def _form(
-    request: OpenRequest, formats: Formats, sent: forms.Sent | None, error: ApiError | None
-) -> dict[str, Any]:
-    if sent is None:
-        return {"form": Form(request.question.form, formats)}
-    form = Form(request.question.form, submitted_formats(sent), sent)
-    page: dict[str, Any] = {
-        "form": form,
-        "chosen": sent.getlist("option"),
+def _input(page: dict[str, Any], user: Any, entered: Entered, error: ApiError | None) -> dict[str, Any]:
+    """Return the form and the table with the user's input, or the summary of it."""
+    request, sent, review, formats = entered.request, entered.sent, entered.review, entered.form.formats
+    state = request.state
+    found: dict[str, Any] = {
+        "form": entered.form,
         "comment": sent.get("comment", ""),
+        "has_rows": bool(review),
     }
-    if error is not None and error.status == 400:
-        if isinstance(error, forms.InvalidForm):
-            form.values()
-        reasons = error.facts.get("reasons") or [error.detail]
-        lines = form.errors() or [(sentence(reason), "") for reason in reasons]
-        page["notice"] = {"kind": "bad", "title": "Your answer was not saved.", "lines": lines}
-    return page
+    found |= {"chosen": sent.getlist("option")} if sent and entered.is_current else {}
+    found |= _input_notice(entered, error) if sent or error else _after_refusal(request, user, entered)
+    found["corrections"] = list(summary.field_corrections(state, formats)) if state else []
+    found["marked"] = {entered.form.row_id(change.path) for _, change in found["corrections"]}
+    found["lacks_rows"] = bool(state and state.table and review is None)
+    found["is_unsent"] = bool(entered.draft) or (entered.needs_summary and review is None)
+    if state and review:
+        found["corrections"] += summary.row_corrections(state, review, formats)
+    if entered.needs_summary and entered.is_kept and entered.is_valid:
+        found |= {"summary": summary.of(entered, respondent(user)), "is_refused": error is not None}
+    elif state and review:
+        (patch, errors), by = entered.applied, defaultdict[str, list[str]](list)
+        for name, change in found["corrections"]:
+            if name and len(change.path) == 1:
+                by[str(change.path[0])].append(page["names"][name])
+        found["grid"] = Grid(
+            review, formats, entered.current, patch, entered.draft, errors, sent, by, page["read_only"]
+        )
+    return found | {"draft": entered.draft.sealed() if review else ""}
+
+
+def _input_notice(entered: Entered, error: ApiError | None) -> dict[str, Any]:
+    """Explain why an answer was not saved, and what has become of the input."""
+    if not entered.is_current and (error is None or error.code == "asked_again"):
+        title = "The request changed after you opened it."
+        if entered.options:
+            title = "Your answer was not saved because the request changed after you opened it."
+        text = "Review it again."
+        if entered.form.fields and not entered.is_kept:
+            text += " What you entered in the form was not kept."
+        elif entered.draft or entered.form.edits():
+            text += " Your other changes were kept." if entered.conflicts else " Your changes were kept."
+        lines = [(line, "") for line in entered.conflicts]
+        return {"notice": {"kind": "bad", "title": title, "text": text, "lines": lines}}
+    if error is None or error.status != 400:
+        return {}
+    lines = []
+    if isinstance(error, forms.InvalidForm) and not entered.is_valid:
+        lines = entered.form.errors() + [(text, "") for text in entered.cell_errors()]
+    lines = lines or [(sentence(reason), "") for reason in error.facts.get("reasons") or [error.detail]]
+    return {"notice": {"kind": "bad", "title": "Your answer was not saved.", "lines": lines}}
 
 
 def _details(request: OpenRequest, names: users.Names) -> Iterator[tuple[str, str]]:
     state, now = request.state, datetime.now(timezone.utc)
     assignees = open_to(state, now) if state else request.question.assigned_users
-    shown = ", ".join(names.with_username(user.name) for user in assignees)
+    shown = ", ".join(names[user.name] for user in assignees)
     yield "Assignees", shown or "Any user with permission on the Dag"
     if state is None or (votes := progress(state, now)) is None:
         return
@@ -187,11 +238,16 @@ def _details(request: OpenRequest, names: users.Names) -> Iterator[tuple[str, st
         yield "Round", str(votes.round)
 
 
+def template(page: dict[str, Any]) -> str:
+    """Return the template that renders *page*."""
+    return "summary.html" if "summary" in page else "answer.html"
+
+
 def confirmation(request: OpenRequest, options: Sequence[str]) -> str:
     """Name what the user has just answered."""
     action, subject = shortened(verb(options), 100), shortened(request.question.subject, 120)
     if _is_checked(request, options):
-        return f"Your answer to “{subject}” counts once the task has checked the values."
+        return f"Your answer to “{subject}” counts once its values have been validated."
     return f"You {action}{' for' if ' ' in action else ''} “{subject}”"
 
 

@@ -29,10 +29,10 @@ def read(source: RequestRecord | TaskKey, file: File) -> bytes | None:
     :param source: The attempt, or the key of a task instance whose run may have been deleted.
     """
     if isinstance(source, RequestRecord):
-        if (content := files.from_xcom(source, file.sha256)) is not None:
+        if (content := unpacked(files.from_xcom(source, file.sha256), file.sha256)) is not None:
             return content
         source = source.coordinates
-    return files.from_audit_log(source, file.sha256)
+    return unpacked(files.from_audit_log(source, file.sha256), file.sha256)
 
 
 def read_table(source: RequestRecord | TaskKey, table: ShownTable) -> Review | None:
@@ -43,7 +43,7 @@ def read_table(source: RequestRecord | TaskKey, table: ShownTable) -> Review | N
 def keep(record: RequestRecord, name: str, content: bytes) -> File:
     """Store a file in the audit log."""
     file = File.of(name, content)
-    files.copy_to_audit_log(record, file.sha256, packed(content))
+    _copy_once(record, file.sha256, packed(content))
     return file
 
 
@@ -53,6 +53,11 @@ def keep_pushed(record: RequestRecord, sha256: str, pushed: Any) -> None:
         return
     data = str(pushed.get("data"))
     if (pushed.get("is_table") or len(data) <= _MAX_KEPT_CHARS) and unpacked(data, sha256) is not None:
+        _copy_once(record, sha256, data)
+
+
+def _copy_once(record: RequestRecord, sha256: str, data: str) -> None:
+    if unpacked(files.from_audit_log(record.coordinates, sha256), sha256) is None:
         files.copy_to_audit_log(record, sha256, data)
 
 

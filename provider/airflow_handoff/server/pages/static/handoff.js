@@ -89,10 +89,38 @@
         partial?.reportValidity();
         return;
       }
-      event.submitter?.parentElement.append(status);
-      status.textContent = "Sending\u2026";
+      const browses = event.submitter?.name === "go";
+      (browses ? form.querySelector(".actions") : event.submitter?.parentElement)?.append(status);
+      status.textContent = browses ? "Loading\u2026" : "Sending\u2026";
     });
     addEventListener("pageshow", () => status.remove());
+  }
+
+  // Mark edited cells, move down on Enter, and warn before unsent changes are lost.
+  function watchChanges(form) {
+    let unsent = "unsent" in form.dataset;
+    let submitted = false;
+    form.addEventListener("input", ({ target }) => {
+      const cell = target.closest(".grid td");
+      if (!cell) return;
+      unsent = true;
+      if (!cell.matches(".remove")) cell.classList.add("marked");
+      else if (form.elements.draft) cell.parentElement.classList.toggle("excluded", target.checked);
+      const note = form.querySelector("[data-pending]");
+      if (note) note.textContent = "Your changes are not sent yet.";
+    });
+    form.addEventListener("keydown", (event) => {
+      const cell = event.target.matches("input, [data-single-line]") && event.target.closest(".grid td");
+      if (event.key !== "Enter" || !cell) return;
+      event.preventDefault();
+      const row = cell.parentElement[event.shiftKey ? "previousElementSibling" : "nextElementSibling"];
+      row?.cells[cell.cellIndex].querySelector("input, select, textarea")?.focus();
+    });
+    addEventListener("submit", (event) => { submitted = !event.defaultPrevented; });
+    addEventListener("beforeunload", (event) => {
+      if (unsent && !submitted) event.preventDefault();
+      submitted = false;
+    });
   }
 
   function enableSelectAll(toggle) {
@@ -121,8 +149,9 @@
     all("[data-delay]").forEach(countDown);
     all("[data-refresh]").forEach(refreshLater);
     all("form[data-once]").forEach(submitOnce);
+    all("#answer").forEach(watchChanges);
     all("[data-all]").forEach(enableSelectAll);
     for (const select of all("[data-submit]")) select.addEventListener("change", () => select.form.requestSubmit());
-    document.querySelector("tr[autofocus] :is(input, select, textarea), #notice")?.focus();
+    document.querySelector("tr[autofocus][id] :is(input, select, textarea), #notice")?.focus();
   });
 })();

@@ -1,0 +1,110 @@
+"""Preview and download the files of a request. These functions block on the database."""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, NamedTuple
+
+from starlette.responses import Response
+
+from airflow_handoff import workbook
+from airflow_handoff._store.records import RequestRecord
+from airflow_handoff.hitl.files import MB, File
+from airflow_handoff.hitl.review import Patch, Review
+from airflow_handoff.hitl.text import visible
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.pages import content
+from airflow_handoff.server.services import files
+from airflow_handoff.server.services.request import OpenRequest
+
+_IMAGE_BYTES, _TEXT_LINES, _TEXT_CHARS = 2 * MB, 200, 40_000
+_IMAGES = {
+    "png": rb"\x89PNG\r\n\x1a\n",
+    "jpeg": rb"\xff\xd8\xff",
+    "gif": rb"GIF8[79]a",
+    "webp": rb"RIFF....WEBP",
+}
+#: Formats whose source would tell an approver nothing.
+_DOCUMENT = re.compile(r"%PDF|\s*(<\?xml[^>]*>\s*)?<(!doctype|html|svg)", re.IGNORECASE)
+_DIFF_LINES = {"+": "added", "-": "removed", "@": "soft"}
+
+
+class Preview(NamedTuple):
+    """An attachment to render.
+
+    :param image: A ``data:`` URL.
+    :param lines: The first lines of a text, each with its CSS class.
+    """
+
+    file: File
+    name: str
+    is_missing: bool = False
+    image: str = ""
+    lines: Sequence[tuple[str, str]] = ()
+    is_partial: bool = False
+
+
+def previews(record: RequestRecord, attachments: Sequence[File]) -> Iterator[Preview]:
+    """Yield each attachment, with a preview if it is an image or text."""
+    budget = _IMAGE_BYTES
+    for file in attachments:
+        data, found = files.read(record, file), Preview(file, visible(file.name))
+        kind = next(
+            (kind for kind, start in _IMAGES.items() if re.match(start, data or b"", re.DOTALL)), None
+        )
+        if data is None:
+            yield found._replace(is_missing=True)
+        elif kind and file.size <= budget:
+            budget -= file.size
+            yield found._replace(image=f"data:image/{kind};base64,{base64.b64encode(data).decode()}")
+        else:
+            yield _with_text(found, data)
+
+
+def _with_text(found: Preview, data: bytes) -> Preview:
+    name = found.file.name.lower()
+    try:
+        text = data.decode("utf-8-sig")
+    except ValueError:
+        return found
+    if not text or "\0" in text or _DOCUMENT.match(text) or name.endswith((".svg", ".html", ".htm")):
+        return found
+    is_diff = name.endswith((".diff", ".patch"))
+    # In a diff, a line ending may be the only change.
+    start = text[:_TEXT_CHARS] if is_diff else text[:_TEXT_CHARS].replace("\r\n", "\n")
+    lines = start.removesuffix("\n").split("\n")
+    shown = [
+        (line[:1] + visible(line[1:], block=True), _DIFF_LINES.get(line[:1], ""))
+        if is_diff and line[:1] in "+-@ "
+        else (visible(line, block=True), "")
+        for line in lines[:_TEXT_LINES]
+    ]
+    return found._replace(lines=shown, is_partial=len(lines) > _TEXT_LINES or len(text) > _TEXT_CHARS)
+
+
+def download(request: OpenRequest, wanted: str) -> Response:
+    """Return an attachment by its position and hash or, for ``rows``, the table as CSV."""
+    stored = content.stored(request.once_counted())
+    if wanted == "rows" and stored.table and (review := files.read_table(request.record, stored.table)):
+        return files.download(f"{request.record.task_id}.csv", _as_csv(review, stored.patch or review.patch))
+    listed = {f"{index}:{file.sha256}": file for index, file in enumerate(stored.attachments)}
+    if wanted not in listed or (data := files.read(request.record, listed[wanted])) is None:
+        raise ApiError(404, "This file is no longer available. Reload the request.")
+    return files.download(listed[wanted].name, data)
+
+
+def _as_csv(review: Review, patch: Patch) -> bytes:
+    """Return all rows with the corrections so far, and whether they are excluded."""
+    formats = {review.labels[name]: kind.schema.get("format") for name, kind in review.columns.items()}
+    notes: dict[str, Callable[[str], Any]] = (
+        {"(Difference)": review.difference} if review.table.before else {}
+    )
+    notes |= {"(Excluded because)": patch.excluded.get} if review.table.allow_exclude else {}
+    rows = (
+        {review.labels[name]: value for name, value in review.row(key, patch).items()}
+        | {heading: note(key) for heading, note in notes.items()}
+        for key in review.keys
+    )
+    return workbook.as_csv(formats | dict.fromkeys(notes), rows)

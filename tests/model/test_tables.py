@@ -1,0 +1,299 @@
+"""Tables and attachments through the pages and the API."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import os
+import re
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal
+
+import pytest
+from airflow.models import Log
+from airflow.utils.session import create_session
+from sqlalchemy import delete
+from tests import invoices
+from tests.invoices import PaymentRun
+from tests.model.reviews import INVOICES, Review
+
+from airflow_handoff.decorators import Question
+from airflow_handoff.hitl import state as states
+from airflow_handoff.hitl.files import packed
+from airflow_handoff.hitl.links import signed_link_url
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.token import LinkClaim
+from airflow_handoff.operators import taskflow
+from airflow_handoff.server.services.signing import link_keys
+
+EVIL = "</textarea><script>alert(1)</script>\"'=1+1"
+PNG = b"\x89PNG\r\n\x1a\n" + bytes(40)
+
+
+def payments(airflow, count=120, **arguments):
+    """Start a payment run with editable due dates and amounts."""
+    return Review(airflow, invoices.payment_run(count), PaymentRun, **{**INVOICES, **arguments})
+
+
+def released(run):
+    """Return the invoices that were paid, by number."""
+    (paid,) = run.paid
+    return {one.number: one for one in paid.invoices}
+
+
+def link(run, user, option=None):
+    """Return a signed link."""
+    ti_id = str(run.airflow.task_instance(run.dag_id, "review").id)
+    until = datetime.now(timezone.utc) + timedelta(hours=1)
+    claim = LinkClaim(ti_id, run.request()["digest"], Respondent.of(user), until, option)
+    return signed_link_url("http://testserver", link_keys().sign(claim))
+
+
+def test_a_draft_survives_paging_sorting_and_searching(airflow):
+    """Nothing counts before the summary's button, and an invalid cell on another page is found."""
+    run = payments(airflow)
+    page = run.open("ada").enter("INV-4103, Amount", "1,200").enter("INV-4104, Amount", "-1")
+    page = page.enter("Exclude INV-4106", True).press("Next").enter("INV-4219, Due", "2027-03-01")
+    amounts = [
+        Decimal(row["Amount"].replace(",", "")) for row in page.press("Amount").press("Amount").table()
+    ]
+    valid = [amount for amount in amounts if amount > 0]
+    assert valid == sorted(valid, reverse=True)
+    page = page.enter("q", "inv-4103 1,200.00").press("Search")
+    assert [row["Number"] for row in page.table()] == ["INV-4103"]
+    page = page.press("Approve")
+    assert (page.status, [row["Amount"] for row in page.table()]) == (400, ["-1"])
+    assert "INV-4104, Amount: -1.00 must be greater than 0" in page.text
+    page = page.enter("INV-4104, Amount", "5").press("Approve")
+    assert "You approve 119 of 120 rows" in page.text
+    page = page.press("Back").press("Approve").press("Approve 119 rows")
+    assert "Row 'INV-4106': a reason for excluding it is required" in page.text
+    assert run.state("review") == "pending"
+    page = page.give_reasons("Paid in December").press("Approve 119 rows")
+    paid = released(run)
+    assert (paid["INV-4103"].amount, paid["INV-4219"].due) == (Decimal("1200.00"), date(2027, 3, 1))
+    assert (len(paid), run.xcom("excluded")[0]["reason"]) == (119, "Paid in December")
+    closed = page.press("Excluded 1").table()
+    assert [(row["Number"], row["Note"]) for row in closed] == [("INV-4106", "Paid in December")]
+
+
+def test_concurrent_corrections_of_a_table_are_kept(airflow):
+    """A conflicting edit is listed next to the other approver's, and the summary must be confirmed again."""
+    run = payments(airflow, 10, required_approvals=2)
+    bob = run.open("bob").enter("INV-4100, Amount", "1.00").enter("INV-4102, Amount", "3.00").press("Approve")
+    ada = run.open("ada").enter("INV-4101, Amount", "2.00").enter("INV-4102, Amount", "4.00")
+    ada.press("Approve").press("Approve")
+    bob = bob.enter("comment", "Fixed the first").press("Approve")
+    assert (bob.status, bob.control("comment")["value"]) == (409, "Fixed the first")
+    assert "INV-4102, Amount is now “4.00”. You entered “3.00”" in bob.text
+    assert "Your changes cancel the approval of Ada Example (ada)" in bob.text
+    bob.press("Approve")
+    page = run.open("ada")
+    assert [row["Changed by"] for row in page.table()[:4]] == ["Bob Example (bob)", "you", "you", ""]
+    assert page.table()[0]["Vat"] == "0.16"
+    page.press("Approve").press("Approve")
+    assert [one.amount for one in released(run).values()][:3] == [1, 2, 4]
+
+
+def test_case_correction_dropped(airflow):
+    """Without ``row_key``, an edit follows its row when another approver removes an earlier one."""
+    run = Review(airflow, invoices.payment_run(60), PaymentRun, edit=True, required_approvals=2)
+    bob = run.open("bob").enter("Invoices, row 38, Amount", "125050").enter("Invoices, row 2, Amount", "3.00")
+    bob = bob.enter("Invoices, row 3, Amount", "9.00").enter("Remove Invoices, row 60", True).press("Approve")
+    assert re.search(r"row 38 \(INV-4137\), Amount: [\d,.]+ → 125,050.00", bob.text), "forgotten-point"
+    ada = run.open("ada").enter("Invoices, row 2, Amount", "4.00").enter("Remove Invoices, row 3", True)
+    ada.enter("Invoices, row 4, Amount", "7.00").press("Approve").press("Approve")
+    bob = bob.press("Approve")
+    assert "row 2, Amount is now “4.00”. You entered “3.00”" in bob.text
+    assert "“9.00” was not kept, because the row was removed" in bob.text
+    bob.press("Approve")
+    page = run.open("ada")
+    assert "You: Invoices, INV-4102 removed" in page.text, "row-37"
+    assert '<a href="#field-1-36">Invoices, row 37 (INV-4137), Amount</a>' in page.response.text
+    assert [row["Row"] for row in page.table() if "Changed" in row["Row"]] == [
+        f"{n} Changed" for n in (2, 3, 37)
+    ]
+    page.press("Approve")
+    paid = released(run)
+    assert [paid[f"INV-{number}"].amount for number in (4101, 4103, 4137)] == [4, 7, 125050]
+    assert len(paid) == 58
+
+
+@pytest.mark.parametrize("edit", [False, True])
+def test_case_sixty_cards(airflow, edit):
+    """250 rows without ``row_key`` have one numbered line each, after the totals."""
+    page = Review(airflow, invoices.payment_run(250), PaymentRun, edit=edit).open("ada")
+    assert [next(iter(row.values())) for row in page.table()] == [str(number + 1) for number in range(250)]
+    assert (page.response.text.count("INV-4100"), page.table()[0]["Vat"][-6:]) == (1, "385.92")
+    assert page.text.index("Total EUR") < page.text.index("Supplier")
+
+
+def test_the_server_refuses_unknown_rows_and_read_only_columns(airflow):
+    """A cell that equals the proposal is not a correction, and so cancels no vote."""
+    run = payments(airflow, 3, required_approvals=2)
+    for data, message in (
+        ({"row_changes": {"INV-1": {"amount": "1"}}}, "no such row"),
+        ({"row_changes": {"INV-4100": {"iban": "DE1"}}}, "'iban' cannot be changed"),
+        ({"row_changes": {"INV-4100": {"amount": "1.234"}}}, "2 decimal places"),
+        ({"row_changes": {"INV-4100": {"due": None}}}, "must be text"),
+        ({"row_changes": {"INV-4100": 5}}, "an object of new values"),
+        ({"row_changes": []}, "must be an object"),
+        ({"excluded_rows": {"INV-4100": " "}}, "a reason"),
+        ({"excluded_rows": {f"INV-410{n}": "No" for n in range(3)}}, "all rows are excluded"),
+        ({"invoices": []}, "unknown field"),
+    ):
+        response = run.send("ada", **data)
+        assert (response.status_code, message in response.text) == (400, True), response.text
+    run.approve("ada")
+    run.approve("bob", row_changes={"INV-4100": {"amount": float(invoices.rows(1)[0]["amount"])}})
+    assert run.paid == [invoices.payment_run(3)]
+
+
+def test_the_task_refuses_them_too(airflow, monkeypatch):
+    """Airflow's endpoint can store an answer without the server's check."""
+    monkeypatch.setattr(
+        "airflow_handoff.server.services.tables.checked", lambda _record, _state, answer: answer
+    )
+    run = payments(airflow, 3)
+    run.approve("ada", row_changes={"INV-4100": {"iban": "DE1", "amount": "7.00"}, "INV-1": {"amount": "1"}})
+    assert (run.state("review"), run.paid) == ("pending", [])
+    page = run.open("ada")
+    assert "'iban' cannot be changed" in page.text
+    assert "no such row" in page.text
+    assert page.control("INV-4100, Amount")["value"] == "7.00"
+
+
+def test_votes_and_corrections_survive_a_retry_but_not_a_clear(airflow):
+    """Each attempt stores its files again."""
+    run = payments(airflow, 3, required_approvals=2, retries=1, retry_delay=0, attachments={"a.txt": "text"})
+    run.approve("ada", row_changes={"INV-4100": {"amount": "7.00"}}, excluded_rows={"INV-4101": "Paid"})
+    digest = run.request()["digest"]
+    run.retry("bob")
+    assert run.xcom("excluded")[0]["by"] == "ada"
+    assert (run.xcom("handoff")["digest"], run.xcom("handoff")["try_number"]) == (digest, 2)
+    assert [one.amount for one in released(run).values()][:1] == [7]
+    run.clear("review", include_downstream=True)
+    page = run.open("ada")
+    assert [row["Exclude"] for row in page.table()] == [False] * 3
+    assert page.press("Download a.txt").response.content == b"text"
+
+
+def test_an_earlier_request_keeps_its_digest_and_votes_across_a_retry(airflow, monkeypatch):
+    """The layout that its digest covers is pinned by the upgrade fixtures."""
+    with monkeypatch.context() as earlier:
+        earlier.setattr(
+            states.RequestState,
+            "_content_digest",
+            lambda self: states.digests.of_question(self.question, self.held),
+        )
+        run = Review(airflow, {"amount": 5}, edit=["amount"], required_approvals=2, retries=1, retry_delay=0)
+    run.approve("ada", amount=6)
+    digest = run.request()["digest"]
+    run.retry("bob")
+    assert digest.startswith("v2:")
+    assert (run.xcom("handoff")["digest"], run.paid) == (digest, [{"amount": 6}])
+
+
+def test_the_digest_covers_values_and_files_but_not_the_layout(airflow, monkeypatch):
+    """``before`` and the name of a file are part of what is approved."""
+
+    def digest(result, **arguments):
+        return Review(airflow, result, **arguments).request()["digest"]
+
+    rows, key = invoices.rows(2), {"row_key": "number"}
+    plain = digest(rows)
+    monkeypatch.setattr(taskflow, "rendered", lambda *_: "Another layout")
+    assert digest(rows) == plain
+    others = [digest(Question(result=rows, before=rows[:count]), **key) for count in (1, 2)]
+    others += [digest(rows, attachments=files) for files in ({"a": "1"}, {"a": "2"}, {"b": "1"})]
+    assert len({plain, *others}) == 6
+
+
+def test_a_replaced_before_is_never_released(airflow):
+    """A user who may edit XComs cannot choose the row that an exclusion keeps."""
+    new, old = [{"id": 1, "price": 2}, {"id": 2, "price": 2}], [{"id": 1, "price": 1}]
+    run = Review(airflow, Question(result=new, before=old), row_key="id", allow_exclude=True)
+    run.replace_xcoms("handoff_before", [{"id": 1, "price": 999}])
+    run.approve("ada", excluded_rows={"1": "Keep"})
+    assert (run.state("review"), run.paid) == ("pending", [])
+    run.approve("ada", excluded_rows={"1": "Keep"})
+    assert run.paid == [[old[0], new[1]]]
+
+
+def test_a_missing_file_allows_only_a_rejection(airflow):
+    """A small file is read from the audit log. A changed copy is never shown."""
+    large = os.urandom(300_000)
+    run = payments(airflow, 3, attachments={"small.txt": "original", "large.bin": large})
+    assert run.open("ada").press("Download large.bin").response.content == large
+    run.replace_xcoms("handoff_file_", {"data": packed(b"forged")})
+    page = run.open("ada")
+    assert ("original" in page.text, "forged" in page.text, len(page.table())) == (True, False, 3)
+    assert f"{hashlib.sha256(large).hexdigest()}) is no longer stored" in page.text
+    assert (run.send("ada").status_code, run.state("review")) == (409, "pending")
+    with create_session() as session:
+        session.execute(delete(Log).filter_by(dag_id=run.dag_id, event="handoff_file"))
+    page = run.open("ada")
+    assert "rows of this request are no longer stored" in page.text
+    assert page.press("Approve").status == 409
+    page.press("Reject")
+    assert (run.state("pay"), run.paid) == ("skipped", [])
+
+
+def test_user_text_stays_text(airflow):
+    """Only raster images are previewed, and every download is an opaque attachment."""
+    name = f"a\r\nSet-Cookie: ü/{EVIL}.txt"
+    files = {name: EVIL, "plot.svg": "<svg onload='alert(1)'/>", "plot.txt": PNG, "fake.png": "<html>"}
+    rows = [{"id": EVIL, EVIL: EVIL, "note": "a\u202eb"}, {"id": "=cmd()", EVIL: "", "note": None}]
+    run = Review(airflow, rows, row_key="id", edit=["note"], allow_exclude=True, attachments=files)
+    page = run.open("ada")
+    summary = (
+        page.enter(f"Exclude {EVIL}", True).press("Approve").give_reasons(EVIL).press("Back").press("Approve")
+    )
+    for html in (page.response.text, summary.response.text):
+        assert "<script>alert" not in html
+        assert "onload" not in html
+    assert re.findall(r'<img src="([^"]+)', page.response.text) == [
+        f"data:image/png;base64,{base64.b64encode(PNG).decode()}"
+    ]
+    assert "a[U+202E]b" in page.text
+    assert "\r\n'=cmd()," in page.press("Download all rows").response.content.decode()
+    download = page.press("Download a").response
+    assert (download.content, download.headers["content-type"]) == (EVIL.encode(), "application/octet-stream")
+    assert re.fullmatch(
+        r"attachment; filename=\"[\w .-]+\"; filename\*=UTF-8''[\w.%-]+",
+        download.headers["content-disposition"],
+    )
+
+
+def test_only_listed_files_are_served_and_only_to_readers(airflow):
+    """The hash of another request's file is not enough."""
+    other = Review(airflow, 1, attachments={"secret.txt": "secret"})
+    page = Review(airflow, 1, attachments={"a.txt": "a"}).open("ada")
+    page.can_press("Download a.txt")["value"] = other.open("ada").can_press("Download secret.txt")["value"]
+    assert page.press("Download a.txt").status == 404
+    page = other.open("ada")
+    page.user = None
+    assert page.press("Download secret.txt").status == 401
+
+
+def test_a_signed_link_reviews_a_table(airflow):
+    """After another approver's correction, the link ends and lists what was not sent."""
+    run = payments(airflow, required_approvals=2, signed_links=True, attachments={"a.pdf": b"%PDF"})
+    bob = run.open(None, link(run, "bob")).enter("INV-4100, Amount", "1.00").press("Next")
+    assert bob.press("Download a.pdf").response.content == b"%PDF"
+    run.open(None, link(run, "ada")).enter("INV-4101, Amount", "777.00").press("Approve").press("Approve")
+    bob = bob.enter("Exclude INV-4200", True).press("Approve")
+    assert (bob.status, "777" in bob.text) == (410, False)
+    assert "INV-4100, amount: “1.00”" in bob.text
+    assert "INV-4200 excluded" in bob.text
+
+
+def test_case_link_without_reject(airflow):
+    """An Approve link can reject, but a Reject link cannot approve."""
+    run = Review(airflow, {"amount": 5}, signed_links=True)
+    page = run.open(None, link(run, "ada", "Reject"))
+    assert not page.can_press("Approve")
+    page.can_press("Reject")["value"] = "Approve"
+    assert page.press("Reject").status == 403
+    run.open(None, link(run, "ada", "Approve")).press("Reject")
+    assert run.state("pay") == "skipped"

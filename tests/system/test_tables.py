@@ -1,0 +1,163 @@
+"""Reviewing tables in Chromium, on a real Airflow."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.system.browser import ENTER, SPACE, TAB, Browser, press
+from tests.system.pages import faults, keep, link_of, log_in, page_of, walk
+
+pytestmark = pytest.mark.needs("chromium", "chromedriver")
+
+
+def enter(browser, label, value):
+    """Type into the control with this name, or click it."""
+    script = """
+      const control = [...document.querySelectorAll('input, textarea')].find(
+        one => [one.ariaLabel, one.name].includes(arguments[0]));
+      if (arguments[1] === true) return control.click();
+      control.value = arguments[1];
+      control.dispatchEvent(new Event('input', {bubbles: true}))"""
+    browser.run(script, label, value)
+
+
+def go(browser, button, text):
+    """Press a button, and wait for the next page to show *text*."""
+    browser.run("window.isPrevious = true")
+    press(browser, button)
+    arrive(browser, text)
+
+
+def arrive(browser, text):
+    """Wait until a page after the marked one has loaded and shows *text*."""
+    loaded = "return !window.isPrevious && document.readyState === 'complete'"
+    browser.until(text, lambda: browser.run(loaded) and text in browser.text(), timeout=120)
+
+
+def check(browser, name, axe):
+    """Take screenshots, and expect no accessibility violation of any impact."""
+    keep(browser, name, height=900)
+    assert faults(browser, axe, minor=True) == []
+
+
+@pytest.mark.run("table_payments")
+def test_two_approvers_correct_two_thousand_invoices_at_the_same_time(run, axe):
+    """Both corrections and the exclusion reach the downstream task, with their types."""
+    with Browser() as alice, Browser() as bob:
+        for browser, user in ((alice, "alice"), (bob, "bob")):
+            log_in(browser, run.stack, user)
+            browser.open(page_of(run, "review"))
+            arrive(browser, "100 of 2,000")
+        assert alice.run("return document.querySelector('figure img').naturalWidth") > 0
+        enter(bob, "INV-4103, Amount", "1,200.5")
+        enter(bob, "Exclude INV-4106", True)
+        go(bob, "Approve…", "1,999 of 2,000 rows")
+        enter(bob, "why-2", "Paid in December")
+        enter(alice, "INV-4101, Due", "2027-03-01")
+        go(alice, "Next", "200 of 2,000")
+        go(alice, "Approve…", "Check your changes")
+        go(bob, "Approve 1,999 rows", "Answer saved")
+        go(alice, "Approve 2,000 rows", "Your changes were kept")
+        assert "cancel the approval of bob" in alice.text()
+        check(alice, "table-summary", axe)
+        go(alice, "Back to table", "200 of 2,000")
+        go(alice, "INV-4103, Amount", "100 of 2,000")
+        assert "INV-4103" in alice.run("return document.activeElement.innerText")
+        run.wait_settled()
+        go(alice, "All 2,000", "Total EUR")
+        check(alice, "table", axe)
+        go(alice, "Approve…", "Check your changes")
+        go(alice, "Approve 1,999 rows", "Answer saved")
+        run.wait_settled()
+        bob.open(page_of(run, "review"))
+        go(bob, "Approve…", "Confirm the approval")
+        go(bob, "Approve 1,999 rows", "Answer saved")
+        assert run.wait_run() == "success"
+        bob.open(page_of(run, "review"))
+        arrive(bob, "Excluded 1")
+        check(bob, "table-closed", axe)
+    count, *first = run.xcom("pay")
+    assert (count, first[6][:8]) == (1999, "INV-4107")
+    assert first[1].endswith("datetime.date(2027, 3, 1)")
+    assert "Decimal('1200.50')" in first[3]
+
+
+@pytest.mark.run("table_prices")
+def test_a_link_without_javascript_keeps_a_removed_row(run, axe):
+    """Excluding the removal of a row releases it."""
+    with Browser() as browser:
+        browser.open(link_of(run, "review"))
+        arrive(browser, "Removed 3")
+        check(browser, "table-comparison", axe)
+        browser.scripts(run=False)
+        browser.open(link_of(run, "review"))
+        go(browser, "Removed 3", "3 of 3")
+        enter(browser, "Exclude the change to INV-4101", True)
+        go(browser, "Approve…", "You approve 238 rows")
+        enter(browser, "why-1", "Still open")
+        go(browser, "Approve 238 rows", "Answer saved")
+    assert run.wait_run() == "success"
+    assert run.xcom("publish") == [f"INV-{number}" for number in (*range(4103, 4340), 4101)]
+
+
+@pytest.mark.full
+@pytest.mark.run("table_payments")
+def test_a_table_is_reviewed_with_the_keyboard_alone(run):
+    """Enter searches or moves down, and never approves."""
+
+    def submit(text, *keys):
+        browser.run("window.isPrevious = true")
+        browser.press(*keys, ENTER)
+        arrive(browser, text)
+
+    with Browser() as browser:
+        log_in(browser, run.stack, "alice")
+        browser.open(page_of(run, "review"))
+        walk(browser, "[name=q]")
+        submit("10 of 10", *"inv-410")
+        walk(browser, "[aria-label='INV-4100, Amount']")
+        browser.press(*"5.25", ENTER)
+        assert browser.run("return document.activeElement.ariaLabel") == "INV-4101, Amount"
+        browser.press(TAB, SPACE)
+        walk(browser, "[value=Approve]")
+        submit("Check your changes")
+        walk(browser, "#why-2")
+        browser.press(*"Duplicate", ENTER)
+        walk(browser, "[value=Approve]")
+        submit("Answer saved")
+        run.wait_settled()
+        browser.open(page_of(run, "review"))
+        assert "INV-4101 excluded: Duplicate" in browser.text()
+        assert "→ 5.25" in browser.text()
+        walk(browser, "[href='#after-rows']")
+        browser.press(ENTER, TAB)
+        assert browser.run("return document.activeElement.value") == "Approve"
+
+
+@pytest.mark.full
+@pytest.mark.run("table_without_key")
+def test_sixty_rows_without_a_key_fit_a_few_screens(run, axe):
+    """The totals, the earlier stage and the buttons are on the first screen."""
+
+    def look(name, *selectors):
+        check(browser, name, axe)
+        assert browser.run("return document.documentElement.scrollHeight") < 2_500
+        bottom = "return document.querySelector(arguments[0]).getBoundingClientRect().bottom"
+        assert all(browser.run(bottom, selector) <= 900 for selector in (".actions", *selectors))
+
+    with Browser() as browser:
+        log_in(browser, run.stack, "alice")
+        browser.open(page_of(run, "review"))
+        enter(browser, "Invoices, row 37, Amount", "125050")
+        enter(browser, "Remove Invoices, row 3", True)
+        go(browser, "Approve", "Check your changes")
+        check(browser, "rows-summary", axe)
+        go(browser, "Approve", "Answer saved")
+        run.wait_settled()
+        log_in(browser, run.stack, "bob")
+        browser.open(page_of(run, "review"))
+        look("rows", ".corrections")
+        go(browser, "Approve", "Answer saved")
+        run.stack.until("stage two", lambda: run.states().get("second_stage") == run.stack.suspended_state)
+        browser.open(page_of(run, "second_stage"))
+        look("rows-second-stage", ".stages")
