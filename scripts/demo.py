@@ -32,6 +32,7 @@ from dev.rest import StackError  # noqa: E402
 from dev.stack import NEWEST, VERSIONS, Stack  # noqa: E402
 
 from airflow_handoff.hitl.links import answer_page_url, signed_link_url  # noqa: E402 - after the path is set
+from airflow_handoff.hitl.markdown import as_text  # noqa: E402
 from airflow_handoff.hitl.question import Respondent  # noqa: E402
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys  # noqa: E402
 
@@ -185,7 +186,7 @@ def show(stack: Stack, run_id: str, request: Mapping[str, Any], clock: Clock) ->
     path = f"/api/v2/dags/{DEMO.dag_id}/dagRuns/{run_id}/taskInstances/{DEMO.question}/-1/hitlDetails"
     clock.log("the run is waiting for approval without using a worker slot\n")
     print(f"  {request['subject']}")
-    for line in (request.get("body") or "").splitlines():
+    for line in as_text(request.get("body")).partition("\n\nFiles\n")[0].splitlines():
         print(f"    {line}")
     print(f"  options: {', '.join(request['options'])}")
     for name, value in _form(request).items():

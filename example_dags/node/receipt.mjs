@@ -87,8 +87,8 @@ async function ask(type, body) {
 const [, { ti }] = await frame();
 const where = { dag_id: ti.dag_id, run_id: ti.run_id, key: "return_value" };
 const claim = (await ask("GetXCom", { ...where, task_id: "submit" })).value;
-const decision = (await ask("GetXCom", { ...where, task_id: "manager_approval" })).value;
-const approver = decision.responded_by_user?.name ?? "nobody";
+const decision = (await ask("GetXCom", { ...where, task_id: "manager_approval", key: "handoff" })).value;
+const approver = decision.answer.respondent?.name ?? "nobody";
 const receipt = `${claim.employee}: ${claim.amount} ${claim.currency}, approved by ${approver}`;
 logs.write(`${JSON.stringify({ event: `Node ${process.version} wrote: ${receipt}`, level: "info" })}\n`);
 await ask("SetXCom", { ...where, task_id: ti.task_id, value: receipt });

@@ -68,6 +68,14 @@ def test_documented_tests_pass(project: Path) -> None:
     assert "handoff: Airflow started in" in done.stdout
 
 
+def test_documented_table(tmp_path: Path) -> None:
+    """The guide's test passes with the guide's Dag."""
+    for name, text in files_of("hitl/data-review.md").items():
+        (tmp_path / name).write_text(text)
+    done = run(tmp_path, "pytest", "-q", "-p", "no:cacheprovider")
+    assert "1 passed" in done.stdout, done.stdout + done.stderr
+
+
 def test_documented_commands(project: Path) -> None:
     """Answers are scripted, missing or interactive. --serve has a system test."""
     page = (ROOT / "docs" / "getting-started/testing.md").read_text()

@@ -52,6 +52,14 @@ def test_expense_receipt(human: Human) -> None:
     assert run.xcom("accounting_post") == "posted: No. 7"
 
 
+def test_data_repair(human: Human) -> None:
+    """Excluding the removal of a reading keeps it."""
+    human.will("review", "Approve", by="ada", exclude={"M-1007": "Read by hand"})
+    run = human.run(EXAMPLES / "data_repair.py")
+    assert (run.xcom("replace_readings"), run.xcom("report")) == (236, ["M-1007: Read by hand (ada)"])
+    assert run.asked[0].attachments["readings.png"].startswith(b"\x89PNG")
+
+
 def test_handoff_sdks(human: Human) -> None:
     """A list from another language can be expanded over."""
     run = human.run(EXAMPLES / "handoff_sdks.py", instead={"double": [2, 4, 6], "publish": None})

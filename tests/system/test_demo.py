@@ -89,6 +89,7 @@ def test_without_a_terminal_it_approves_and_ends_well():
     )
     assert done.returncode == 0, done.stdout + done.stderr
     assert "waiting for approval" in done.stdout
+    assert re.search(r"Train to Hamburg +Jan 11, 2027 +54.90", done.stdout)
     assert "/handoff/answer?dag_id=expense_receipt&run_id=demo&task_id=manager_approval" in done.stdout
     assert "handoff approve demo manager_approval" in done.stdout
     assert "curl -X PATCH" in done.stdout
