@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from datetime import datetime, timezone
 
-import httpx
 import pytest
-from dev.stack import NEWEST, ROOT, Stack, free_port
+from dev.cluster import Cluster
+from dev.stack import NEWEST, ROOT
 
 from tests.system.browser import Browser
 from tests.system.pages import log_in, page_of
@@ -20,42 +20,10 @@ DAGS = ROOT / "tests" / "system" / "dags" / "order"
 VOTERS = ("alice", "bob", "carol")
 
 
-class TwoApiServers(Stack):
-    """Airflow with a second API server, as behind a load balancer."""
-
-    def __enter__(self):
-        self.second_port = free_port()
-        return super().__enter__()
-
-    @property
-    def component_names(self):
-        """The usual components and the second server."""
-        return (*super().component_names, "second-api-server")
-
-    def _command(self, name):
-        if name == "second-api-server":
-            return [*super()._command("api-server")[:-1], str(self.second_port)]
-        return super()._command(name)
-
-    def wait_healthy(self, timeout=600.0):
-        """Wait for the second server too."""
-
-        def responds():
-            with suppress(httpx.TransportError):
-                return self.client().get(self.url_of(1, "/handoff/v1/service")).is_success
-
-        super().wait_healthy(timeout)
-        self.until("the second API server", responds, timeout=timeout)
-
-    def url_of(self, server, path):
-        """Return a URL on server 0 or 1."""
-        return f"http://127.0.0.1:{(self.port, self.second_port)[server]}{path}"
-
-
 @pytest.fixture(scope="module")
 def servers(airflow_version):
-    """A deployment in which the voters are logged in."""
-    with TwoApiServers(airflow_version, DAGS, database="postgresql") as stack:
+    """Two API servers, with the voters logged in."""
+    with Cluster(airflow_version, DAGS, database="postgresql") as stack:
         for user in VOTERS:
             stack.client(user)
         yield stack
@@ -63,7 +31,7 @@ def servers(airflow_version):
 
 def vote(run, user, approved, server=0):
     """Vote as a client does, which retries after 425."""
-    url = run.stack.url_of(server, f"{run.route}/approve/ask")
+    url = f"{(run.stack.url, run.stack.second_url)[server]}{run.route}/approve/ask"
     responses = (run.stack.client(user).post(url, json={"approved": approved}) for _ in range(10))
     return next(response.status_code for response in responses if response.status_code != 425)
 
