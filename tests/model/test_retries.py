@@ -6,9 +6,20 @@ import html
 import re
 
 import pytest
+from tests.model.reviews import Review
 from tests.model.run import Run
-from tests.model.scenarios import QUORUM, TIMEOUT
-from tests.model.test_answer_order import MINUTE, counting, delayed, no_call_is_left, status  # noqa: F401
+from tests.model.scenarios import APPROVAL, QUORUM, TIMEOUT
+from tests.model.test_answer_order import (  # noqa: F401
+    MINUTE,
+    counting,
+    delayed,
+    no_call_is_left,
+    pending,
+    run_once,
+    status,
+)
+
+from airflow_handoff._store.answers import can_wake
 
 
 @pytest.fixture(autouse=True)
@@ -16,7 +27,7 @@ def impatient(monkeypatch):
     monkeypatch.setattr("airflow_handoff.server.services.answer.AnswerService.max_wait", 0)
 
 
-def send_again(airflow, user, page):
+def send_again(airflow, user, page, **changed):
     """Press the button that a browser without JavaScript shows."""
     assert (page.status_code, "not saved yet" in page.text) == (425, True), page.text
     action, form = re.search(r'(?s)<form[^>]* action="([^"]*)" data-retry>(.*?)</form>', page.text).groups()
@@ -24,7 +35,7 @@ def send_again(airflow, user, page):
     fields = {}
     for name, value in re.findall(r'<input type="hidden" name="([^"]*)" value="([^"]*)">', form):
         fields.setdefault(html.unescape(name), []).append(html.unescape(value))
-    return airflow.call(user, "POST", html.unescape(action), data=fields)
+    return airflow.call(user, "POST", html.unescape(action), data=fields | changed)
 
 
 def messages(airflow):
@@ -32,6 +43,71 @@ def messages(airflow):
     while not airflow.slack.feedback.empty():
         found.append(airflow.slack.feedback.get()["text"])
     return found
+
+
+@pytest.mark.parametrize(("channel", "user"), [("page", "bob"), ("link", None)])
+def test_case_vote_not_saved(airflow, channel, user):
+    """The retry keeps its place and its input."""
+    run = counting(airflow)
+    page = send_again(airflow, user, run.answer("bob", "Reject", 77, channel))
+    assert ('value="77"' in page.text, "was not saved" in page.text) == (True, False)
+    run.advance()
+    assert run.answer("cleo").status_code == 425
+    assert send_again(airflow, user, page).status_code in (200, 303)
+
+
+def test_expired_link_can_retry_only_its_delayed_answer(airflow):
+    run = counting(airflow, response_timeout=10 * MINUTE, on_timeout="reject")
+    page = run.answer("bob", channel="link")
+    airflow.clock.shift(11 * MINUTE)
+    run.advance()
+    assert send_again(airflow, None, page, option=["Reject"]).status_code == 410
+    assert "Answer saved." in send_again(airflow, None, page).text
+    run.advance()
+    assert len(run.received) == 1
+
+
+def test_page_retries_while_airflow_has_applied_the_defaults(airflow):
+    if not can_wake():
+        pytest.skip("a reassignment cannot resume the task")
+    run = pending(airflow, APPROVAL, defaults="Approve", response_timeout=10 * MINUTE)
+    assert run.reassign("ada", "dan").status_code == 200
+    page = run.answer("bob", "Reject", channel="page")
+    airflow.clock.shift(11 * MINUTE)
+    run_once(run)
+    assert airflow.schedule(run.dag_id)
+    page = send_again(airflow, "bob", page)
+    run.advance()
+    assert send_again(airflow, "bob", page).status_code == 303
+    run.advance()
+    assert run.state("pay") == "skipped"
+
+
+@pytest.mark.parametrize(("channel", "user", "expected"), [("page", "bob", 409), ("link", None, 410)])
+def test_retry_does_not_approve_a_correction(airflow, channel, user, expected):
+    run = counting(airflow, required_approvals=3)
+    assert run.answer("cleo", quantity=4).status_code == 425
+    page = run.answer("bob", channel=channel)
+    run.advance()
+    run.answer("cleo", quantity=4)
+    run.advance()
+    response = send_again(airflow, user, page)
+    assert (response.status_code, "data-retry" in response.text, run.voters()) == (expected, False, ["cleo"])
+
+
+def test_retry_keeps_the_draft_of_a_table(airflow):
+    rows = [{"id": "a", "amount": 1}, {"id": "b", "amount": 2}]
+    run = Review(airflow, rows, row_key="id", edit=["amount"], required_approvals=2)
+    table = run.open("bob")
+    next(one for one in table.controls if one.get("value") == "2")["value"] = "25"
+    summary = table.press("Approve")
+    airflow.call("ada", "POST", f"{run.api}/answer/review", json={"options": ["Approve"]})
+    page = summary.press("Approve")
+    assert ("not saved yet" in page.text, "25" in page.text) == (True, True), page.text
+    assert "Answer saved." in page.press("Send again").text
+    airflow.advance(run.dag_id)
+    run.approve("ada")
+    assert run.paid == [[rows[0], {"id": "b", "amount": 25}]]
 
 
 def test_slack_says_once_that_the_answer_is_not_saved_yet_and_then_saves_it(airflow):

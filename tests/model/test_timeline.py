@@ -136,7 +136,7 @@ def test_vote_that_cannot_be_saved_keeps_its_input(airflow, monkeypatch, paused,
     run.ok("admin", "PATCH", f"/api/v2/dags/{run.dag_id}", is_paused=paused)
     assert run.answer("ada").is_success  # Its task does not start to count it.
     response = run.answer("bob", quantity=77, channel="page")
-    assert (response.status_code, "was not saved" in response.text, 'value="77"' in response.text) == (
+    assert (response.status_code, "not saved" in response.text, 'value="77"' in response.text) == (
         status,
         True,
         True,

@@ -213,7 +213,7 @@ def test_votes_while_the_task_is_slow_to_resume(run: Any) -> None:
             urls = page_of(run, "ask"), link_of(run, "ask")
             pages = list(pool.map(by_page, urls, (urls[0], "/handoff/link")))
             for response in (by_api.result(), *pages):
-                assert (response.status_code, "was not saved" in response.text) == (425, True)
+                assert (response.status_code, "not saved" in response.text) == (425, True)
                 assert response.elapsed.total_seconds() < PROXY_TIMEOUT
             for page in pages:
                 assert ('value="77"' in page.text, "Checked twice" in page.text) == (True, True), page.text

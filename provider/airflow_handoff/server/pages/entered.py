@@ -21,7 +21,7 @@ from airflow_handoff.server.pages.draft import Draft
 from airflow_handoff.server.pages.localization import submitted_formats
 from airflow_handoff.server.services import files
 from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.validation import Submission, asked_again, require_pending
+from airflow_handoff.server.services.validation import Submission, asked_again, require_answerable
 
 
 class Unconfirmed(ApiError):
@@ -146,7 +146,7 @@ def submission(user: Any, sent: forms.Sent, asked: OpenRequest, channel: str) ->
     :raises Unconfirmed: If the form is not the summary, and the answer needs one.
     """
     current = asked.once_counted()
-    require_pending(current)
+    require_answerable(current)
     entered = Entered.of(current, sent)
     if not entered.is_current and (current.question.form or entered.review):
         raise asked_again(current)  # The controls belong to other fields or rows.

@@ -90,23 +90,40 @@ class Opened:
         return None if option is None else (option,)
 
 
-def _open(request: Request, token: str, *, reads: bool = False) -> Opened:
-    """Verify a link. With *reads*, an expired link can still show the outcome of its request."""
+def _open(request: Request, token: str, *, reads: bool = False, answer: forms.Sent | None = None) -> Opened:
+    """Verify a link.
+
+    :param reads: Whether an expired link can still show the outcome of its request.
+    :param answer: The submitted form. An expired link can still retry an answer that was delayed.
+    """
     if not (keys := _keys()):
         raise ApiError(404, _OFF)
     try:
         claim = keys.read(token, datetime.now(timezone.utc))
     except InvalidLink as error:
-        if error.expired and reads:
+        if error.expired and (reads or answer):
             claim = keys.read(token, datetime.min.replace(tzinfo=timezone.utc))
             late = Opened(token, claim, SignedUser.of(claim))
-            if _asked(late).status in (RequestStatus.ANSWERED, RequestStatus.OVER):
+            if answer and _has_ticket(late, answer):
+                return late
+            if reads and _asked(late).status in (RequestStatus.ANSWERED, RequestStatus.OVER):
                 return late
         # Only invalid tokens count, because users behind a proxy share an address. A reload has no token.
         if token:
             _slow_down(_INVALID_TOKENS, request.client.host if request.client else "")
         raise ApiError(410 if error.expired else 403, str(error)) from None
     return Opened(token, claim, SignedUser.of(claim))
+
+
+def _has_ticket(link: Opened, sent: forms.Sent) -> bool:
+    """Return whether exactly this answer is already waiting."""
+    try:
+        asked = _asked(link)
+        place = AnswerService.configured().place_for(entered.submission(link.person, sent, asked, "link"))
+    except ApiError:
+        return False
+    place.read(asked)
+    return place.ticket is not None
 
 
 def _asked(link: Opened) -> OpenRequest:
@@ -195,7 +212,9 @@ async def answer_link(request: Request) -> Response:
         raise ApiError(400, "Open the link, then answer on its page.")
     sent = await forms.sent_by(request)
     answers = not {"add", "go", "download"} & set(sent)
-    link = await run_in_threadpool(_open, request, sent.get("token", ""), reads=not answers)
+    link = await run_in_threadpool(
+        _open, request, sent.get("token", ""), reads=not answers, answer=sent if answers else None
+    )
     forms.check_mark(sent, f"link:{link.digest}")
     if answers:
         _slow_down(_ANSWERS, link.digest)

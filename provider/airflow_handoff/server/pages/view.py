@@ -29,10 +29,11 @@ from airflow_handoff.server.pages.draft import Draft
 from airflow_handoff.server.pages.entered import Entered, Unconfirmed
 from airflow_handoff.server.pages.grid import Grid
 from airflow_handoff.server.pages.html import markdown
+from airflow_handoff.server.pages.retry import Retry
 from airflow_handoff.server.pages.status import Status, final_status, requester, status_of, task_result, verb
 from airflow_handoff.server.services import audit, delegations, files, quorum, superseding, withdrawal
 from airflow_handoff.server.services.access import Viewer
-from airflow_handoff.server.services.answer import AnswerService
+from airflow_handoff.server.services.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.identity import SignedUser, respondent
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.runs import outcomes_of
@@ -70,7 +71,11 @@ def build(
     login = None if isinstance(user, SignedUser) else user
     page["timeline"], page["withheld"] = timeline.timeline(request, formats, login)
     page["stages"] = stages.earlier(request, user, formats)
-    if isinstance(error, Unconfirmed):
+    if isinstance(error, NotSavedYet) and sent:
+        page["retry"] = Retry(
+            "Your answer is not saved yet.", error.reason, page["action"], sent.multi_items()
+        )
+    if isinstance(error, Unconfirmed | NotSavedYet):
         error = None
     if error is not None:
         # The message has the answer's time in UTC, which the timeline shows in the user's time zone.
@@ -180,6 +185,7 @@ def _input(page: dict[str, Any], user: Any, entered: Entered, error: ApiError | 
         "comment": sent.get("comment", ""),
         "has_rows": bool(review),
     }
+    found |= {} if entered.is_current else {"retry": None}  # After a correction, the user must confirm again.
     found |= {"chosen": sent.getlist("option")} if sent and entered.is_current else {}
     found |= _input_notice(entered, error) if sent or error else _after_refusal(request, user, entered)
     found["corrections"] = list(summary.field_corrections(state, formats)) if state else []

@@ -66,8 +66,12 @@ class Place:
             log.exception("Could not release a ticket for %s. It will expire.", self._record.coordinates)
 
     async def look(self, request: OpenRequest) -> None:
+        """Call :meth:`read` in a thread."""
+        await run_in_threadpool(self.read, request)
+
+    def read(self, request: OpenRequest) -> None:
         """Read the request's tickets, including one that an earlier try of this answer has taken."""
-        waiting = await run_in_threadpool(tickets.read, request.record)
+        waiting = tickets.read(request.record)
         self._record = request.record
         self.ticket = next((one for one in waiting if one.key == self._key), None)
         self.is_first = not waiting or waiting[0] == self.ticket

@@ -196,6 +196,12 @@ def require_pending(request: OpenRequest) -> None:
         )
 
 
+def require_answerable(request: OpenRequest) -> None:
+    """Like :func:`require_pending`, but let the retry of a delayed answer replace Airflow's defaults."""
+    if not request.has_defaults_applied:
+        require_pending(request)
+
+
 def over(request: OpenRequest) -> str:
     """Explain that a request's task finished without an answer."""
     state = str(request.record.state)

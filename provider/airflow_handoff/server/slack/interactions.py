@@ -35,7 +35,7 @@ from airflow_handoff.server.services.validation import (
     Submission,
     evaluate_answer,
     obstacle,
-    require_pending,
+    require_answerable,
     sentence,
 )
 from airflow_handoff.server.slack import modal
@@ -236,7 +236,7 @@ def _authorize(interaction: Interaction) -> tuple[OpenRequest, SignedUser]:
         raise ApiError(403, reason, code="barred")
     if (click.digest, click.round) != (request.digest, state.round):
         raise ApiError(409, _OUTDATED)
-    require_pending(request)
+    require_answerable(request)
     # A signature stays valid for five minutes, during which a replay could undo the user's later answer.
     for entry in recovery.entries_of(record, keys.Event.ANSWER):
         if entry.when.timestamp() >= click.at and user.person.is_same_as(

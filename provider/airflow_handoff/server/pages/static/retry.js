@@ -10,7 +10,7 @@
   };
   setAutomatic(true);
   form.focus();
-  setTimeout(() => HTMLFormElement.prototype.submit.call(form), 1000);
+  setTimeout(() => HTMLFormElement.prototype.requestSubmit.call(form), 1000);
   // A page that is restored with the Back button is no longer trying.
   addEventListener("pageshow", (event) => event.persisted && setAutomatic(false));
 })();
