@@ -50,7 +50,8 @@ COLUMNS = {
 }
 _CHANGE_COLUMNS = {
     **{name: COLUMNS[name] for name in ("id", "when", "dag_id", "run_id", "task_id", "who", "for_whom")},
-    **{"action": ("Change", 11), "field": ("Field", 16), "row": ("Row", 14), "column": ("Column", 16)},
+    **{"action": ("Change", 11), "field": ("Field", 16), "row": ("Row", 14)},
+    **{"row_label": ("Row label", 22), "column": ("Column", 16)},
     **{"before": ("Before", 24), "after": ("After", 24), "reason": ("Reason", 36)},
     **{name: COLUMNS[name] for name in ("comment", "counted", "outcome")},
 }

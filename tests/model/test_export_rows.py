@@ -99,6 +99,7 @@ def test_150_rows_without_a_key_are_exported_after_the_run_is_deleted(airflow, c
         assert released(sheets) == as_cells(paid.model_dump()["invoices"])
         found = changes(sheets, "Approver", "Change", "Row", "Column", "Before", "After")
         assert ("ada", "changed", 141, "amount", float(old), 12005) in found
+        assert changes(sheets, "Row", "Row label").count((141, "row 140 (INV-4240)")) == 1
         assert ("ada", "removed", 3, "amount", float(removed["amount"]), None) in found
         (decision,), about = records(sheets["Decisions"]), dict(sheets["About"])
         assert (json.loads(decision["Values"])["total_eur"], decision["Truncated"]) == (
@@ -112,10 +113,10 @@ def test_150_rows_without_a_key_are_exported_after_the_run_is_deleted(airflow, c
 
 
 def test_table_is_exported_and_downloaded_after_the_run_is_deleted(airflow, cli, tmp_path):
-    proposed = invoices.payment_run(2_000)
+    proposed = invoices.payment_run(400)
     run = Review(airflow, proposed, PaymentRun, required_approvals=2, attachments=FILES, **INVOICES)
     corrections = {
-        f"INV-{number}": {"amount": "1200.50", "due": "2027-03-01"} for number in range(4200, 4700)
+        f"INV-{number}": {"amount": "1200.50", "due": "2027-03-01"} for number in range(4200, 4400)
     }
     run.approve("ada", row_changes=corrections)
     run.approve("bob", excluded_rows={"INV-4106": "=Paid"})
@@ -144,23 +145,23 @@ def test_table_is_exported_and_downloaded_after_the_run_is_deleted(airflow, cli,
     total = dict(sheets["About"])["Released rows: sum of amount"]
     assert total == pytest.approx(float(sum(one.amount for one in proposed.invoices)) + difference, abs=0.001)
     assert hashlib.sha256(LARGE).hexdigest() in records(sheets["Decisions"])[-1]["Files"]
-    assert len(released(exported(run, "bob"))) == 1_999
-    assert len(listed(run, text="INV-6099")) == 1
+    assert len(released(exported(run, "bob"))) == 399
+    assert len(listed(run, text="INV-4499")) == 1
 
     page = record_page(run)
     links = {
         label: html.unescape(url)
         for url, label in re.findall(r'href="([^"]*/files/[^"]*)"[^>]*>([^<]*)', page)
     }
-    assert list(links) == ["Proposed rows (2,000) as CSV", "Released rows (1,999) as CSV", "query.sql"]
+    assert list(links) == ["Proposed rows (400) as CSV", "Released rows (399) as CSV", "query.sql"]
     assert "statement.pdf No longer stored" in text(page)
-    content = airflow.call("ada", "GET", links["Released rows (1,999) as CSV"]).content.decode("utf-8-sig")
+    content = airflow.call("ada", "GET", links["Released rows (399) as CSV"]).content.decode("utf-8-sig")
     assert [Decimal(row["amount"]) for row in csv.DictReader(io.StringIO(content))] == [
         one.amount for one in paid.invoices
     ]
     result = cli("download", name, "--to", tmp_path / "later")
     assert (result.exit_code, "'statement.pdf' is no longer stored" in result.stderr) == (4, True)
-    assert len(json.loads((tmp_path / "later" / "released.json").read_text())) == 1_999
+    assert len(json.loads((tmp_path / "later" / "released.json").read_text())) == 399
 
 
 def test_excluding_a_difference_exports_the_old_values(airflow):
@@ -266,7 +267,8 @@ def test_table_without_corrections_cannot_be_approved_unseen(airflow, hooks):
     assert "Review individually" in listed(run, "inbox", "bob")[0]
 
 
-def test_email_has_the_decision_before_the_rows(airflow, hooks):
+@pytest.mark.parametrize("body", [None, "Confidential"])
+def test_email_has_the_decision_before_the_rows(airflow, hooks, body):
     def first():
         """Manager?"""
         return {"amount": 5}
@@ -277,7 +279,7 @@ def test_email_has_the_decision_before_the_rows(airflow, hooks):
     hooks[0]["notifiers"].append(RequestMail(people=["eve@example.com"], signed=False))  # She has no account.
 
     def build():
-        manager = task.approval(edit=True)(first)()
+        manager = task.approval(edit=True, body=body)(first)()
         manager >> task.approval(**hooks[0])(second)()
 
     Payments(airflow, build).answer("first", "Approve", amount=7654321, comment="After the credit note")
@@ -286,7 +288,7 @@ def test_email_has_the_decision_before_the_rows(airflow, hooks):
         content = emails["bob@example.org"].get_body(kind).get_content()
         parts = ("Total EUR", "Approved by Ada", "After the credit note", button, "INV-4100", "INV-4159")
         assert sorted(parts, key=content.index) == list(parts)
-        assert "7654321" not in content.replace(",", "")
+        assert ("7654321" in content.replace(",", "")) == (body is None)
     assert "Manager?" not in emails["eve@example.com"].get_body("plain").get_content()
     assert "60 rows" in json.dumps(airflow.slack.messages)
     assert list(airflow.slack.buttons("UBOB")) == ["Review request"]

@@ -46,6 +46,8 @@ a { color: #3c5c89; }
 .soft { color: #556173; font-size: 14px; overflow-wrap: anywhere; } .soft a { color: inherit; }
 .card { background: #fff; border: 1px solid #dde1e7; border-radius: 12px; padding: 20px; margin: 0 0 20px; }
 .news { border-left: 4px solid #3c5c89; padding: 12px 16px; } .news p { margin: 0; white-space: pre-wrap; }
+.rows { width: fit-content; min-width: min(640px, 100%); max-width: 100%; box-sizing: border-box;
+  margin: 0 auto; }
 .body > :first-child { margin-top: 0; } .body > :last-child { margin-bottom: 0; }
 .body table { border-collapse: collapse; width: 100%; overflow-wrap: anywhere; font-size: 14px; }
 .body th, .body td { border-bottom: 1px solid #dde1e7; padding: 6px 10px 6px 0; text-align: start; }
@@ -59,8 +61,8 @@ a { color: #3c5c89; }
 .option a { display: block; padding: 10px 20px; border: 1px solid #3c5c89; border-radius: 7px;
   background: #fff; color: #3c5c89; font-weight: 600; text-align: center; text-decoration: none; }
 .option:first-child a { background: #3c5c89; color: #fff; }
-@media (max-width: 480px) {
-  .option { display: block; margin-right: 0; }
+@media (max-width: 480px) { .option { display: block; margin-right: 0; } }
+@media (max-width: 760px) {
   .body .wide, .wide tbody, .wide tr { display: block; } .wide thead { display: none; }
   .wide tr { padding: 6px 0; border-bottom: 1px solid #dde1e7; }
   .body .wide td { display: block; padding: 2px 0; border: 0; text-align: right; overflow-wrap: anywhere; }
@@ -131,10 +133,10 @@ Logical date: <strong>{{ handoff.logical_date }}</strong><br>
 <p class="soft">Do not forward this email. Anyone with these links can answer as {{ handoff.person.name }}.
 Nothing happens until you confirm on the page that they open.</p>
 {% endif %}
-{% if handoff.tables %}
-<div class="card body">{{ handoff.tables_html|safe }}</div>
-{% endif %}
 </div>
+{% if handoff.tables %}
+<div class="card body rows">{{ handoff.tables_html|safe }}</div>
+{% endif %}
 </body>
 </html>
 """

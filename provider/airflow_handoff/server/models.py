@@ -380,6 +380,7 @@ class AuditChange(BaseModel):
     action: str = Field("changed", description="changed, added, removed, excluded or restored.")
     field: str
     row: int | str | None = Field(None, description="The row's key, or else its number.")
+    row_label: str | None = Field(None, description="What the timeline calls a row that has no key.")
     column: str | None = None
     before: Any = None
     after: Any = None

@@ -9,7 +9,8 @@ from typing import Any, NamedTuple
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import inbox, stages, xcoms
-from airflow_handoff._store.records import RequestRecord
+from airflow_handoff._store.keys import Event
+from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.graph import UnreadableDag
 from airflow_handoff.hitl.links import request_query
@@ -19,12 +20,14 @@ from airflow_handoff.hitl.text import cut
 from airflow_handoff.server.pages import timeline
 from airflow_handoff.server.pages.status import Status, final_status, status_of
 from airflow_handoff.server.pages.users import Names
-from airflow_handoff.server.services import approval_keys, starts
+from airflow_handoff.server.services import approval_keys, audit, starts
 from airflow_handoff.server.services.identity import account_of, find_account
 from airflow_handoff.server.services.request import OpenRequest
 
 #: Only the latest stages are shown, because a mapped task can have thousands.
 MAX_STAGES = 5
+#: The number of corrections per stage that an email lists.
+_MAX_CHANGES = 10
 
 
 class Stage(NamedTuple):
@@ -34,6 +37,7 @@ class Stage(NamedTuple):
     query: str
     status: Status
     entries: Sequence[timeline.Entry]
+    task_key: TaskKey
 
 
 class Stages(NamedTuple):
@@ -72,16 +76,26 @@ def earlier(request: OpenRequest, user: Any, formats: Formats, at: datetime | No
 
 
 def in_words(record: RequestRecord, recipient: Respondent) -> list[str]:
-    """Describe the earlier requests for an email. Corrections are only counted, as results may be private."""
+    """Describe the earlier requests for an email."""
     lines, account, now = [], find_account(recipient), datetime.now(timezone.utc)
+    names = Names(account)
     for stage in earlier(OpenRequest(record, None), account, ENGLISH, now).shown if account else ():
         lines.append(f"{cut(stage.subject, 200)} \N{EM DASH} {stage.status.text}")
+        if changes := [str(change) for entry in stage.entries for change in entry.changes]:
+            shown = changes[:_MAX_CHANGES] if _is_in_messages(stage.task_key) else []
+            lines += [f"Changed: {cut(one, 200)}" for one in shown]
+            lines += [f"Changes not shown here: {len(changes) - len(shown):,}"] * (shown != changes)
         for entry in stage.entries[-MAX_STAGES:]:
-            number = len(entry.changes)
-            lines += [f"{entry.user} made {number:,} change{'s' * (number > 1)}."] if number else []
-            is_said = entry.comment and not entry.is_void and entry.action != timeline.INVALID
-            lines += [f"{entry.user} commented: {cut(entry.comment or '', 300)}"] if is_said else []
+            if entry.comment and not entry.is_void and entry.action != timeline.INVALID:
+                lines.append(f"Comment by {names[entry.user]}: {cut(entry.comment, 300)}")
     return lines
+
+
+def _is_in_messages(task_key: TaskKey) -> bool:
+    """Return whether a closed request is known to have no result that its own messages withheld."""
+    last = audit.read_entries(task_key, Event.OUTCOME, limit=1_000)[-1:]
+    snapshot = last[0].facts.get("question") if last else None
+    return bool(snapshot and snapshot.get("body_is_result", not snapshot.get("truncated")))
 
 
 def _same_item(record: RequestRecord) -> dict[str, int]:
@@ -116,4 +130,6 @@ def _same_item(record: RequestRecord) -> dict[str, int]:
 def _stage(request: OpenRequest, formats: Formats, names: Names) -> Stage:
     query = request_query(*request.record.coordinates[:4], request.record.iteration)
     status = final_status(request, status_of(request, names), names)
-    return Stage(request.question.subject, query, status, timeline.answers(request, formats)[0])
+    return Stage(
+        request.question.subject, query, status, timeline.answers(request, formats)[0], request.task_key
+    )

@@ -137,6 +137,7 @@ def _waiting_for(request: OpenRequest, display_names: Names) -> str:
 
 
 def _names(names: list[str], joiner: str, display_names: Names) -> str:
+    names = sorted(names, key=lambda name: name != display_names.reader)
     shown = [display_names[name] for name in names[:_MAX_NAMES]]
     if len(names) > _MAX_NAMES:
         shown[-1] = f"{len(names) - _MAX_NAMES + 1} others"

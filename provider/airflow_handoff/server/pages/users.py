@@ -23,14 +23,14 @@ class Names(dict[str, str]):
     """
 
     def __init__(self, reader: Any = None) -> None:
-        self._reader = reader and str(reader.get_name())
+        self.reader = reader and str(reader.get_name())
 
     def __missing__(self, name: str) -> str:
         # A numeric username would be looked up as the ID of another user.
         account = None if name.isdecimal() else accounts.find([name]).get(name)
         username, shown = (account.username, account.display_name) if account else (name, name)
         label = username if shown in ("", username) else f"{shown} ({username})"
-        return self.setdefault(name, "you" if username == self._reader else label)
+        return self.setdefault(name, "you" if username == self.reader else label)
 
     def with_username(self, name: str) -> str:
         """Return a user's name."""

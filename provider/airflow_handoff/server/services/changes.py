@@ -31,7 +31,9 @@ def facts(request: OpenRequest, values: Mapping[str, Any]) -> dict[str, Any]:
         kind = field_type(form[name])
         if name in values and not kind.same(shown[name], values[name]):
             old, new = (_masked(name, side[name]) for side in (shown, values))
-            cells = [cell for one in display.differences(kind, old, new, (name,)) for cell in _cells(one)]
+            cells = [
+                cell for one in display.differences(kind, old, new, (name,), (name,)) for cell in _cells(one)
+            ]
             found += cells or [AuditChange(field=name, before="***", after="***")]
     old, new = Patch.of(shown), Patch.of({**shown, **values})
     if table and old != new and (review := files.read_table(request.record, table)):
@@ -52,10 +54,12 @@ def recorded(line: LogEntry) -> list[AuditChange] | None:
 
 def shown(line: LogEntry, formats: Formats) -> Iterator[display.Change]:
     """Format the changes of an answer, with one line for each change to a whole row."""
-    for (action, field, row), cells in groupby(
-        recorded(line) or (), lambda one: (one.action, one.field, one.row)
+    for (action, field, row, name), cells in groupby(
+        recorded(line) or (), lambda one: (one.action, one.field, one.row, one.row_label)
     ):
-        label = visible(row) if isinstance(row, str) else titled(field) + f", row {row}" * bool(row)
+        label = (
+            visible(row) if isinstance(row, str) else titled(field) + f", {name or f'row {row}'}" * bool(row)
+        )
         if action != "changed":
             reason = next(cells).reason
             yield display.Change(label, "", f"{action}: {visible(reason)}" if reason else action)
@@ -93,15 +97,18 @@ def _of_table(review: Review, old: Patch, new: Patch) -> Iterator[AuditChange]:
 
 def _cells(difference: display.Difference) -> Iterator[AuditChange]:
     """Yield one change, or one for each column of an added or removed row."""
-    path, _, kind, old, new, *_ = difference
+    path, labels, kind, old, new, *_ = difference
     at = next((index for index, part in enumerate(path) if isinstance(part, int)), len(path))
     field, column = (".".join(map(str, parts)) for parts in (path[:at], path[at + 1 :]))
-    place: dict[str, Any] = {"field": field, "row": path[at] if path[at:] else None}
+    place: dict[str, Any] = {
+        "field": field,
+        **({"row": path[at], "row_label": labels[at]} if path[at:] else {}),
+    }
     if at + 1 != len(path) or not isinstance(kind, Record):
         text_format = kind.schema.get("format")
         yield AuditChange(**place, column=column or None, before=old, after=new, format=text_format)
         return
     action, side = ("added", "after") if old is None else ("removed", "before")
-    for name, value in (old or new or {}).items():
+    for name in kind.names(row := old or new or {}):
         text_format = kind.member(name).schema.get("format")
-        yield AuditChange(**place, action=action, column=name, format=text_format, **{side: value})
+        yield AuditChange(**place, action=action, column=name, format=text_format, **{side: row[name]})
