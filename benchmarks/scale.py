@@ -158,7 +158,9 @@ class Server:
                 results[f"{name}_cpu"] = cpu_seconds(self.pids, functools.partial(export, file), 0)
                 results[f"{name}_seconds"] = round(time.monotonic() - began, 1)
                 with zipfile.ZipFile(file) as book:
-                    assert book.read("xl/worksheets/sheet1.xml").count(b"<row ") == rows + 1, name
+                    written = book.read("xl/worksheets/sheet1.xml").count(b"<row ") - 1
+                    # The page omits the one pending vote, and may add one from before the first day.
+                    assert written in ((rows - 1, rows) if name == "page" else (rows,)), name
         return results
 
     def peak_memory(self) -> int:

@@ -123,7 +123,7 @@ def _select_answered(filters: Filters) -> Any:
     attempt = tuple_(TI.dag_id, TI.run_id, TI.task_id, map_index_column(), TI.try_number)
     if filters.approver:
         in_row = contains(HITLDetail.responded_by_user_name, filters.approver)
-        query = query.where(in_row | attempt.in_(logged.where(_answered_by(Log, filters.approver))))
+        query = query.where(in_row | attempt.in_(logged.where(_answered_by(Log, filters))))
     if not filters.words:
         return query
     # If a Dag sets a body, the row lacks the result. The outcome's entry has it.
@@ -137,7 +137,7 @@ def _select_answered(filters: Filters) -> Any:
 
 def _select_logged(filters: Filters) -> Any:
     other = aliased(Log)
-    answers = select(other.id).where(*_same_attempt(other), _answered_by(other, filters.approver))
+    answers = select(other.id).where(*_same_attempt(other), _answered_by(other, filters))
     return _last_entries(dialect()).where(
         answers.exists() if filters.approver else true(),
         *filters.conditions(Log),
@@ -146,9 +146,12 @@ def _select_logged(filters: Filters) -> Any:
     )
 
 
-def _answered_by(log: Any, name: str) -> Any:
+def _answered_by(log: Any, filters: Filters) -> Any:
+    name = filters.approver
     delegator = text_after(json_between(log.extra, '"on_behalf_of": {', "}"), '"name": ')
-    names = or_(contains(log.owner, name), contains(log.owner_display_name, name))
+    names = or_(
+        contains(log.owner, name), contains(log.owner_display_name, name), log.owner.in_(filters.usernames)
+    )
     return (log.event == Event.ANSWER) & (names | contains_json(delegator, name))
 
 

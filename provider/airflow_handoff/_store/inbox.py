@@ -41,6 +41,7 @@ class Filters:
     :param text: Case-insensitive words, each of which must occur in the subject, body, form, Dag ID or run
         ID.
     :param approver: For closed requests, part of the name of a user who answered, or of their delegator.
+    :param usernames: The accounts that *approver* matches. Many entries have only a username.
     :param started_by: The allowed names of the user who triggered the run.
     :param since: For closed requests, the earliest time of the last activity. *until* is the latest.
     :param after: For :func:`keys`, the creation time and ID of the previous page's last request.
@@ -56,6 +57,7 @@ class Filters:
     until: datetime | None = None
     after: tuple[datetime, str] | None = None
     approver: str = ""
+    usernames: Sequence[str] = ()
 
     def conditions(self, table: Any) -> list[Any]:
         """Return the conditions on the Dag, run and task columns of a model."""

@@ -80,10 +80,11 @@ class ListQuery:
 
     @property
     def filters(self) -> Filters:
-        """The filters for the database query."""
+        """The filters for the database query. May block on the database."""
         since, until = days(self.since or "", self.until, self.zone)
         terms: Any = {name: getattr(self, name) for name in _TERMS}
-        return Filters(**terms, since=since, until=until)
+        usernames = users.matching(self.approver) if self.approver else ()
+        return Filters(**terms, usernames=usernames, since=since, until=until)
 
     @property
     def offset(self) -> int:

@@ -60,6 +60,13 @@ def colleagues(user: Any) -> list[Account]:
     return [one for one in accounts.search("", _MAX_LISTED) if one.id != str(user.get_id())]
 
 
+def matching(text: str) -> list[str]:
+    """Return the usernames of the active users whose full name contains *text*."""
+    return [
+        one.username for one in accounts.search(text, _MAX_LISTED) if text.lower() in one.display_name.lower()
+    ]
+
+
 def resolve(text: str) -> str:
     """Return the username for a username, email address or full name, ignoring case.
 
