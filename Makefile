@@ -190,7 +190,7 @@ features: environments ## Record feature test results for each Airflow version a
 	@$(BIN)/handoff capabilities matrix
 
 BENCHMARKS := bench-hitl bench-language bench-sdks bench-capabilities bench-taskflow bench-runtime bench-telemetry \
-	bench-native-dags bench-inbox bench-scale bench-middleware
+	bench-native-dags bench-inbox bench-tables bench-scale bench-middleware
 $(BENCHMARKS): environments
 	@$(BIN)/python benchmarks/$(subst -,_,$(@:bench-%=%)).py
 

@@ -18,7 +18,7 @@ INSTALLED = Path(__file__).resolve().parents[1] / ".tools" / "mysql" / "bin"
 
 
 @contextmanager
-def mysql() -> Iterator[str]:
+def mysql(*options: str) -> Iterator[str]:
     """Start a server on loopback and yield the SQLAlchemy URL of an empty database."""
     program = shutil.which("mysqld", path=INSTALLED) or shutil.which("mysqld")
     if program is None:
@@ -32,6 +32,7 @@ def mysql() -> Iterator[str]:
         command += [
             *("--bind-address=127.0.0.1", f"--port={port}", f"--socket={home}/socket", "--mysqlx=OFF"),
             *("--skip-log-bin", "--innodb-flush-log-at-trx-commit=0", f"--init-file={home}/init.sql"),
+            *options,
         ]
         server = Component("mysqld", command, env=os.environ, log=home / "mysqld.log", cwd=home)
         try:

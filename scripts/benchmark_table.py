@@ -77,6 +77,16 @@ def inbox(results: Any) -> Iterator[str]:
     yield row(name, results["airflow"], "s", slowest, target=f"<= {results['bar_seconds']}")
 
 
+def tables(results: Any) -> Iterator[str]:
+    """Yield the rows for requests with a table."""
+    for key, name, limit in (
+        ("page", "Page of a 2,000-row request", 3),
+        ("inbox", "Inbox with 100 of them", 1),
+    ):
+        peer = ("plain request", results[key]["plain"])
+        yield row(f"{name}: CPU time", results["airflow"], "ms", results[key]["table"], peer, f"<= {limit}")
+
+
 def scale(results: Any) -> Iterator[str]:
     """Yield the rows for a large database."""
     lists = {
@@ -195,7 +205,20 @@ def chaos(results: Any) -> Iterator[str]:
 def table() -> str:
     """Return the table, with one section per results file. Each function is named after its file."""
     lines = ["| Measurement | Airflow | Handoff | Baseline | Ratio | Target |", "|---|---|---|---|---|---|"]
-    sections = (answers, hitl, inbox, scale, language, runtime, sdks, native_dags, taskflow, telemetry, chaos)
+    sections = (
+        answers,
+        hitl,
+        inbox,
+        tables,
+        scale,
+        language,
+        runtime,
+        sdks,
+        native_dags,
+        taskflow,
+        telemetry,
+        chaos,
+    )
     for section in sections:
         results = json.loads((RESULTS / f"{section.__name__}.json").read_text(encoding="utf-8"))
         machine = f" ({results['machine']})" if "machine" in results else ""

@@ -170,6 +170,7 @@ BAD_INPUT = {
     "missing key": ([{"id": 1}, {"id": None}], {}, "no 'id' in row 2"),
     "masked key": ([{"password": "x"}], {"row_key": "password"}, "masked"),
     "nested cell": ([{"id": 1, "tags": ["a"]}], {}, "row 1, column 'tags'"),
+    "NaN": ([{"id": 1, "score": 0.5}, {"id": 2, "score": float("nan")}], {}, "row 2, column 'score'"),
     "rows": ([{"id": number} for number in range(2001)], {}, "2,001 rows"),
     "columns": ([{"id": 1} | {f"c{number}": 1 for number in range(30)}], {}, "31 columns"),
     "bytes": ([{"id": 1, "text": "x" * 2**21}], {}, "2 MB"),

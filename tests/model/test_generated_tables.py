@@ -10,6 +10,7 @@ from decimal import Decimal
 import pytest
 from pydantic import BaseModel
 from tests.model.reviews import Review
+from tests.model.test_export_rows import exported, released
 
 from airflow_handoff.decorators import Question
 from airflow_handoff.server.pages import grid
@@ -138,6 +139,16 @@ def shown(page):
         page = page.press("Next")
 
 
+def is_cell_of(cell, value):
+    """Return whether a spreadsheet cell has a value. Its dates count days from 30 December 1899."""
+    if isinstance(value, datetime):
+        days = (value - datetime(1899, 12, 30, tzinfo=timezone.utc)) / timedelta(days=1)
+        return cell == pytest.approx(days, abs=1e-6) or cell == f"{value:%Y-%m-%dT%H:%M:%S}Z"
+    if isinstance(value, date):
+        return cell == (value - date(1899, 12, 30)).days
+    return Decimal(str(cell)) == value if isinstance(value, Decimal) else cell == value
+
+
 @pytest.mark.parametrize("seed", [pytest.param(n, marks=[pytest.mark.full] * (n >= 4)) for n in range(48)])
 def test_downstream_receives_what_the_last_page_showed(airflow, monkeypatch, seed):
     """Two users edit different rows at the same time, for one to three rounds."""
@@ -164,3 +175,10 @@ def test_downstream_receives_what_the_last_page_showed(airflow, monkeypatch, see
     for row, expected in zip(rows, history.expected(), strict=True):
         assert all(isinstance(row[name], type(value)) for name, value in expected.items()), row
     assert {one["key"] for one in run.xcom("excluded")} == history.excluded
+    run.call("rita", "DELETE", run.path)
+    in_export = released(exported(run))
+    assert [row.keys() for row in in_export] == [
+        {n for n, one in row.items() if one is not None} for row in rows
+    ]
+    for row, cells in zip(rows, in_export, strict=True):
+        assert all(is_cell_of(cell, row[name]) for name, cell in cells.items()), (row, cells)

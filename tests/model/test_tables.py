@@ -10,9 +10,10 @@ from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 
 import pytest
+from airflow import settings
 from airflow.models import Log
 from airflow.utils.session import create_session
-from sqlalchemy import delete
+from sqlalchemy import delete, text
 from tests import invoices
 from tests.invoices import PaymentRun
 from tests.model.reviews import INVOICES, Review
@@ -93,6 +94,35 @@ def test_concurrent_corrections_of_a_table_are_kept(airflow):
     assert page.table()[0]["Vat"] == "0.16"
     page.press("Approve").press("Approve")
     assert [one.amount for one in released(run).values()][:3] == [1, 2, 4]
+
+
+def test_an_approver_who_is_asked_again_sees_the_new_changes_first(airflow):
+    """An edit of a row that was excluded in the meantime is not presented as the user's exclusion."""
+    run = payments(airflow, 10, required_approvals=2)
+    bob = run.open("bob").enter("INV-4108, Amount", "8.00").enter("INV-4109, Amount", "7.00")
+    changes = {f"INV-410{number}": {"amount": "1.00"} for number in range(8)}
+    run.approve("ada", row_changes=changes, excluded_rows={"INV-4108": "Paid"})
+    bob = bob.press("Approve")
+    assert "INV-4108 is now excluded: “Paid”. You entered “8.00”" in bob.text
+    bob.press("Approve")
+    page = run.open("ada")
+    for shown in (page.text, page.press("Approve").text):
+        assert shown.index("(bob) changed INV-4109") < shown.index("You changed INV-4100")
+
+
+@pytest.mark.parametrize("row_key", ["name", None])
+def test_an_input_says_what_it_conceals(airflow, row_key):
+    """Each row appears once, and the columns keep their order after a correction."""
+    at = datetime(2027, 1, 4, 9, 30, 15, 123456, timezone.utc)
+    rows = [{"name": f"n{number}", "remark": "x" * 99 + " ", "at": at, "id": number} for number in range(6)]
+    run = Review(airflow, rows, row_key=row_key, edit=True, required_approvals=2)
+    page = run.open("ada")
+    assert (page.text.count("+ 0.123456 s"), page.text.count(f"…{'x' * 12}␣"), len(page.table())) == (6, 6, 6)
+    assert page.response.text.count("<table") == 1
+    page.enter("Value, row 1, Id" if row_key is None else "n0, Id", "7").press("Approve").press("Approve")
+    run.approve("bob")
+    assert run.paid == [[rows[0] | {"id": 7}, *rows[1:]]]
+    assert "Name Remark At Id" in run.open("ada").text
 
 
 def test_case_correction_dropped(airflow):
@@ -207,6 +237,46 @@ def test_the_digest_covers_values_and_files_but_not_the_layout(airflow, monkeypa
     others = [digest(Question(result=rows, before=rows[:count]), **key) for count in (1, 2)]
     others += [digest(rows, attachments=files) for files in ({"a": "1"}, {"a": "2"}, {"b": "1"})]
     assert len({plain, *others}) == 6
+
+
+@pytest.fixture
+def large_xcoms(airflow):
+    """Apply the setting that the docs require on MySQL."""
+
+    def set_buffer(size):
+        if settings.engine.dialect.name == "mysql":
+            with create_session() as session:
+                session.execute(text(f"SET GLOBAL sort_buffer_size = {size}"))
+            settings.engine.dispose()
+
+    set_buffer(16 * 2**20)
+    yield
+    set_buffer("DEFAULT")
+
+
+@pytest.mark.skipif(os.environ.get("HANDOFF_DATABASE") != "mysql", reason="MySQL cannot sort large values")
+def test_rows_that_airflow_cannot_read_back_fail_before_anyone_is_asked(airflow):
+    """The task would otherwise fail after the first vote."""
+    assert payments(airflow, 1000).state("review") == "pending"
+    assert payments(airflow, 2000).state("review") == "failed"
+
+
+@pytest.mark.full
+def test_a_request_at_the_limits(airflow, large_xcoms):
+    """The files and the patch are larger than an audit log entry on MySQL."""
+    old, new = ([row | {"note": "ü" * 350} for row in invoices.rows(2000, seed)] for seed in (0, 1))
+    files = {name: os.urandom(5 * 2**20) for name in ("a.pdf", "b.pdf")}
+    arguments = {"row_key": "number", "edit": ["amount"], "allow_exclude": True, "required_approvals": 2}
+    run = Review(airflow, Question(result=new, before=old, attachments=files), **arguments)
+    changes = {row["number"]: {"amount": "1234.50"} for row in new[:1700]}
+    run.approve("ada", row_changes=changes, excluded_rows={"INV-6099": "Keep"})
+    page = run.open("bob")
+    assert page.press("Download b.pdf").response.content == files["b.pdf"]
+    page.press("Approve").press("Approve")
+    assert run.paid == [
+        [*(row | {"amount": Decimal("1234.50")} for row in new[:1700]), *new[1700:-1], old[-1]]
+    ]
+    assert run.open("bob").can_press("Corrected 1,700")
 
 
 def test_a_replaced_before_is_never_released(airflow):

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import pytest
+from dev.mysql import mysql
+from dev.stack import NEWEST, ROOT, VERSIONS, Stack
 
 from tests.system.browser import ENTER, SPACE, TAB, Browser, press
+from tests.system.conftest import Run
 from tests.system.pages import faults, keep, link_of, log_in, page_of, walk
 
 pytestmark = pytest.mark.needs("chromium", "chromedriver")
@@ -161,3 +164,27 @@ def test_sixty_rows_without_a_key_fit_a_few_screens(run, axe):
         run.stack.until("stage two", lambda: run.states().get("second_stage") == run.stack.suspended_state)
         browser.open(page_of(run, "second_stage"))
         look("rows-second-stage", ".stages")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("version", [VERSIONS[0], NEWEST])
+def test_a_table_on_mysql(version):
+    """With the documented setting, 2,000 rows are corrected, and asked anew after a clear."""
+    dags = ROOT / "tests" / "system" / "dags"
+    with (
+        mysql("--sort-buffer-size=16M") as url,
+        Stack(version, dags, dag_files=["tables.py"], database=url, auth_manager="fab") as stack,
+    ):
+        run = Run(stack, "table_payments", stack.trigger("table_payments"))
+        patch = {"row_changes": {"INV-4100": {"amount": "7"}}, "excluded_rows": {"INV-4101": "Счёт 👍"}}
+        for user, values in (("alice", patch), ("bob", {})):
+            run.wait_settled()
+            assert "of 2,000" in stack.client(user).get(page_of(run, "review")).text
+            assert run.answer("review", "Approve", values, user=user).status_code == 200
+        assert run.wait_run() == "success"
+        assert (run.xcom("pay")[0], "Decimal('7.00')" in run.xcom("pay")[1]) == (1999, True)
+        assert "Счёт 👍" in stack.client().get(page_of(run, "review")).text
+        assert stack.client().get("/handoff/history/export").content.startswith(b"PK")
+        run.clear("review", "pay")
+        run.wait_tasks({"review": stack.suspended_state})
+        assert "all 2,000 rows" in stack.client("alice").get(page_of(run, "review")).text

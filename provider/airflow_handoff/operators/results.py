@@ -63,6 +63,23 @@ def shown(
     return described if len(rendered(described, ENGLISH)) <= MAX_CHARS else found
 
 
+def in_order_of(shown: ShownResult, earlier: ShownResult) -> ShownResult:
+    """Restore the order of fields and columns, which PostgreSQL does not keep in an XCom."""
+    texts = {name: (getattr(shown, name), getattr(earlier, name)) for name in ("value", "types")}
+    ordered = {name: _ordered(*map(json.loads, pair)) for name, pair in texts.items() if None not in pair}
+    return shown.model_copy(
+        update={name: json.dumps(one, ensure_ascii=False) for name, one in ordered.items()}
+    )
+
+
+def _ordered(value: Any, like: Any) -> Any:
+    if isinstance(value, dict) and isinstance(like, dict):
+        return {key: _ordered(value[key], like.get(key)) for key in {**like, **value} if key in value}
+    if isinstance(value, list) and isinstance(like, list) and like:
+        return [_ordered(item, like[0]) for item in value]
+    return value
+
+
 def to_json(value: Any, *, round_trip: bool = False) -> Any:
     """Convert a value to JSON types. With *round_trip*, computed fields are omitted."""
     return to_jsonable_python(

@@ -5,9 +5,11 @@ from __future__ import annotations
 import difflib
 import functools
 import json
+import math
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from decimal import Decimal
 from typing import Any
 
 from airflow.sdk import Param
@@ -152,6 +154,13 @@ class Table:
             if nested := [name for name, value in row.items() if isinstance(value, dict | list)]:
                 raise InvalidQuestion(
                     f"{what} has a nested value in row {number}, column {nested[0]!r}. Convert it to text."
+                )
+            cells = corrections.fields_of(rows[number - 1]).items()
+            if odd := [
+                name for name, one in cells if isinstance(one, float | Decimal) and not math.isfinite(one)
+            ]:
+                raise InvalidQuestion(
+                    f"{what} has NaN or infinity in row {number}, column {odd[0]!r}. Replace it with None."
                 )
             if self.key is None:
                 continue

@@ -355,9 +355,13 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             shown = table.described(columns, _table_store(run), allow_exclude=self.allow_exclude)
         elif before is not None and not (isinstance(result, str) and isinstance(before, str)):
             raise InvalidQuestion('"before" requires "row_key", unless it and the result are both strings.')
-        ti.xcom_push(key=RESULT_KEY, value=decimals.preserved(result))
-        if before is not None:
-            ti.xcom_push(key=keys.XCom.BEFORE, value=decimals.preserved(before))
+        for key, value in {
+            RESULT_KEY: result,
+            **({} if before is None else {keys.XCom.BEFORE: before}),
+        }.items():
+            ti.xcom_push(key=key, value=decimals.preserved(value))
+            if shown:
+                self._check_readable(run.context, key)
         if shown and before is not None:
             shown = shown.model_copy(update={"before_digest": self._digest_of(run, before, keys.XCom.BEFORE)})
         return shown, edit
@@ -392,6 +396,16 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             attachments = (*diff, *(file for file in attachments if file.name != _TEXT_DIFF))
         state = state.model_copy(update={"result": shown, "attachments": attachments})
         return state.asking(state.question, held=self._digest_of(run, result, RESULT_KEY))
+
+    def _check_readable(self, context: Context, key: str) -> None:
+        """Fail before anyone reviews rows that neither this task nor the next could read back."""
+        try:
+            self._stored_result(context, key)
+        except Exception as error:  # The type differs between a worker and dag.test().
+            raise InvalidQuestion(
+                f"Airflow could not read the rows back from the XCom {key}. On MySQL, raise "
+                "sort_buffer_size to 16 MB, or use an XCom backend."
+            ) from error
 
     def _digest_of(self, run: RequestRunner, value: Any, key: str) -> str:
         try:
@@ -435,7 +449,8 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         shown = results.shown(
             result, _edited(run), is_private=known.is_private, markdown=known.markdown, table=table
         )
-        return state.model_copy(update={"result": shown.model_copy(update={"notice": known.notice})})
+        shown = results.in_order_of(shown, known).model_copy(update={"notice": known.notice})
+        return state.model_copy(update={"result": shown})
 
     def _answer_errors(self, run: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
         if self.APPROVE not in answer.chosen_options:  # A rejection needs no valid form.

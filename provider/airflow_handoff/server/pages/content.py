@@ -99,7 +99,8 @@ def _calculated_columns(
         columns = {column: one for column, one in kind.item.members.items() if one.schema.get("readOnly")}
         rows = [{column: cell for column, cell in row.items() if column not in columns} for row in value[key]]
         is_table = isinstance(Form({name: form[name]}, formats).controls[name], Table)
-        if is_table and rows == form[name].value and tables.fits_control(rows):
+        nested = [cell for row in rows for cell in row.values() if isinstance(cell, dict | list)]
+        if is_table and rows == form[name].value and tables.fits_control(nested):
             found[name] = {
                 label: [tables.cell_text(columns[column], row.get(column), formats) for row in value[key]]
                 for column, label in tables.labels(columns).items()

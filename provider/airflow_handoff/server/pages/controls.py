@@ -18,6 +18,7 @@ from airflow_handoff.hitl.fields import FieldType, Formats, InvalidInput, Path, 
 from airflow_handoff.hitl.fields.alignment import aligned
 from airflow_handoff.hitl.fields.base import Choice, to_json
 from airflow_handoff.hitl.fields.containers import ListOf, Record
+from airflow_handoff.hitl.fields.tables import fits_control
 from airflow_handoff.hitl.markdown import FEW_ROWS
 from airflow_handoff.hitl.question import COMMENT, FormField
 from airflow_handoff.hitl.text import cut, visible
@@ -28,6 +29,8 @@ from airflow_handoff.hitl.verdict import MAX_INPUT_BYTES
 _FEW_ROWS, MAX_ROWS = 200, 1_000
 #: Strings that may be longer than this get a text area.
 _LONG_TEXT = 200
+#: A long run of text without a symbol for a hidden character.
+_ORDINARY_TEXT = re.compile(r"([^][␣⇥↵]{12})[^][␣⇥↵]{8,}([^][␣⇥↵]{12})")
 _DATE, _TIME = r"\d{4}-\d\d-\d\d", r"\d\d:\d\d(:\d\d)?"
 _PICKERS = {"date": _DATE, "time": _TIME, "datetime-local": f"{_DATE}T{_TIME}"}
 
@@ -69,6 +72,17 @@ class Control:
     def hint(self) -> str:
         """Instructions for the input."""
         return self.kind.hint(self.formats)
+
+    @property
+    def concealed(self) -> str:
+        """What the input does not show of its value: a fraction of a second, or hidden characters."""
+        value = self.current
+        if not isinstance(value, str) or self.kind.control == "choice" or fits_control(value):
+            return ""
+        if self.widget in _PICKERS:
+            return "".join(f"+ 0{fraction} s" for fraction in re.findall(r"\.\d+", value)[:1])
+        shown = visible(value)
+        return "" if shown == value else _ORDINARY_TEXT.sub(r"\1…\2", shown)
 
     @property
     def has_picker(self) -> bool:

@@ -103,7 +103,10 @@ class Draft:
         conflicts = []
         for key, row in list(self.cells.items()):
             for column, (seen, texts) in row.items():
-                if key in review.proposed and column in review.table.editable:
+                if key in current.excluded and key not in self.included:
+                    gone = f"{review.name(key)} is now excluded: {controls.quoted([current.excluded[key]])}."
+                    conflicts.append(f"{gone} You entered {controls.quoted(texts)}, which was not kept.")
+                elif key in review.proposed and column in review.table.editable:
                     now = cell(review, key, column, review.row(key, current).get(column), formats)
                     if now.texts != seen and now.texts != texts:
                         conflicts.append(controls.conflict(now.label, texts, now.texts))

@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from airflow_handoff.hitl.fields import FieldType, Formats, tables
+from airflow_handoff.hitl.fields import FieldType, Formats
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.numbers import Number, to_decimal
 from airflow_handoff.hitl.review import Patch, Review
@@ -202,9 +202,7 @@ class Grid:
                     control.errors = [self.errors[key, name]] if (key, name) in self.errors else []
             values = _distinct(kind, [*(one.get(name) for one in history), value])
             was = [review.text(name, one, self.formats) for one in values[: None if name in edits else -1]]
-            is_shown = control is not None and (
-                name in edits or (control.widget != "fixed" and tables.fits_control(value))
-            )
+            is_shown = control is not None and control.widget != "fixed"
             yield Cell("" if is_shown else review.text(name, value, self.formats), was, control)
 
 

@@ -194,8 +194,17 @@ def _input(page: dict[str, Any], user: Any, entered: Entered, error: ApiError | 
     found["is_unsent"] = bool(entered.draft) or (entered.needs_summary and review is None)
     if state and review:
         found["corrections"] += summary.row_corrections(state, review, formats)
+    # An approver who is asked again must see the reason first.
+    me = respondent(user)
+    own = {
+        vote.respondent.name
+        for vote in (state.earlier if state else ())
+        if vote.respondent and vote.respondent.is_same_as(me)
+    }
+    found["corrections"].sort(key=lambda one: one[0] in own)
+    found["is_asked_again"] = bool(own and state and not state.vote_of(me))
     if entered.needs_summary and entered.is_kept and entered.is_valid:
-        found |= {"summary": summary.of(entered, respondent(user)), "is_refused": error is not None}
+        found |= {"summary": summary.of(entered, me), "is_refused": error is not None}
     elif state and review:
         (patch, errors), by = entered.applied, defaultdict[str, list[str]](list)
         for name, change in found["corrections"]:
