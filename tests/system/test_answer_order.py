@@ -9,11 +9,11 @@ from datetime import datetime, timezone
 
 import pytest
 from dev.cluster import Cluster
-from dev.stack import NEWEST, ROOT
+from dev.stack import NEWEST, ROOT, Stack
 
 from tests.system.browser import Browser
-from tests.system.pages import log_in, page_of
-from tests.system.remote import asking
+from tests.system.pages import keep, log_in, page_of
+from tests.system.remote import asking, start
 
 pytestmark = [pytest.mark.full, pytest.mark.needs("postgresql")]
 DAGS = ROOT / "tests" / "system" / "dags" / "order"
@@ -72,6 +72,57 @@ def test_arrival_decides_whether_a_vote_is_in_time(servers, is_in_time, expected
         start_counting(run)
     run.wait_run()
     assert (sent.result(), run.states()["pay"]) == expected, run.describe()
+
+
+def retry_until_saved(browser, stack, button, name, saved):
+    """Submit without JavaScript, retry with it, and then let the task count the earlier vote."""
+    browser.scripts(run=False)
+    browser.run("document.querySelector(arguments[0]).click()", button)
+    browser.until("a page without JavaScript", lambda: "Send again" in browser.text())
+    keep(browser, name)
+    browser.scripts(run=True)
+    browser.run("document.querySelector('#retry button').click()")
+    browser.until("the automatic retry", lambda: "Keep this page open" in browser.text())
+    set_slots(stack, 8)
+    browser.until("the confirmation", lambda: saved in browser.text(), timeout=120)
+
+
+def set_slots(stack, slots):
+    """Resize the pool in which the votes are counted."""
+    pool = {"name": "gate", "slots": slots, "include_deferred": False}
+    body = {"actions": [{"action": "create", "entities": [pool], "action_on_existence": "overwrite"}]}
+    stack.client().patch("/api/v2/pools", json=body).raise_for_status()
+
+
+@pytest.mark.needs("chromium", "chromedriver")
+def test_browser_retries_a_bulk_answer_and_a_corrected_table():
+    """The warning about unsent changes must not interrupt the retry."""
+    settings = {"AIRFLOW__HANDOFF__MAX_ANSWER_WAIT": "2"}
+    with Stack(NEWEST, DAGS, database="postgresql", env=settings) as stack, Browser() as browser:
+        set_slots(stack, 8)
+        run = start(stack, "pooled")
+        run.wait_tasks(dict.fromkeys(("plain", "table"), stack.suspended_state))
+        log_in(browser, stack, "bob")
+
+        set_slots(stack, 0)
+        assert run.answer("plain", "Approve", user="alice").status_code == 200
+        browser.open(f"{stack.url}/handoff/inbox?text=payment")
+        browser.run("document.querySelector('input[name=request]').click()")
+        browser.run("document.querySelector('select[name=option]').value = 'Approve'")
+        retry_until_saved(browser, stack, "[data-count]", "retry-bulk", "1 answered with Approve")
+
+        set_slots(stack, 0)
+        assert run.answer("table", "Approve", user="alice").status_code == 200
+        browser.open(page_of(run, "table"))
+        browser.run("document.querySelector('.grid td input[value=\"2\"]').focus()")
+        browser.press("5")
+        browser.run("document.querySelector('button[value=Approve]').click()")
+        browser.until("the summary", lambda: "Check your changes" in browser.text())
+        retry_until_saved(browser, stack, "button[value=Approve]", "retry-table", "Answer saved.")
+        for user in ("alice", "carol"):
+            stack.until("the vote", lambda user=user: run.answer("table", "Approve", user=user).is_success)
+        run.wait_tasks({"table": "success"})
+        assert run.xcom("table")[1]["amount"] == 52
 
 
 @pytest.mark.needs("chromium", "chromedriver")

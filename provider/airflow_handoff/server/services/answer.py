@@ -275,9 +275,8 @@ class AnswerService:
         self, request: OpenRequest, given: Submission
     ) -> tuple[OpenRequest, Decision | None] | None:
         """Authorize and validate an answer. Return ``None`` if the task must run its resolver first."""
-        access = await run_in_threadpool(Viewer(given.user).access, request)
         try:
-            return access.request, await run_in_threadpool(evaluate_answer, access, given)
+            return await run_in_threadpool(_evaluate, request, given)
         except ApiError as error:
             if error.code == "not_assigned" and await self._asks_resolver(request, given.user):
                 return None
@@ -313,6 +312,11 @@ class AnswerService:
         response = await other_providers.forward(request, given, airflow)
         telemetry.accepted(request, given, decided)
         return AcceptedAnswer(response, request)
+
+
+def _evaluate(request: OpenRequest, given: Submission) -> tuple[OpenRequest, Decision | None]:
+    access = Viewer(given.user).access(request)
+    return access.request, evaluate_answer(access, given)
 
 
 async def _prepare_to_wait(request: OpenRequest, place: Place, give_up: float, why: str) -> None:

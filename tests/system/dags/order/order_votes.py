@@ -41,3 +41,14 @@ with DAG("three"):
 
 with DAG("eight"):
     ApprovalOperator(task_id="ask", subject="Pay?", required_approvals=8)
+
+with DAG("pooled", default_args={"pool": "gate"}):
+    quorum = {"assigned_users": VOTERS, "required_approvals": 3}
+    ApprovalOperator(task_id="plain", subject="Release the payment run?", **quorum)
+
+    @task.approval(subject="Pay these invoices?", row_key="id", edit=["amount"], **quorum)
+    def table():
+        """Return the invoices."""
+        return [{"id": "a", "amount": 1}, {"id": "b", "amount": 2}]
+
+    table()
