@@ -112,11 +112,10 @@ mysql: $(call ready,$(NEWEST)-fab) ## Run the model-based tests on MySQL
 	@HANDOFF_DATABASE=mysql .venv-$(NEWEST)-fab/bin/python $(TESTS) -m "not full" tests/model
 
 COVERED = -m coverage run $(TESTS)
-coverage: $(call ready,$(NEWEST) $(NEWEST)-fab) tools ## Measure the coverage of unit, in-process and model tests
+coverage: $(call ready,$(NEWEST)) ## Measure the coverage of the quick unit and in-process tests
 	@$(BIN)/coverage erase
 	@$(BIN)/python $(COVERED) -m "$(QUICK)" tests/unit
 	@$(BIN)/python $(COVERED) -m "$(QUICK)" tests/inprocess
-	@HANDOFF_DATABASE=postgresql .venv-$(NEWEST)-fab/bin/python $(COVERED) -m "not full" tests/model
 	@$(BIN)/coverage combine --quiet && $(BIN)/coverage html --quiet --directory build/coverage/html
 	@for package in hitl _request server; do \
 		echo "$$package: $$($(BIN)/coverage report --format total --include "provider/airflow_handoff/$$package/*")%"; done

@@ -51,7 +51,7 @@ PINS["3.1.0"], PYTHONS["3.1.0"], GROUPS["3.1.0"] = ["apache-airflow==3.1.0"], PY
 PINS["3.1.0"] += ["fastapi<0.118", "cadwyn<6", "aiosqlite<0.22", "universal-pathlib<0.3", "httpx<0.29"]
 PINS["3.1.0"] += ["structlog<25.5", "pyjwt<2.11", "cryptography<51"]  # It fails with later versions.
 SEVERAL["minimum"] = ["3.1.0"]
-GROUPS[f"{NEWEST}-fab"] += ["sso", "coverage"]
+GROUPS[f"{NEWEST}-fab"].append("sso")
 #: KubernetesExecutor and EdgeExecutor have their own environment, because they slow down Airflow's start.
 _name = f"{NEWEST}-executors"
 PINS[_name] = [

@@ -9,7 +9,7 @@ from dev import rows
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import keys, variables
-from airflow_handoff._store.records import request_columns, task_columns
+from airflow_handoff._store.records import _request_columns, task_columns
 from airflow_handoff.compat.versions import IS_LATEST_OR_NEWER
 from airflow_handoff.doctor import examination
 from airflow_handoff.doctor.imports import check_imports
@@ -39,7 +39,7 @@ async def test_renamed_model_blocks_only_handoff_requests(api: Any, dag_id: str,
     rows.add_task(dag_id, "run", "ours")
     rows.add_task(dag_id, "run", "standard", ours=False, asked=rows.question(form={}))
     monkeypatch.delattr("airflow.models.hitl.HITLDetail")
-    request_columns.cache_clear()
+    _request_columns.cache_clear()
     task_columns.cache_clear()
     assert (await api.patch(dag_id, "ours", ["Approve"])).status_code == 503
     assert (await api.patch(dag_id, "standard", ["Approve"])).status_code == 200
