@@ -90,6 +90,15 @@ def test_excluding_a_difference_keeps_the_old_row(human):
     assert "4 rows (2 changed, 1 added, 1 removed)" in run.asked[0].content
 
 
+def test_old_rows_become_models_like_the_new_ones(human):
+    """A database returns dictionaries, and the annotation may say that the function returns a question."""
+    question = Question(result=invoices.payment_run(2).invoices, before=invoices.rows(3, seed=1))
+    human.will("review", "Approve", exclude={"INV-4100": "Keep", "INV-4102": "Keep"})
+    run = human.run(reviewing(question, list[Invoice] | Question, row_key="number", allow_exclude=True))
+    old = invoices.payment_run(3, seed=1).invoices
+    assert run.xcom("review") == [old[0], question.result[1], old[2]]
+
+
 def test_a_column_is_editable_without_a_row_key(human):
     """Rows are then identified by their number, and cannot be added or removed."""
     proposed = {"invoices": invoices.rows(3), "reference": "January"}
@@ -159,6 +168,13 @@ def test_attachments_are_templated(human, tmp_path):
     ]
 
 
+@dataclasses.dataclass
+class Unannotated:
+    """A row whose class no annotation names."""
+
+    id: int
+
+
 class Frame:
     """Looks like a data frame."""
 
@@ -175,6 +191,12 @@ BAD_INPUT = {
     "columns": ([{"id": 1} | {f"c{number}": 1 for number in range(30)}], {}, "31 columns"),
     "bytes": ([{"id": 1, "text": "x" * 2**21}], {}, "2 MB"),
     "before": (Question(result=[{"id": 1}], before=[{"id": 1}] * 2), {}, '"before" has the id'),
+    "class": ([Unannotated(1)], {}, "list[Invoice] | Question"),
+    "mixed": (
+        Question(result=[Unannotated(1)], before=[{"id": 1, "x": 2}]),
+        {"allow_exclude": True},
+        'Row 1 of "before"',
+    ),
     "frame": (Frame(), {}, "to_dicts"),
     "field": ({"rows": [{"id": 1}]}, {}, '"rows.id"'),
     "edit key": ([{"id": 1, "a": 1}], {"edit": ["id"]}, "editable columns are ['a']"),

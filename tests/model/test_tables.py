@@ -110,6 +110,34 @@ def test_an_approver_who_is_asked_again_sees_the_new_changes_first(airflow):
         assert shown.index("(bob) changed INV-4109") < shown.index("You changed INV-4100")
 
 
+def test_the_summary_names_reverted_changes_and_fixed_totals(airflow):
+    """An API client that sends only its own exclusion includes the earlier one again."""
+    result = {"total": Decimal("60.00"), "reference": "January", "invoices": invoices.rows(3)}
+    run = Review(airflow, result, required_approvals=2, **INVOICES)
+    run.approve("ada", excluded_rows={"INV-4100": "Fraud"})
+    run.approve("bob", excluded_rows={"INV-4101": "Duplicate"})
+    summary = run.open("ada").enter("INV-4102, Amount", "1").press("Approve").text
+    assert "(bob): INV-4100 included again, after an exclusion: Fraud" in summary
+    assert "whatever you change in the rows: Total." in summary
+
+
+def test_a_list_that_no_answer_can_hold_is_approved_as_it_is(airflow):
+    """It is a read-only table, and its other fields stay editable."""
+    result = {"reference": "January", "invoices": invoices.rows(500)}
+    run = Review(airflow, result, edit=True)
+    page = run.open("ada")
+    assert (len(page.table()), "too many to correct" in page.text) == (500, True)
+    page.enter("field-0", "Q1").press("Approve").press("Approve")
+    assert run.paid == [result | {"reference": "Q1"}]
+
+
+def test_a_new_row_can_leave_an_empty_column_empty(airflow):
+    """Nothing tells the type of such a column."""
+    run = Review(airflow, [{"name": "a", "paid": None}], edit=True)
+    run.open("ada").press("Add row").enter("Value, row 2, Name", "b").press("Approve").press("Approve")
+    assert run.paid == [[{"name": "a", "paid": None}, {"name": "b", "paid": None}]]
+
+
 @pytest.mark.parametrize("row_key", ["name", None])
 def test_an_input_says_what_it_conceals(airflow, row_key):
     """Each row appears once, and the columns keep their order after a correction."""

@@ -185,6 +185,6 @@ def test_a_table_on_mysql(version):
         assert (run.xcom("pay")[0], "Decimal('7.00')" in run.xcom("pay")[1]) == (1999, True)
         assert "Счёт 👍" in stack.client().get(page_of(run, "review")).text
         assert stack.client().get("/handoff/history/export").content.startswith(b"PK")
-        run.clear("review", "pay")
+        run.clear(["review", "pay"])
         run.wait_tasks({"review": stack.suspended_state})
         assert "all 2,000 rows" in stack.client("alice").get(page_of(run, "review")).text

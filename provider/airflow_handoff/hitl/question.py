@@ -27,7 +27,7 @@ FORBIDDEN_FIELDS = frozenset({"_options", SEEN, RESUMES})
 RESERVED_FIELDS = FORBIDDEN_FIELDS | {"map_index", COMMENT}
 #: The form fields that correct the cells of a table and exclude its rows.
 PATCH_FIELDS = ("row_changes", "excluded_rows")
-MAX_COMMENT_CHARS = 4_096
+MAX_COMMENT_CHARS, MAX_INPUT_BYTES = 4_096, 64 * 1024
 MAX_DEPTH = 32
 #: The integer range of MessagePack. A larger number in an answer crashes Airflow's supervisor.
 SMALLEST_INTEGER, LARGEST_INTEGER = -(2**63), 2**64 - 1

@@ -9,7 +9,7 @@ from typing import Any
 from airflow_handoff.hitl.fields import Formats, tables
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.markdown import MAX_CHARS
-from airflow_handoff.hitl.question import PATCH_FIELDS, field_name
+from airflow_handoff.hitl.question import MAX_INPUT_BYTES, PATCH_FIELDS, field_name
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.hitl.text import escaped, visible
 
@@ -125,6 +125,17 @@ def editing_fields(state: RequestState) -> set[str]:
     """Return the names of the form fields that correct the result."""
     patch = (name for name in PATCH_FIELDS if state.table and name in state.question.form)
     return {*map(field_name, state.result.edited if state.result else ()), *patch}
+
+
+def too_long_to_edit(state: RequestState) -> set[str]:
+    """Return the form fields whose list is too large for any answer, and which the result shows instead."""
+    if state.result is None or state.result.value is None:
+        return set()
+    values = {name: state.question.form[name].value for name in map(field_name, state.result.edited)}
+    lists = {
+        name: json.dumps(one, ensure_ascii=False) for name, one in values.items() if isinstance(one, list)
+    }
+    return {name for name, text in lists.items() if len(text.encode(errors="replace")) > MAX_INPUT_BYTES}
 
 
 def by_field(result: ShownResult, corrections: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:

@@ -219,7 +219,11 @@ class Review:
         """Format a change for reading."""
         key, column, before, after = change
         if column is None:
-            action = "included again" if after is None else f"excluded: {visible(str(after))}"
+            action = (
+                f"included again, after an exclusion: {visible(str(before))}"
+                if after is None
+                else f"excluded: {visible(str(after))}"
+            )
             return Change(self.name(key), "", action, (key,))
         old, new = (self.text(column, value, formats) for value in (before, after))
         return Change(f"{self.name(key)}, {self.labels[column]}", old, new, (key,))

@@ -21,6 +21,7 @@ from airflow_handoff.hitl.question import (
     COMMENT,
     FORBIDDEN_FIELDS,
     MAX_COMMENT_CHARS,
+    MAX_INPUT_BYTES,
     REJECT,
     Answer,
     FormField,
@@ -35,7 +36,6 @@ from airflow_handoff.hitl.state import PAYLOAD, STATUS, Event, EventName, Invali
 from airflow_handoff.hitl.values import input_reasons, normalized, shortened
 
 Because = Literal["answer", "voted"] | approvers.Because
-MAX_INPUT_BYTES = 64 * 1024
 #: Validation errors are stored with the request and shown to users, so their number is limited.
 MAX_REASONS = 10
 

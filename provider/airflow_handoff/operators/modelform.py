@@ -5,8 +5,9 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
+from dataclasses import is_dataclass
 from decimal import Decimal
-from typing import Any, TypeGuard
+from typing import Any, TypeGuard, get_args
 
 from airflow.sdk import Param
 from pydantic import BaseModel, TypeAdapter, ValidationError
@@ -167,6 +168,18 @@ def register_model(model: type) -> None:
             "it. Define the model at module level."
         )
     allow_deserialization(model)
+
+
+def register_rows(annotation: Any) -> None:
+    """Like :func:`register_model`, for the models and dataclasses in an annotation such as ``list[Row]``."""
+    for inner in get_args(annotation):
+        if (
+            isinstance(inner, type)
+            and (is_model(inner) or is_dataclass(inner))
+            and "." not in inner.__qualname__
+        ):
+            allow_deserialization(inner)
+        register_rows(inner)
 
 
 def to_json_value(value: Any, what: str = "the result") -> Any:

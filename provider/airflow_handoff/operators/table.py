@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import difflib
 import functools
 import json
@@ -78,7 +79,8 @@ class Table:
         """The rows of ``before``, which is a list or has the shape of the result."""
         if self.before is None:
             return []
-        return _checked_rows(corrections.fields_of(self.before).get(self.field or "", self.before), "before")
+        rows = _checked_rows(corrections.fields_of(self.before).get(self.field or "", self.before), "before")
+        return [_like(next(iter(self.rows), None), row) for row in rows]
 
     def split_edit(self, edit: Any) -> tuple[list[str], list[str]]:
         """Return the other fields and the columns that *edit* makes editable.
@@ -119,6 +121,13 @@ class Table:
         for what, rows in (("The result", self.rows), ('"before"', self.old_rows)):
             if len(rows) > MAX_ROWS:
                 raise InvalidQuestion(f"{what} has {len(rows):,} rows. The limit is {MAX_ROWS:,}.")
+        kinds = {dict if isinstance(row, Mapping) else type(row) for row in self.rows}
+        for number, row in enumerate(self.old_rows if allow_exclude and kinds else (), 1):
+            if (dict if isinstance(row, Mapping) else type(row)) not in kinds:
+                raise InvalidQuestion(
+                    f'Row {number} of "before" is not a valid {type(self.rows[0]).__name__}, so excluding '
+                    "its change would release a row of another type."
+                )
         columns = results.schema([*self.rows, *self.old_rows]).get("properties", {})
         if len(columns) > MAX_COLUMNS:
             raise InvalidQuestion(f"The table has {len(columns)} columns. The limit is {MAX_COLUMNS}.")
@@ -287,6 +296,14 @@ def _masked(rows: Sequence[Row], columns: Mapping[str, Any]) -> list[Row]:
 
 def _dumps(value: Any) -> bytes:
     return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode(errors="backslashreplace")
+
+
+def _like(example: Any, row: Any) -> Any:
+    """Convert a mapping to the model or dataclass of the other rows, if it is valid as one."""
+    if isinstance(row, Mapping) and not isinstance(example, Mapping | None):
+        with contextlib.suppress(TypeError, ValueError):
+            return type(example)(**row)
+    return row
 
 
 def _names(edit: Any) -> list[str]:

@@ -9,7 +9,7 @@ import asyncio
 import functools
 import inspect
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, fields, is_dataclass, replace
+from dataclasses import dataclass, fields, replace
 from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, get_args, get_type_hints
 
 from airflow.sdk import Param
@@ -296,9 +296,8 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         self.result_model = hint if modelform.is_model(hint) else None
         if self.result_model is not None:
             modelform.register_model(self.result_model)
-        for row in get_args(hint) if row_key else ():
-            if modelform.is_model(row) or (isinstance(row, type) and is_dataclass(row)):
-                modelform.register_model(row)
+        if row_key or edit:
+            modelform.register_rows(hint)
 
     @property
     def _continues(self) -> bool:
@@ -324,8 +323,8 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         if isinstance(result, BaseModel) and type(result) is not self.result_model:
             raise InvalidQuestion(
                 f"{self.python_callable.__qualname__} returns a {type(result).__qualname__}. Annotate "
-                f"it with `-> {type(result).__qualname__}` so that downstream tasks can deserialize the "
-                "result."
+                f"it with `-> {type(result).__qualname__}`, or `-> {type(result).__qualname__} | Question`, "
+                "so that downstream tasks can deserialize the result."
             )
         table, edit = self._store_result(run, result, given.get("before"))
         overrides = {name: value for name, value in given.items() if name != "before"}
@@ -355,15 +354,12 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             shown = table.described(columns, _table_store(run), allow_exclude=self.allow_exclude)
         elif before is not None and not (isinstance(result, str) and isinstance(before, str)):
             raise InvalidQuestion('"before" requires "row_key", unless it and the result are both strings.')
-        for key, value in {
-            RESULT_KEY: result,
-            **({} if before is None else {keys.XCom.BEFORE: before}),
-        }.items():
-            ti.xcom_push(key=key, value=decimals.preserved(value))
-            if shown:
-                self._check_readable(run.context, key)
+        ti.xcom_push(key=RESULT_KEY, value=decimals.preserved(result))
+        if before is not None:
+            ti.xcom_push(key=keys.XCom.BEFORE, value=decimals.preserved(before))
         if shown and before is not None:
-            shown = shown.model_copy(update={"before_digest": self._digest_of(run, before, keys.XCom.BEFORE)})
+            held = self._digest_of(run, before, keys.XCom.BEFORE, is_table=True)
+            shown = shown.model_copy(update={"before_digest": held})
         return shown, edit
 
     def _table(self, result: Any, before: Any) -> Table | None:
@@ -395,25 +391,30 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             diff = files.attach(run.context["ti"], {_TEXT_DIFF: text_difference(before, result)})
             attachments = (*diff, *(file for file in attachments if file.name != _TEXT_DIFF))
         state = state.model_copy(update={"result": shown, "attachments": attachments})
-        return state.asking(state.question, held=self._digest_of(run, result, RESULT_KEY))
+        held = self._digest_of(run, result, RESULT_KEY, is_table=state.table is not None)
+        return state.asking(state.question, held=held)
 
-    def _check_readable(self, context: Context, key: str) -> None:
-        """Fail before anyone reviews rows that neither this task nor the next could read back."""
-        try:
-            self._stored_result(context, key)
-        except Exception as error:  # The type differs between a worker and dag.test().
-            raise InvalidQuestion(
-                f"Airflow could not read the rows back from the XCom {key}. On MySQL, raise "
-                "sort_buffer_size to 16 MB, or use an XCom backend."
-            ) from error
-
-    def _digest_of(self, run: RequestRunner, value: Any, key: str) -> str:
+    def _digest_of(self, run: RequestRunner, value: Any, key: str, *, is_table: bool) -> str:
+        """Return the digest of a stored value. Fail before anyone reviews one that cannot be read back."""
         try:
             pulled = comms.as_pulled(decimals.preserved(value))
+        except ImportError as error:
+            raise InvalidQuestion(
+                f"{error} For the rows of a table, it is enough to name their class in the function's "
+                "annotation, as in `-> list[Invoice]` or `-> list[Invoice] | Question`."
+            ) from error
         except ValidationError as error:
             raise InvalidQuestion(
                 f"Airflow cannot read the model {error.title} back from an XCom. A model with aliases needs "
                 'populate_by_name=True, and one with computed fields cannot have extra="forbid".'
+            ) from error
+        try:
+            if is_table:
+                self._stored_result(run.context, key)
+        except Exception as error:  # The type differs between a worker and dag.test().
+            raise InvalidQuestion(
+                f"Airflow could not read the rows back from the XCom {key}. On MySQL, raise "
+                "sort_buffer_size to 16 MB, or use an XCom backend."
             ) from error
         return digest.of_stored(pulled, lambda: self._stored_result(run.context, key), comms.encoded)
 
@@ -636,8 +637,10 @@ def headline(function: Callable[..., Any]) -> str:
 
 
 def return_annotation(function: Callable[..., Any]) -> Any:
-    """Return a function's resolved return annotation, or ``None``."""
+    """Return a function's resolved return annotation without ``| Question``, or ``None``."""
     try:
-        return get_type_hints(function).get("return")
+        hint = get_type_hints(function).get("return")
     except Exception:  # The annotation may use a name imported only under TYPE_CHECKING.
         return None
+    others = [one for one in get_args(hint) if one is not Question]
+    return others[0] if len(others) == 1 and Question in get_args(hint) else hint

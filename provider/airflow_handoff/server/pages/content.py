@@ -66,7 +66,11 @@ def of(request: OpenRequest, status: Status, formats: Formats, *, has_table: boo
             shown = shown.model_copy(update={"is_outdated": True})
         calculated = _calculated_columns(shown, form, formats) if is_pending else {}
         in_form = (*shown.in_form, *(key for key in shown.edited if field_name(key) in calculated))
+        too_long = result.too_long_to_edit(state) if is_pending else set()
+        in_form = tuple(key for key in in_form if field_name(key) not in too_long)
         return page | {
+            "too_long": too_long,
+            "not_recalculated": _stored_numbers(shown),
             "calculated": calculated,
             "body": markdown(result.description(state)),
             "released": markdown(result.rendered(shown, formats, in_form, numbered=True), None),
@@ -83,6 +87,17 @@ def of(request: OpenRequest, status: Status, formats: Formats, *, has_table: boo
     limit = MAX_CHARS if is_pending else _MAX_ROW_CHARS
     page["body"] = markdown(body if state or is_pending else _VOTE_COUNT.sub("", body), limit)
     return page | {"truncated": len(body) > limit}
+
+
+def _stored_numbers(shown: ShownResult) -> list[str]:
+    """Return the labels of the numbers next to a table that could be taken for its totals, but are fixed."""
+    values, types = result.by_field(shown, {}) if shown.table else ({}, {})
+    kinds = {
+        key: type_of(types.get(key), value)
+        for key, value in values.items()
+        if key not in result.computed(shown)
+    }
+    return [kind.label(key) for key, kind in kinds.items() if kind.control == "number"]
 
 
 def _calculated_columns(

@@ -20,10 +20,9 @@ from airflow_handoff.hitl.fields.base import Choice, to_json
 from airflow_handoff.hitl.fields.containers import ListOf, Record
 from airflow_handoff.hitl.fields.tables import fits_control
 from airflow_handoff.hitl.markdown import FEW_ROWS
-from airflow_handoff.hitl.question import COMMENT, FormField
+from airflow_handoff.hitl.question import COMMENT, MAX_INPUT_BYTES, FormField
 from airflow_handoff.hitl.text import cut, visible
 from airflow_handoff.hitl.values import input_errors
-from airflow_handoff.hitl.verdict import MAX_INPUT_BYTES
 
 #: A list with more rows than the first limit is edited as JSON if it is too large to be an answer.
 _FEW_ROWS, MAX_ROWS = 200, 1_000
@@ -223,7 +222,9 @@ class Group(Control):
         self.children: dict[str, Control] = {}
         for index, (name, kind) in enumerate(self.kind.members.items()):
             value = (
-                kind.schema.get("default", UNSET) if self.current is None else self.current.get(name, UNSET)
+                kind.schema.get("default", UNSET if kind.schema else None)
+                if self.current is None
+                else self.current.get(name, UNSET)
             )
             required = name in self.kind.schema.get("required", ())
             label = f"{self.label}, {kind.label(name)}"

@@ -12,7 +12,7 @@ from typing import Any
 
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.question import COMMENT, PATCH_FIELDS, REJECT, FormField, Question
-from airflow_handoff.hitl.result import editing_fields
+from airflow_handoff.hitl.result import editing_fields, too_long_to_edit
 from airflow_handoff.hitl.review import Patch, Review
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
@@ -121,8 +121,10 @@ class Entered:
 
 
 def _fields(request: OpenRequest, question: Question) -> Mapping[str, FormField]:
-    has_table = request.state is not None and request.state.table is not None
-    return {name: one for name, one in question.form.items() if not (has_table and name in PATCH_FIELDS)}
+    """Return the fields that have controls. The others keep their defaults, or are the table's patch."""
+    state = request.state
+    omitted = {*too_long_to_edit(state), *(PATCH_FIELDS if state.table else ())} if state else ()
+    return {name: one for name, one in question.form.items() if name not in omitted}
 
 
 def seen_form(request: OpenRequest, sent: forms.Sent) -> Form | None:

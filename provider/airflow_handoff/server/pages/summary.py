@@ -8,7 +8,7 @@ from typing import Any
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.fields.display import Change
 from airflow_handoff.hitl.question import PATCH_FIELDS, Respondent
-from airflow_handoff.hitl.review import Patch, Review, authors
+from airflow_handoff.hitl.review import Patch, Review, RowChange, authors
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.text import cut
 from airflow_handoff.hitl.votes import current_votes
@@ -40,10 +40,19 @@ def field_corrections(state: RequestState, formats: Formats) -> Iterator[tuple[s
 
 
 def row_corrections(state: RequestState, review: Review, formats: Formats) -> Iterator[tuple[str, Change]]:
-    """Like :func:`field_corrections`, for the rows of a table."""
-    by = authors((*state.earlier, *state.votes))
-    for change in review.changes(Patch(), Patch.of(display.defaults(state.question.form))):
-        yield by.get((change.key, change.column), ""), review.described(change, formats)
+    """Like :func:`field_corrections`, for the rows of a table. Changes that were reverted come first."""
+    by, reverted = authors((*state.earlier, *state.votes)), dict[tuple[Any, ...], tuple[str, RowChange]]()
+    for vote in current_votes(state):
+        old, new = (Patch.of({name: pair[side] for name, pair in vote.changed.items()}) for side in (0, 1))
+        reverted |= {
+            one[:2]: ((vote.respondent or vote.counts_for).name, one) for one in review.changes(old, new)
+        }
+    net = {
+        one[:2]: (by.get(one[:2], ""), one)
+        for one in review.changes(Patch(), Patch.of(display.defaults(state.question.form)))
+    }
+    for who, change in (*(one for place, one in reverted.items() if place not in net), *net.values()):
+        yield who, review.described(change, formats)
 
 
 def of(entered: Entered, user: Respondent) -> dict[str, Any]:
