@@ -71,8 +71,17 @@ MUTATIONS = {
 _TABLES = ("tests/unit/guards",)
 _STARTS = ("tests/model/test_start_check.py", "-k")
 _FAILURES = ("tests/model/test_guard_failures.py", "-k")
+_ROWS = ("tests/model/test_generated_tables.py", "-m", "not full")
 #: Mutations that particular tests must notice, with the arguments for pytest.
 TESTS = {
+    # Tables
+    "excluded-change-released": (
+        "(old if key in patch.excluded else proposed)[key]",
+        "{**old, **proposed}[key]",
+        _ROWS,
+    ),
+    "draft-drops-earlier-changes": ("{key: dict(row) for key, row in current.changes.items()}", "{}", _ROWS),
+    "proposed-rows-exported": ('store("released.json", _dumps(rows))', 'files["released"]', _ROWS),
     # Matching items
     "swapped-literals-match": ("by_length <= 1", "True", _TABLES),
     "moved-literals-match": (" and not any(moved)", "", _TABLES),

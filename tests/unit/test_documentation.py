@@ -58,9 +58,9 @@ def test_the_dag_of_the_readme_parses():
     """The README's Dag is a Dag with the tasks it shows."""
     sources = [p.values[0] for p in blocks("python") if p.id.startswith("README")]
     namespace: dict[str, object] = {"__name__": "readme"}
-    source = next(s for s in sources if "@dag" in s).replace("\nexpense()\n", "\nmade = expense()\n")
+    source = next(s for s in sources if "@dag" in s).replace("\npayment_run()\n", "\nmade = payment_run()\n")
     exec(source, namespace)
-    assert set(namespace["made"].task_ids) == {"approve", "post"}
+    assert set(namespace["made"].task_ids) == {"review", "pay"}
 
 
 def shell_lines() -> Iterator[pytest.param]:
