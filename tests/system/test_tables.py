@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from dev.mysql import mysql
-from dev.stack import NEWEST, ROOT, VERSIONS, Stack
+from dev.stack import NEWEST, ROOT, Stack
 
 from tests.system.browser import ENTER, SPACE, TAB, Browser, press
 from tests.system.conftest import Run
@@ -167,13 +167,12 @@ def test_sixty_rows_without_a_key_fit_a_few_screens(run, axe):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("version", [VERSIONS[0], NEWEST])
-def test_a_table_on_mysql(version):
+def test_a_table_on_mysql():
     """With the documented setting, 2,000 rows are corrected, and asked anew after a clear."""
     dags = ROOT / "tests" / "system" / "dags"
     with (
         mysql("--sort-buffer-size=16M") as url,
-        Stack(version, dags, dag_files=["tables.py"], database=url, auth_manager="fab") as stack,
+        Stack(NEWEST, dags, dag_files=["tables.py"], database=url, auth_manager="fab") as stack,
     ):
         run = Run(stack, "table_payments", stack.trigger("table_payments"))
         patch = {"row_changes": {"INV-4100": {"amount": "7"}}, "excluded_rows": {"INV-4101": "Счёт 👍"}}

@@ -98,12 +98,12 @@ class Draft:
     def __bool__(self) -> bool:
         return bool(self.cells or self.excluded or self.included)
 
-    def drop_conflicts(self, review: Review, current: Patch, formats: Formats) -> list[str]:
+    def drop_conflicts(self, review: Review, earlier: Patch, current: Patch, formats: Formats) -> list[str]:
         """Remove the changes to cells and rows that are no longer as the user saw them, and describe them."""
         conflicts = []
         for key, row in list(self.cells.items()):
             for column, (seen, texts) in row.items():
-                if key in current.excluded and key not in self.included:
+                if key in current.excluded and key not in earlier.excluded:
                     gone = f"{review.name(key)} is now excluded: {controls.quoted([current.excluded[key]])}."
                     conflicts.append(f"{gone} You entered {controls.quoted(texts)}, which was not kept.")
                 elif key in review.proposed and column in review.table.editable:

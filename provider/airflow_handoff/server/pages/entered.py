@@ -58,15 +58,18 @@ class Entered:
     def of(cls, request: OpenRequest, sent: forms.Sent) -> Entered:
         """Read a submitted form."""
         formats = submitted_formats(sent)
-        found, seen = cls.initial(request, formats), seen_form(request, sent)
+        found, seen = cls.initial(request, formats), _seen(request, sent)
         found.sent, found.draft, found.is_kept = sent, Draft.of(sent), seen is not None
         found.is_current = (sent.get("ti_id"), sent.get("digest")) == (request.record.ti_id, request.digest)
-        if seen is not None and sent.get("digest") == request.digest:
-            found.form = seen
-        elif seen is not None:
-            found.conflicts += found.form.take_over(seen)
+        if seen is not None:
+            form = Form(_fields(request, seen), formats, sent)
+            if sent.get("digest") == request.digest:
+                found.form = form
+            else:
+                found.conflicts += found.form.take_over(form)
         if found.review is not None and not found.is_current:
-            found.conflicts += found.draft.drop_conflicts(found.review, found.current, formats)
+            earlier = Patch.of(display.defaults(seen.form) if seen else {})
+            found.conflicts += found.draft.drop_conflicts(found.review, earlier, found.current, formats)
         return found
 
     @property
@@ -127,18 +130,14 @@ def _fields(request: OpenRequest, question: Question) -> Mapping[str, FormField]
     return {name: one for name, one in question.form.items() if name not in omitted}
 
 
-def seen_form(request: OpenRequest, sent: forms.Sent) -> Form | None:
-    """Return the submitted form, if it was rendered for the current values or before a correction of them."""
+def _seen(request: OpenRequest, sent: forms.Sent) -> Question | None:
+    """Return the question that a form was rendered for, if at most corrections have changed it since."""
     state, question, digest = request.state, request.question, request.digest
     for vote in reversed((*state.earlier, *state.votes) if state else ()):
         if state and vote.changed and digest != sent.get("digest"):
             question = question.filled_in({name: old for name, (old, _) in vote.changed.items()})
             digest = state.asking(question).digest
-    return (
-        Form(_fields(request, question), submitted_formats(sent), sent)
-        if digest == sent.get("digest")
-        else None
-    )
+    return question if digest == sent.get("digest") else None
 
 
 def submission(user: Any, sent: forms.Sent, asked: OpenRequest, channel: str) -> Submission:
@@ -167,5 +166,6 @@ def submission(user: Any, sent: forms.Sent, asked: OpenRequest, channel: str) ->
 
 def unsent(request: OpenRequest, sent: forms.Sent) -> list[str]:
     """List a user's changes without revealing the current question."""
-    seen = seen_form(request, sent) if request.state else None
-    return [*(seen.edits() if seen else ()), *Draft.of(sent).described()]
+    seen = _seen(request, sent) if request.state else None
+    edits = Form(_fields(request, seen), submitted_formats(sent), sent).edits() if seen else ()
+    return [*edits, *Draft.of(sent).described()]
