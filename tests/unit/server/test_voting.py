@@ -185,18 +185,17 @@ async def test_vote_that_arrives_before_suspension_waits_for_other_votes(api, da
 async def test_vote_that_loses_a_race_does_not_approve_a_correction(api, dag_id, monkeypatch):
     """It reads the request again when the row is corrected but the state is not."""
     ask(dag_id, required_approvals=3)
-    ready = answer.AnswerService._ready
+    write = answer.AnswerService._write
 
     async def before_a_correction(*arguments):
-        monkeypatch.setattr(answer.AnswerService, "_ready", ready)
-        validated = await ready(*arguments)
+        monkeypatch.setattr(answer.AnswerService, "_write", write)
         assert (await api.patch(dag_id, "gate", ["Approve"], {"n": 7}, user="alice")).status_code == 200
         kwargs = records.read_request(dag_id, "run", "gate", -1).next_kwargs
         rows.count(dag_id, "run", "gate")
         at_each_poll(monkeypatch, before_suspension(dag_id, kwargs))
-        return validated
+        return await write(*arguments)
 
-    monkeypatch.setattr(answer.AnswerService, "_ready", before_a_correction)
+    monkeypatch.setattr(answer.AnswerService, "_write", before_a_correction)
     response = await api.approve(dag_id, "gate", user="bob")
     assert (response.status_code, "open" in response.json()) == (409, True), response.text
 
@@ -207,14 +206,13 @@ async def test_vote_is_not_stored_if_an_earlier_one_took_a_ticket_after_its_vali
     """Another API server can write the ticket at any time, so the order is checked under the lock."""
     monkeypatch.setattr(answer.AnswerService, "max_wait", 0)
     ask(dag_id, required_approvals=2)
-    ready = answer.AnswerService._ready
+    write = answer.AnswerService._write
 
-    async def before_a_ticket(*arguments):
-        request, decided = await ready(*arguments)
+    async def before_a_ticket(service, request, *arguments):
         tickets.write(request.record, "alice", tickets.Ticket(0, "veto", rows.utcnow()), tickets.now() + 600)
-        return request, decided
+        return await write(service, request, *arguments)
 
-    monkeypatch.setattr(answer.AnswerService, "_ready", before_a_ticket)
+    monkeypatch.setattr(answer.AnswerService, "_write", before_a_ticket)
     assert (await api.approve(dag_id, "gate", user="bob")).status_code == 425
     assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
 

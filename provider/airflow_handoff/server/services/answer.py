@@ -196,17 +196,22 @@ class AnswerService:
         async with self.turn:
             return await run_in_threadpool(self._write_together, asked)
 
+    def _ready_at_once(
+        self, request: OpenRequest, given: Submission
+    ) -> tuple[OpenRequest, Decision | None] | None:
+        """Return the validated answer if its task is ready. Only the write then looks for tickets."""
+        is_open = request.state is not None and request.status is RequestStatus.OPEN
+        if is_open and not request.settled_in(datetime.now(timezone.utc), self.settle):
+            with contextlib.suppress(ApiError):
+                return _evaluate(request, given)
+        return None
+
     def _write_together(self, asked: Sequence[tuple[OpenRequest, Submission]]) -> list[AcceptedAnswer | None]:
-        now, validated = datetime.now(timezone.utc), {}
-        for number, (request, given) in enumerate(asked):
-            if (
-                request.state
-                and request.status is RequestStatus.OPEN
-                and not request.settled_in(now, self.settle)
-            ):
-                with contextlib.suppress(ApiError):
-                    access = Viewer(given.user).access(request)
-                    validated[number] = access.request, given, evaluate_answer(access, given)
+        validated = {
+            number: (ready[0], given, ready[1])
+            for number, (request, given) in enumerate(asked)
+            if (ready := self._ready_at_once(request, given))
+        }
         try:
             results = dict(zip(validated, _store(list(validated.values())), strict=True))
         except Exception:
@@ -221,10 +226,12 @@ class AnswerService:
         self, task_key: TaskKey, place: Place, airflow: AirflowClient | None, give_up: float
     ) -> AcceptedAnswer:
         watch = _Watch(task_key, await _read(task_key), place.given.expected)
+        ready = await run_in_threadpool(self._ready_at_once, watch.request, place.given)
+        if ready and isinstance(result := await self._write(*ready, place, airflow), AcceptedAnswer):
+            return result
         for attempt in itertools.count(1):
             request, decided = await self._ready(watch, place, give_up)
-            async with self.turn:
-                result = await self._write(request, place, decided, airflow)
+            result = await self._write(request, decided, place, airflow)
             if isinstance(result, AcceptedAnswer):
                 place.ticket = None  # The same transaction has released it.
                 return result
@@ -301,15 +308,16 @@ class AnswerService:
             return await run_in_threadpool(answers.wake, request.record, event, RESUMABLE_TRIGGERS)
 
     async def _write(
-        self, request: OpenRequest, place: Place, decided: Decision | None, airflow: AirflowClient | None
+        self, request: OpenRequest, decided: Decision | None, place: Place, airflow: AirflowClient | None
     ) -> AcceptedAnswer | str:
         """Store the answer, or return how the request has changed since it was validated."""
         given, ticket = place.given, place.ticket and place.ticket.key
-        if request.state is not None or request.record.non_python:
-            return (await run_in_threadpool(_store, [(request, given, decided)], ticket))[0]
-        if airflow is None:
-            raise ApiError(403, "Log in to answer this request.")
-        response = await other_providers.forward(request, given, airflow)
+        async with self.turn:
+            if request.state is not None or request.record.non_python:
+                return (await run_in_threadpool(_store, [(request, given, decided)], ticket))[0]
+            if airflow is None:
+                raise ApiError(403, "Log in to answer this request.")
+            response = await other_providers.forward(request, given, airflow)
         telemetry.accepted(request, given, decided)
         return AcceptedAnswer(response, request)
 
