@@ -168,6 +168,19 @@ def test_attachments_are_templated(human, tmp_path):
     ]
 
 
+def test_a_local_attachment_is_not_needed_after_the_answer(human, tmp_path):
+    """The task may resume on another worker."""
+    (path := tmp_path / "report.txt").write_text("Fine")
+    with DAG("local") as dag:
+        arguments = {"subject": "Check", "attachments": {"report.txt": path}}
+        HITLEntryOperator.partial(task_id="entry", notifiers=lambda _: path.unlink(), **arguments).expand(
+            body=["One"]
+        )
+    human.will("entry", "OK")
+    run = human.run(dag)
+    assert (run.state, path.exists(), run.asked[0].attachments) == ("success", False, {"report.txt": b"Fine"})
+
+
 @dataclasses.dataclass
 class Unannotated:
     """A row whose class no annotation names."""

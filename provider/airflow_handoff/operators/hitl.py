@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Callable, Collection, Mapping, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from airflow_handoff.compat.versions import require_airflow
@@ -377,6 +378,10 @@ class HITLOperator(BaseOperator):
 
     def render_template(self, content: Any, context: Context, *args: Any, **kwargs: Any) -> Any:
         """Keep literal options and assignees as they are. Native rendering would make ``"None"`` a null."""
+        # Airflow 3.1 fails if a local path does not exist, and the task may resume on another worker.
+        attached = self.attachments.values() if isinstance(self.attachments, Mapping) else ()
+        if type(content) is type(Path()) and any(content is one for one in attached):
+            return content
         if any(content is getattr(self, name, None) for name in _UNRENDERED) and arguments.is_literal(
             content
         ):
