@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import html
 import re
+from datetime import datetime
 
 import pytest
 from tests.model.reviews import Review
@@ -93,6 +94,27 @@ def test_retry_does_not_approve_a_correction(airflow, channel, user, expected):
     run.advance()
     response = send_again(airflow, user, page)
     assert (response.status_code, "data-retry" in response.text, run.voters()) == (expected, False, ["cleo"])
+
+
+@pytest.mark.parametrize(("channel", "user"), [("page", "bob"), ("link", None)])
+@pytest.mark.parametrize("event", ["cleared", "decided"])
+def test_retry_that_fails_says_so_and_repeats_the_input(airflow, monkeypatch, channel, user, event):
+    monkeypatch.setattr("airflow_handoff.server.services.tickets.RETRY_WITHIN", 0)
+    run = counting(airflow)
+    page = run.answer("bob", "Reject", channel=channel)
+    run.clear() if event == "cleared" else run.approve("cleo")
+    text = send_again(airflow, user, page, comment=["Wrong account"]).text
+    assert ("Your answer was not saved." in text, "Comment: Wrong account" in text) == (True, True), text
+
+
+def test_timeline_shows_when_a_delayed_vote_was_sent(airflow):
+    run = counting(airflow)
+    page = run.answer("bob", channel="page")
+    airflow.clock.shift(5 * MINUTE)
+    run.advance()
+    closed = airflow.call("bob", "GET", send_again(airflow, "bob", page).headers["location"]).text
+    ((sent, saved),) = re.findall(r'sent <time datetime="([^"]+)".*? saved <time datetime="([^"]+)"', closed)
+    assert 5 * MINUTE < datetime.fromisoformat(saved) - datetime.fromisoformat(sent) < 6 * MINUTE
 
 
 def test_retry_keeps_the_draft_of_a_table(airflow):

@@ -220,8 +220,8 @@ def _message(request: Request, status: int, text: str, **more: Any) -> Response:
 
 def _handle_api_error(request: Request, error: Any) -> Response:
     by_link = request.url.path.endswith("/link")
-    current = link.current_page(request, error.record) if isinstance(error, link.Outdated) else None
-    unsent = error.unsent if isinstance(error, link.Outdated) else ()
+    record, unsent = (error.record, error.unsent) if isinstance(error, link.Outdated) else (None, [])
+    current = link.current_page(request, record) if record else None
     response = _message(request, error.status, error.detail, by_link=by_link, current=current, unsent=unsent)
     if error.retry_after is not None:
         response.headers["Retry-After"] = str(error.retry_after)

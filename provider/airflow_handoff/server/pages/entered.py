@@ -164,8 +164,9 @@ def submission(user: Any, sent: forms.Sent, asked: OpenRequest, channel: str) ->
     return Submission(user, entered.options, values, channel, expected)
 
 
-def unsent(request: OpenRequest, sent: forms.Sent) -> list[str]:
+def unsent(request: OpenRequest | None, sent: forms.Sent) -> list[str]:
     """List a user's changes without revealing the current question."""
-    seen = _seen(request, sent) if request.state else None
-    edits = Form(_fields(request, seen), submitted_formats(sent), sent).edits() if seen else ()
-    return [*edits, *Draft.of(sent).described()]
+    seen = _seen(request, sent) if request and request.state else None
+    edits = Form(_fields(request, seen), submitted_formats(sent), sent).edits() if request and seen else ()
+    comment = [f"Comment: {text}"] if (text := sent.get("comment", "").strip()) else []
+    return [*edits, *Draft.of(sent).described(), *comment]

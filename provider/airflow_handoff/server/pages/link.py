@@ -54,7 +54,7 @@ def _slow_down(rate: Rate, caller: str) -> None:
 class Outdated(ApiError):
     """Raised for an authentic link whose request is no longer pending."""
 
-    def __init__(self, detail: str, record: records.RequestRecord) -> None:
+    def __init__(self, detail: str, record: records.RequestRecord | None) -> None:
         super().__init__(410, detail)
         self.record = record
         #: The changes that the user had made on the link's page.
@@ -130,7 +130,7 @@ def _asked(link: Opened) -> OpenRequest:
     """Return a link's request. Raise if it was replaced or the user has lost access."""
     record = records.read_attempt(link.claim.ti_id)
     if record is None:
-        raise ApiError(410, _GONE)
+        raise Outdated(_GONE, None)
     if reason := link_denial(link.person, record.dag_id):
         raise ApiError(403, reason, code="barred")
     asked = OpenRequest.of(record)
@@ -154,7 +154,9 @@ def _asked_with(link: Opened, sent: forms.Sent) -> OpenRequest:
     try:
         return _asked(link)
     except Outdated as error:
-        error.unsent = entered.unsent(OpenRequest.leniently(error.record), sent)
+        error.unsent = entered.unsent(OpenRequest.leniently(error.record) if error.record else None, sent)
+        if "option" in sent:
+            error.detail = f"Your answer was not saved. {error.detail}"
         raise
 
 

@@ -24,6 +24,7 @@ from airflow_handoff.server.services.runs import Outcome, outcomes_of
 
 #: An audit log entry may be timestamped slightly before its answer.
 _CLOCK_SLACK = timedelta(seconds=1)
+_NOTICEABLE = timedelta(seconds=10)
 #: Describes the old and new value of each form field.
 Compare = Callable[[Mapping[str, Any]], Sequence[display.Change]]
 INVALID = "sent an invalid answer"
@@ -46,6 +47,8 @@ class Entry:
     notes: Sequence[str] = ()
     #: The other users that *action* ends with, each after a phrase such as "on behalf of".
     others: Sequence[tuple[str, str]] = ()
+    #: When an answer was sent, if it was saved noticeably later.
+    sent_at: datetime | None = None
 
     @property
     def is_void(self) -> bool:
@@ -145,7 +148,10 @@ def logged(line: LogEntry) -> Entry:
     comment = facts.get("comment") or facts.get("note")
     others = [(side, str(facts.get(side))) for side in ("from", "to") if line.event == Event.REASSIGNED]
     others += [("on behalf of", facts["on_behalf_of"]["name"])] if facts.get("on_behalf_of") else []
-    return Entry(decisions.answered_at(line), line.who or "", action(line), comment, (), notes, others)
+    at = decisions.answered_at(line)
+    arrived_at = datetime.fromisoformat(facts["arrived_at"]) if "arrived_at" in facts else at
+    sent_at = arrived_at if at - arrived_at > _NOTICEABLE else None
+    return Entry(at, line.who or "", action(line), comment, (), notes, others, sent_at)
 
 
 def _other_events(lines: Sequence[LogEntry], user: Any) -> Iterator[Entry]:

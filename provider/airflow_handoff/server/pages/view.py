@@ -26,7 +26,7 @@ from airflow_handoff.hitl.votes import progress
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import attachments, content, forms, stages, summary, timeline, users
 from airflow_handoff.server.pages.draft import Draft
-from airflow_handoff.server.pages.entered import Entered, Unconfirmed
+from airflow_handoff.server.pages.entered import Entered, Unconfirmed, unsent
 from airflow_handoff.server.pages.grid import Grid
 from airflow_handoff.server.pages.html import markdown
 from airflow_handoff.server.pages.retry import Retry
@@ -78,10 +78,11 @@ def build(
     if isinstance(error, Unconfirmed | NotSavedYet):
         error = None
     if error is not None:
-        # The message has the answer's time in UTC, which the timeline shows in the user's time zone.
-        by = error.facts.get("answered_by")
-        title = f"This request has already been answered by {names[by]}." if by else error.detail
-        page["notice"] = {"kind": "bad", "title": title}
+        # After a double click, the first answer was saved.
+        is_own = bool(row and row.responded_by and me.is_same_as(Respondent.of(row.responded_by)))
+        page["notice"] = _error_notice(
+            request, error, None if is_own else sent, names, keeps_input=status.kind == "pending"
+        )
     if row is None:
         return page
     stored = content.stored(request)
@@ -108,6 +109,22 @@ def build(
         )
         return page | {"status": checking, "refresh": int(min(60, max(2, waited / 2)))}
     return page | {"status": final_status(request, status, names)}
+
+
+def _error_notice(
+    request: OpenRequest, error: ApiError, sent: forms.Sent | None, names: users.Names, *, keeps_input: bool
+) -> dict[str, Any]:
+    """Explain an error. If the form of an answer is no longer shown, repeat what the user has entered."""
+    # The message has the answer's time in UTC, which the timeline shows in the user's time zone.
+    by, reason = error.facts.get("answered_by"), error.detail
+    if by:
+        reason = f"This request has already been answered by {names[by]}."
+    elif sent and sent.get("ti_id") != request.record.ti_id and not keeps_input:
+        reason = "The task was cleared or retried. Answer again when it has opened a new request."
+    if not sent or keeps_input:
+        return {"kind": "bad", "title": reason}
+    lines = [(line, "") for line in unsent(request, sent)]
+    return {"kind": "bad", "title": "Your answer was not saved.", "text": reason, "lines": lines}
 
 
 def _is_checked(request: OpenRequest, options: Sequence[str]) -> bool:

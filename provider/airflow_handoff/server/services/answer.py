@@ -390,7 +390,9 @@ def _valid_answer(
     request: OpenRequest, given: Submission, decided: Decision | None, ticket: str | None
 ) -> answers.ValidAnswer:
     user, kwargs, state = given.respondent_of(request), request.record.next_kwargs, request.state
-    entries = {keys.Event.ANSWER: audit.answer_facts(request, given, decided)}
+    # The time of a delayed answer can be after the deadline, so an auditor also needs its arrival.
+    arrival = {"arrived_at": given.arrived_at.isoformat()} if ticket else {}
+    entries = {keys.Event.ANSWER: {**arrival, **audit.answer_facts(request, given, decided)}}
     if not isinstance(given.user, SignedUser):
         entries[keys.Event.AIRFLOW_ANSWER] = {
             **audit.masked(given.values),

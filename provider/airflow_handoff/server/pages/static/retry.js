@@ -4,7 +4,7 @@
   const form = document.querySelector("form[data-retry]");
   const setAutomatic = (isOn) => {
     form.querySelector("[data-automatic]").hidden = !isOn;
-    form.querySelector("[data-manual]").hidden = isOn;
+    for (const manual of form.querySelectorAll("[data-manual]")) manual.hidden = isOn;
     // The response replaces this page, so anything entered in the meantime would be lost.
     for (const other of document.forms) other.inert = isOn && other !== form;
   };
