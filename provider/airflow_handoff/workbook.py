@@ -111,7 +111,7 @@ class Workbook:
                 own = {name: _cell(name, value) for name, value in change.items()}
                 own |= {name: _value(change[name], change["format"]) for name in ("before", "after")}
                 self._append(self._changes, [own.get(name, cells.get(name, "")) for name in _CHANGE_COLUMNS])
-            for table in tables:
+            for table in (table for table in tables if table["rows"]):
                 self._add_rows(table, cells)
 
     def describe(self, about: Mapping[str, Any], withheld: str | None) -> None:

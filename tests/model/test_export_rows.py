@@ -187,10 +187,12 @@ def test_rows_are_exported_only_if_they_were_released_and_recorded(airflow, monk
     cleaned.approve("ada")
     with create_session() as session:
         session.execute(delete(Log).filter_by(dag_id=cleaned.dag_id, event="handoff_file"))
+    empty = Review(airflow, [], row_key="sku")
+    empty.approve("ada")
     monkeypatch.setenv("AIRFLOW__HANDOFF__AUDIT_SNAPSHOTS", "False")
     private = Review(airflow, invoices.payment_run(3), PaymentRun, **INVOICES)
     private.approve("ada", excluded_rows={"INV-4100": "Paid"})
-    for run in (rejected, cleaned, private):
+    for run in (rejected, cleaned, empty, private):
         sheets = exported(run)
         assert ("Released rows" in sheets, changes(sheets)) == (False, [])
         assert dict(sheets["About"]).get("Truncated decisions") == (1 if run is cleaned else None)
@@ -252,13 +254,22 @@ def test_messages_summarize_a_table(airflow, hooks, cli, edit):
     emails = [one.get_body("plain").get_content() for one in airflow.emails]
     assert "does not include the rows or attachments" in emails[0]
     assert all(
-        part in emails[-1]
-        for part in ("60 rows", "INV-4109, Amount", "2 more changes", "statement.pdf (293 KB)")
+        part in emails[-1] for part in ("60 rows", "INV-4109, Amount", "and 2 more", "statement.pdf (293 KB)")
     )
     iban = invoices.rows(1)[0]["iban"]
     for message in (*emails, json.dumps(airflow.slack.messages), *(str(one["body"]) for one in hooks[1])):
         assert "60 rows" in message
         assert not re.search(f"{iban}|row.changes|excluded.rows|Approve:", message, re.IGNORECASE), message
+
+
+def test_approver_who_is_asked_again_reads_what_the_other_changed(airflow, hooks):
+    run = Review(airflow, invoices.payment_run(20), PaymentRun, required_approvals=2, **INVOICES, **hooks[0])
+    patch = {f"INV-{number}": {"amount": "1.00"} for number in range(4100, 4112)}
+    run.approve("ada", row_changes=patch, excluded_rows={"INV-4115": "Fraud"})
+    response = run.send("bob", row_changes=patch | {"INV-4119": {"amount": "7.00"}}, excluded_rows={})
+    assert "bob approved with 1 row restored and 1 row corrected" in response.json()["progress"]
+    email = airflow.emails[-1].get_body("plain").get_content().splitlines()
+    assert email[:2] == ["bob restored INV-4115", "bob corrected INV-4119 (amount)"]
 
 
 def test_table_without_corrections_cannot_be_approved_unseen(airflow, hooks):

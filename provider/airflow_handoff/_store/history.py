@@ -70,6 +70,8 @@ def keys(filters: Filters, order: Order, limit: int) -> list[Key]:
     answered = _sorted(_select_answered(filters), order, limit)
     if order == "newest" and len(answered) == limit:
         filters = replace(filters, since=answered[-1].at)  # Older entries cannot be in the result.
+    elif order == "oldest" and len(answered) == limit:
+        filters = replace(filters, until=answered[-1].at)
     logged = _sorted(_select_logged(filters), order, limit)
     return list(heapq.merge(answered, logged, key=sort_key, reverse=order == "newest"))[:limit]
 

@@ -64,7 +64,7 @@ def _table_summary(table: ShownTable | None, *, with_rows: bool) -> str:
     if table is None:
         return ""
     more = table.change_count - len(table.changes)
-    changes = [*map(escaped, table.changes), *([f"and {more:,} more changes"] if more else [])]
+    changes = [*map(escaped, table.changes), *([f"and {more:,} more"] if more else [])]
     parts = [f"**{escaped(table.label)}:** {counts(table)}", "\n".join(f"- {line}" for line in changes)]
     if with_rows and table.preview_rows < table.released_rows:
         parts.append(

@@ -107,7 +107,7 @@ def _without_patch(state: RequestState, values: Mapping[str, Any]) -> dict[str, 
 
 def _first(changes: Sequence[str]) -> list[str]:
     more = len(changes) - MAX_CHANGES
-    return [cut(one, 500) for one in changes[:MAX_CHANGES]] + [f"And {more:,} more changes."] * (more > 0)
+    return [cut(one, 500) for one in changes[:MAX_CHANGES]] + [f"And {more:,} more."] * (more > 0)
 
 
 def describe(

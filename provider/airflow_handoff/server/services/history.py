@@ -20,8 +20,8 @@ from airflow_handoff.server.services.request import OpenRequest
 
 #: Counting stops here, because an exact count would scan the whole audit log.
 MAX_COUNT = 200
-#: The number of requests that an export reads at a time.
-_BATCH = 1_000
+#: The number of requests that an export finds at a time, and of those whose entries it holds in memory.
+_BATCH, _ENTRY_BATCH = 10_000, 400
 _CLOCK_SLACK = timedelta(seconds=1)
 
 
@@ -99,10 +99,12 @@ def exported(user: Any, filters: inbox.Filters) -> Iterator[list[tuple[str, list
     seen = set[Any]()
     while keys := [key for key in _closed(filters, "oldest", _BATCH + len(seen)) if key[:4] not in seen]:
         readable = permitted_dags(user, {key.dag_id for key in keys}, READ)
-        allowed, by_task = [key for key in keys if key.dag_id in readable], defaultdict(list)
-        for entry in audit_log.read_of_same_tasks(cast("Any", allowed), history.EVENTS):
-            by_task[_task(entry)].append(entry)
-        yield [(key.dag_id, _entries_of(key, by_task[_task(key)])) for key in allowed]
+        allowed = [key for key in keys if key.dag_id in readable]
+        for start in range(0, len(allowed), _ENTRY_BATCH):
+            batch, by_task = allowed[start : start + _ENTRY_BATCH], defaultdict(list)
+            for entry in audit_log.read_of_same_tasks(cast("Any", batch), history.EVENTS):
+                by_task[_task(entry)].append(entry)
+            yield [(key.dag_id, _entries_of(key, by_task[_task(key)])) for key in batch]
         # The next batch starts at the same time, which other requests may share.
         last = keys[-1].at
         seen = {key[:4] for key in keys if key.at == last} | (seen if last == filters.since else set())
