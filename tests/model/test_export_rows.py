@@ -237,7 +237,9 @@ def hooks(airflow, monkeypatch):
         yield {"notifiers": notifiers, "signed_links": True, "assigned_users": ["ada", "bob"]}, caught
 
 
-@pytest.mark.parametrize("edit", [INVOICES["edit"], True], ids=["columns", "all"])
+@pytest.mark.parametrize(
+    "edit", [pytest.param(INVOICES["edit"], marks=pytest.mark.full), True], ids=["columns", "all"]
+)
 def test_messages_summarize_a_table(airflow, hooks, cli, edit):
     arguments = {**INVOICES, **hooks[0], "edit": edit, "required_approvals": 2, "attachments": FILES}
     run = Review(airflow, invoices.payment_run(60), PaymentRun, **arguments)
