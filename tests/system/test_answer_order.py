@@ -83,6 +83,7 @@ def retry_until_saved(browser, stack, button, name, saved):
     browser.scripts(run=True)
     browser.run("document.querySelector('#retry button').click()")
     browser.until("the automatic retry", lambda: "Keep this page open" in browser.text())
+    assert not browser.run("return document.querySelectorAll('form:not(#retry) button:enabled').length")
     set_slots(stack, 8)
     browser.until("the confirmation", lambda: saved in browser.text(), timeout=120)
 

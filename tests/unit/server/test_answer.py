@@ -257,6 +257,16 @@ async def test_early_answer_to_non_python_task_is_delayed(api, dag_id):
 
 
 @pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="programs in other languages ask from Airflow 3.3 on")
+@pytest.mark.parametrize(("minutes_left", "expected"), [(5, 200), (-5, 409)])
+async def test_late_answer_to_non_python_task_is_not_accepted(api, dag_id, minutes_left, expected):
+    """Its deadline is the time at which Airflow resumes it."""
+    rows.add_task(dag_id, "run", "ask", ours=False, asked=rows.question(form={}))
+    deadline = rows.utcnow() + timedelta(minutes=minutes_left)
+    rows.change_task(dag_id, "run", "ask", custom_operator_name="@task.stub", trigger_timeout=deadline)
+    assert (await give(api, "airflow", dag_id, "ask")).status_code == expected
+
+
+@pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="programs in other languages ask from Airflow 3.3 on")
 async def test_case_stale_tab_of_a_program_that_asks_twice_in_one_attempt(api, dag_id):
     """Questions without a digest are distinguished by their creation time."""
     from airflow.models.hitl import HITLDetail

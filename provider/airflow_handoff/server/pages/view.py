@@ -72,9 +72,8 @@ def build(
     page["timeline"], page["withheld"] = timeline.timeline(request, formats, login)
     page["stages"] = stages.earlier(request, user, formats)
     if isinstance(error, NotSavedYet) and sent:
-        page["retry"] = Retry(
-            "Your answer is not saved yet.", error.reason, page["action"], sent.multi_items()
-        )
+        title = f"Your answer “{shortened(', '.join(sent.getlist('option')), 100)}” is not saved yet."
+        page["retry"] = Retry(title, error.reason, page["action"], sent.multi_items())
     if isinstance(error, Unconfirmed | NotSavedYet):
         error = None
     if error is not None:

@@ -2,11 +2,13 @@
 (() => {
   "use strict";
   const form = document.querySelector("form[data-retry]");
+  const buttons = document.querySelectorAll("form:not([data-retry]) button:enabled");
   const setAutomatic = (isOn) => {
     form.querySelector("[data-automatic]").hidden = !isOn;
     for (const manual of form.querySelectorAll("[data-manual]")) manual.hidden = isOn;
     // The response replaces this page, so anything entered in the meantime would be lost.
     for (const other of document.forms) other.inert = isOn && other !== form;
+    for (const button of buttons) button.disabled = isOn;
   };
   setAutomatic(true);
   form.focus();
