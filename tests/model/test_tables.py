@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import json
 import os
 import re
 from datetime import date, datetime, timedelta, timezone
@@ -18,6 +19,7 @@ from tests import invoices
 from tests.invoices import PaymentRun
 from tests.model.reviews import INVOICES, Review
 
+from airflow_handoff.compat import secrets
 from airflow_handoff.decorators import Question
 from airflow_handoff.hitl import state as states
 from airflow_handoff.hitl.files import packed
@@ -305,6 +307,20 @@ def test_a_request_at_the_limits(airflow, large_xcoms):
         [*(row | {"amount": Decimal("1234.50")} for row in new[:1700]), *new[1700:-1], old[-1]]
     ]
     assert run.open("bob").can_press("Corrected 1,700")
+
+
+def test_a_secret_that_only_the_function_knew_stays_masked(airflow, monkeypatch):
+    """The process that applies a correction has not read the connection."""
+    rows = [{"id": number, "url": "db://ada:hunter2@db", "size": 1} for number in (1, 2)]
+    with monkeypatch.context() as first_process:
+        first_process.setattr(
+            secrets, "redacted", lambda value: json.loads(json.dumps(value).replace("hunter2", "***"))
+        )
+        run = Review(airflow, rows, row_key="id", edit=["size"], required_approvals=2)
+    run.approve("ada", row_changes={"1": {"size": 5}})
+    assert [row["Url"] for row in run.open("bob").table()] == ["db://ada:***@db"] * 2
+    run.approve("bob")
+    assert run.paid == [[rows[0] | {"size": 5}, rows[1]]]
 
 
 def test_a_replaced_before_is_never_released(airflow):

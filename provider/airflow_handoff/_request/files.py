@@ -8,7 +8,15 @@ from typing import Any
 from airflow_handoff._store import formats, keys
 from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl.files import MAX_ATTACHMENTS, MAX_FILE_BYTES, MAX_TOTAL_BYTES, MB, File, packed
+from airflow_handoff.hitl.files import (
+    MAX_ATTACHMENTS,
+    MAX_FILE_BYTES,
+    MAX_TOTAL_BYTES,
+    MB,
+    File,
+    packed,
+    unpacked,
+)
 from airflow_handoff.hitl.question import json_problems
 
 _MAX_NAME_CHARS = 200
@@ -20,6 +28,12 @@ def push(ti: Any, name: str, content: bytes, *, is_table: bool = False) -> File:
     value = {"version": formats.FILE.version, "data": packed(content), "is_table": is_table}
     comms.push_plainly(ti, keys.XCom.FILE + file.sha256, value)
     return file
+
+
+def pull(ti: Any, file: File) -> bytes | None:
+    """Return a file that this attempt has stored, or ``None`` if it was deleted or changed."""
+    stored = comms.pull_plainly(ti, keys.XCom.FILE + file.sha256)
+    return unpacked(str(stored.get("data")), file.sha256) if isinstance(stored, Mapping) else None
 
 
 def attach(ti: Any, attachments: Any) -> tuple[File, ...]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -21,21 +20,17 @@ class PendingResult:
 
     :param fields: The form fields that correct it, apart from the patch of its table.
     :param hint: The return annotation of the function.
-    :param shown: The description of *table* in the request.
+    :param review: The rows of *table* as approvers see them.
     """
 
     result: Any
     fields: Sequence[str]
     hint: Any
     table: Table | None = None
-    shown: ShownTable | None = None
-
-    @functools.cached_property
-    def _review(self) -> Review | None:
-        return self.table.review(self.shown) if self.table and self.shown else None
+    review: Review | None = None
 
     def _patch(self, values: Mapping[str, Any]) -> Patch:
-        patch, errors = self._review.checked(values) if self._review else (Patch(), [])
+        patch, errors = self.review.checked(values) if self.review else (Patch(), [])
         if errors:
             raise ValueError(" ".join(errors[:MAX_REASONS]))
         return patch
@@ -46,8 +41,8 @@ class PendingResult:
         :raises ValueError: If they are invalid.
         """
         rows = None
-        if self.table and self._review and (patch := self._patch(values)) != Patch():
-            patched = self.table.patched(self._review, patch)
+        if self.table and self.review and (patch := self._patch(values)) != Patch():
+            patched = self.table.patched(self.review, patch)
             if self.table.field is None:
                 return tuple(patched) if isinstance(self.result, tuple) else patched
             rows = {self.table.field: patched}
@@ -58,9 +53,9 @@ class PendingResult:
     def stored(self, values: Mapping[str, Any], store: Store) -> tuple[Any, ShownTable | None]:
         """Like :meth:`corrected`, but also store the table's new rows and return its description."""
         final = self.corrected(values)
-        if not (self.table and self._review):
+        if not (self.table and self.review):
             return final, None
-        return final, self.table.after(final, self._review, self._patch(values), store).table
+        return final, self.table.after(final, self.review, self._patch(values), store).table
 
     def difference(self, final: Any, values: Mapping[str, Any]) -> dict[str, Any]:
         """Return the value of the ``diff`` XCom."""

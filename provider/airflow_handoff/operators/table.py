@@ -118,9 +118,9 @@ class Table:
 
         :raises InvalidQuestion: If the rows exceed a limit or are not identified by their key.
         """
-        for what, rows in (("The result", self.rows), ('"before"', self.old_rows)):
-            if len(rows) > MAX_ROWS:
-                raise InvalidQuestion(f"{what} has {len(rows):,} rows. The limit is {MAX_ROWS:,}.")
+        for what, count in (("The result", len(self.rows)), ('"before"', len(self.old_rows))):
+            if count > MAX_ROWS:
+                raise InvalidQuestion(f"{what} has {count:,} rows. The limit is {MAX_ROWS:,}.")
         kinds = {dict if isinstance(row, Mapping) else type(row) for row in self.rows}
         for number, row in enumerate(self.old_rows if allow_exclude and kinds else (), 1):
             if (dict if isinstance(row, Mapping) else type(row)) not in kinds:
@@ -147,7 +147,8 @@ class Table:
             released=file.model_copy(update={"name": "released.json"}),
             rows=len(proposed),
         )
-        review = self.review(table)
+        rows = keyed(proposed, self.key)
+        review = Review(table, rows, None if before is None else keyed(before, self.key), rows, Patch())
         differences = Counter(filter(None, map(review.difference, review.keys)))
         return _summarized(review).model_copy(update={"differences": dict(differences)})
 
@@ -191,14 +192,6 @@ class Table:
                 )
         return masked
 
-    def review(self, table: ShownTable) -> Review:
-        """Return the rows as approvers see them before any correction."""
-        columns = json.loads(table.columns)
-        proposed, before = (
-            keyed(_masked(results.to_json(rows), columns), self.key) for rows in (self.rows, self.old_rows)
-        )
-        return Review(table, proposed, before if table.before else None, proposed, Patch())
-
     def _by_key(self, rows: Sequence[Any]) -> dict[str, Any]:
         return dict(zip(keyed(results.to_json(rows), self.key), rows, strict=True))
 
@@ -224,13 +217,27 @@ class Table:
         table, rows = review.table, list(review.proposed.values())
         files = {"released": table.proposed.model_copy(update={"name": "released.json"}), "patch": None}
         if patch != Patch():
-            rows = _masked(results.to_json(Table(final, self.field, self.key).rows), review.columns)
+            rows = self._masked_like(review, patch, results.to_json(Table(final, self.field, self.key).rows))
             files["released"] = store("released.json", _dumps(rows))
             files["patch"] = store("changes.json", _dumps(patch.values()))
         found = replace(
             review, table=table.model_copy(update=files), released=keyed(rows, self.key), patch=patch
         )
         return replace(found, table=_summarized(found))
+
+    def _masked_like(self, review: Review, patch: Patch, rows: list[Row]) -> list[Row]:
+        """Show unchanged cells as before. This process does not know the secrets that the function read."""
+        new, old = (keyed(results.to_json(one), self.key) for one in (self.rows, self.old_rows))
+        found: list[Row] = []
+        for (key, row), masked in zip(
+            keyed(rows, self.key).items(), _masked(rows, review.columns), strict=True
+        ):
+            plain, shown = (old, review.before or {}) if key in patch.excluded else (new, review.proposed)
+            same = {name for name, value in plain.get(key, {}).items() if row.get(name) == value}
+            found.append(
+                {**masked, **{name: value for name, value in shown.get(key, {}).items() if name in same}}
+            )
+        return found
 
     def difference(self, final: Any, patch: Patch) -> dict[str, Any]:
         """Return the corrected fields and, by row key, the corrected cells of the released rows."""

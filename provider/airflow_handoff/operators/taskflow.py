@@ -29,6 +29,7 @@ from airflow_handoff.hitl.policy import CONTINUE
 from airflow_handoff.hitl.question import PATCH_FIELDS, Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.result import ENGLISH, editing_fields, rendered
+from airflow_handoff.hitl.review import Review
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.hitl.verdict import Refused
 from airflow_handoff.operators import corrections, modelform, results
@@ -425,17 +426,18 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
 
     def _pending(self, run: RequestRunner, state: RequestState) -> PendingResult | None:
         """Load the stored result. Return ``None`` if it is not the one that was shown."""
-        result, shown, table = self._stored_result(run.context), state.table, None
+        result, shown, table, review = self._stored_result(run.context), state.table, None, None
         if state.held is not None and _bound(result) != state.held:
             return None
         hint = return_annotation(self.python_callable)
         if shown is not None:
             before = self._stored_result(run.context, keys.XCom.BEFORE) if shown.before else None
-            if shown.before and _bound(before) != shown.before_digest:
+            review = Review.load(shown, functools.partial(files.pull, run.context["ti"]))
+            if review is None or (shown.before and _bound(before) != shown.before_digest):
                 return None
             # The Dag's arguments may have changed since the request opened.
             table = Table(result, shown.field, shown.key, before, hint)
-        return PendingResult(result, _edited(run), hint, table, shown)
+        return PendingResult(result, _edited(run), hint, table, review)
 
     def _with_corrections(
         self, run: RequestRunner, state: RequestState, values: Mapping[str, Any]
