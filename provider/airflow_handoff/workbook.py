@@ -47,6 +47,7 @@ COLUMNS = {
     "changes": ("Changes", 11),
     "tables": ("Released rows", 16),
     "files": ("Files", 60),
+    "arrived_at": ("Sent (UTC)", 20),
 }
 _CHANGE_COLUMNS = {
     **{name: COLUMNS[name] for name in ("id", "when", "dag_id", "run_id", "task_id", "who", "for_whom")},
@@ -260,7 +261,7 @@ def _in_utc(text: str) -> datetime:
 
 
 def _cell(name: str, value: Any) -> Cell:
-    if name == "when":
+    if name in ("when", "arrived_at") and value:
         return _in_utc(value).replace(microsecond=0)
     if name == "files" and value:
         return "\n".join(f"{one['name']} ({one['size']} bytes, SHA-256 {one['sha256']})" for one in value)

@@ -19,6 +19,7 @@ from tests.model.test_answer_order import (  # noqa: F401
     run_once,
     status,
 )
+from tests.model.test_export import download
 
 from airflow_handoff._store.answers import can_wake
 
@@ -115,6 +116,8 @@ def test_timeline_shows_when_a_delayed_vote_was_sent(airflow):
     closed = airflow.call("bob", "GET", send_again(airflow, "bob", page).headers["location"]).text
     ((sent, saved),) = re.findall(r'sent <time datetime="([^"]+)".*? saved <time datetime="([^"]+)"', closed)
     assert 5 * MINUTE < datetime.fromisoformat(saved) - datetime.fromisoformat(sent) < 6 * MINUTE
+    row = download(run, since="")[0][-1]
+    assert (row["Approver"], int((row["Time (UTC)"] - row["Sent (UTC)"]) * 24 * 60)) == ("bob", 5)
 
 
 def test_retry_keeps_the_draft_of_a_table(airflow):

@@ -32,7 +32,7 @@ COLUMNS = (
 FULL_COLUMNS = (
     *COLUMNS,
     *("iteration", "decision", "subject", "body", "values", "truncated", "counted", "outcome"),
-    *("dag_version", "bundle_version", "id", "changes", "files"),
+    *("dag_version", "bundle_version", "id", "changes", "files", "arrived_at"),
 )
 
 

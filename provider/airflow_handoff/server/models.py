@@ -408,6 +408,9 @@ class AuditDecision(AuditEntry):
     outcome: str | None = Field(description="The request's outcome, such as approved or pending.")
     dag_version: int | None
     bundle_version: str | None
+    arrived_at: datetime | None = Field(
+        description="When a delayed answer was sent. The deadline applies to it."
+    )
     changes: list[AuditChange]
     files: list[File] = Field(description="The attachments, and the files that have the rows.")
     tables: list[AuditTable] = Field(description="With `rows`, what the last counted answer released.")

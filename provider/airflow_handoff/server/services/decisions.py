@@ -99,6 +99,7 @@ def described(
             truncated=is_incomplete or bool(line.facts.get("omitted")),
             dag_version=line.facts.get("dag_version"),
             bundle_version=line.facts.get("bundle_version"),
+            arrived_at=line.facts.get("arrived_at"),
             changes=corrections or [],
             files=snapshots.files_in(final or question, is_released=bool(final)),
             tables=tables or [],
