@@ -118,6 +118,7 @@ def test_answers_that_need_not_wait_take_no_ticket(airflow):
 
 
 @pytest.mark.parametrize("user", ["dan", "rita"], ids=["not assigned", "requester"])
+@pytest.mark.full
 def test_user_who_may_not_answer_takes_no_ticket(airflow, user):
     run = counting(airflow)
     denied = delayed(run, user, "Reject")
@@ -158,6 +159,7 @@ def test_abandoned_ticket_expires_by_the_clock_of_the_database(
     assert run.answer("cleo").status_code == expected
 
 
+@pytest.mark.full
 def test_deleted_ticket_is_taken_again(airflow):
     run = counting(airflow)
     veto = delayed(run, "bob", "Reject")
@@ -169,6 +171,7 @@ def test_deleted_ticket_is_taken_again(airflow):
     assert (status(veto), status(approval)) == (200, 409)
 
 
+@pytest.mark.full
 def test_ticket_of_a_cleared_attempt_holds_no_place(airflow, impatient):
     run = counting(airflow)
     assert run.answer("bob", "Reject").status_code == 425
@@ -188,6 +191,7 @@ def test_vote_in_time_counts_however_late_it_is_processed(airflow, channel):
     assert len(run.received) == 1
 
 
+@pytest.mark.full
 def test_veto_in_time_prevents_automatic_approval(airflow):
     run = counting(airflow, on_timeout="auto_approve")
     veto = delayed(run, "bob", "Reject")
@@ -215,6 +219,7 @@ def test_answer_in_time_replaces_the_defaults_that_airflow_has_applied(airflow):
     assert (run.received, run.state("pay")) == ([], "skipped")
 
 
+@pytest.mark.full
 def test_timeout_applies_after_the_last_delayed_vote(airflow):
     run = counting(airflow, required_approvals=2, required_rejections=2, on_timeout="fail", retries=0)
     vote = delayed(run, "bob", "Reject")
@@ -229,6 +234,7 @@ def test_timeout_applies_after_the_last_delayed_vote(airflow):
 @pytest.mark.parametrize(
     ("option", "quantity", "expected"), [(None, 3, 200), (None, 4, 409), ("Reject", 3, 409)]
 )
+@pytest.mark.full
 def test_only_an_identical_retry_keeps_its_arrival_time(airflow, impatient, option, quantity, expected):
     run = counting(airflow, on_timeout="reject")
     assert run.answer("bob", quantity=3).status_code == 425
@@ -246,6 +252,7 @@ def test_late_vote_waits_without_a_ticket(airflow):
     assert "has timed out" in vote.result.result().text
 
 
+@pytest.mark.full
 def test_vote_counts_if_a_slow_notifier_moves_the_deadline_past_it(airflow):
     waiting = []
 
@@ -262,6 +269,7 @@ def test_vote_counts_if_a_slow_notifier_moves_the_deadline_past_it(airflow):
     assert (tickets(run), status(waiting[0])) == ([], 200)
 
 
+@pytest.mark.full
 def test_revision_starts_a_new_deadline(airflow):
     revised = Question(subject="Pay less?", options=("Approve", "Reject"))
     run = pending(airflow, APPROVAL, revise=lambda *_: revised, max_rounds=2)
@@ -281,6 +289,7 @@ def test_late_callback_is_not_accepted(airflow, status_):
 
 
 @pytest.mark.parametrize("status_", ["success", "progress"])
+@pytest.mark.full
 def test_callback_before_the_deadline_that_progress_has_moved_counts(airflow, status_):
     run = pending(airflow, CALLBACK, retries=0)
     airflow.clock.shift(TIMEOUT / 2)

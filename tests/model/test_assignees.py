@@ -35,6 +35,7 @@ def test_case_name_in_another_case(airflow, channel):
     assert len(run.received) == 1
 
 
+@pytest.mark.full
 def test_link_for_a_name_in_another_case_votes_as_the_account(airflow):
     run = pending(airflow, QUORUM, "ada", "bob")
     airflow.edit_user("ada", username="ADA")
@@ -89,6 +90,7 @@ def test_case_quorum_cannot_be_met_after_a_deactivation(airflow):
     ],
     ids=["enough are left", "has approved", "another has approved", "escalation adds one", "group is empty"],
 )
+@pytest.mark.full
 def test_warning_appears_only_if_the_quorum_needs_the_inactive_user(airflow, arguments, voter, warns):
     run = pending(airflow, QUORUM, "ada", "bob", "cleo", **arguments)
     if voter:
