@@ -12,6 +12,13 @@ from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Gro
 OUT_OF_REACH = "cannot get enough approvals, because bob has no active account. Ask an Airflow administrator"
 
 
+@pytest.fixture(autouse=True)
+def restored_accounts(airflow):
+    yield
+    for name in ("ada", "bob"):
+        airflow.edit_user(name, username=name, active=True)
+
+
 def pending(airflow, scenario, *users, **arguments):
     run = Run(airflow, scenario, assigned_users=list(users), **arguments)
     run.advance()
@@ -96,9 +103,7 @@ def test_warning_appears_only_if_the_quorum_needs_the_inactive_user(airflow, arg
     if voter:
         run.approve(voter)
     airflow.edit_user("bob", active=False)
-    shown = [OUT_OF_REACH in page for page in pages(run)]
-    airflow.edit_user("bob", active=True)
-    assert shown == [warns, warns]
+    assert [OUT_OF_REACH in page for page in pages(run)] == [warns, warns]
 
 
 @pytest.mark.parametrize("assignee", ["ada", "Ada"])
