@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from dev import rows
 
-from airflow_handoff._store import answers, records
+from airflow_handoff._store import answers, records, tickets
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.server.services.answer import RESUMABLE_TRIGGERS
 
@@ -36,6 +36,7 @@ def test_answer_resumes_a_deferred_task_only_if_that_is_safe(
     answer = answers.ValidAnswer(
         record, record.next_kwargs, ["Approve"], {}, {"id": "1", "name": "ada"}, "ada", {}
     )
+    monkeypatch.setitem(tickets._CLOCKS, dialect, tickets._CLOCKS["sqlite"])
     monkeypatch.setattr(settings.engine.dialect, "name", dialect)
     results = [answers.write([answer], RESUMABLE_TRIGGERS)[0] for _ in range(2)]
     monkeypatch.undo()
