@@ -239,7 +239,7 @@ def test_votes_and_corrections_survive_a_retry_but_not_a_clear(airflow):
 
 
 def test_an_earlier_request_keeps_its_digest_and_votes_across_a_retry(airflow, monkeypatch):
-    """The layout that its digest covers is pinned by the upgrade fixtures."""
+    """``tests/unit/promises`` pins the layout that its digest covers."""
     with monkeypatch.context() as earlier:
         earlier.setattr(
             states.RequestState,

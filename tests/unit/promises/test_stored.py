@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 from collections.abc import Iterator, Mapping
 from datetime import datetime, timezone
@@ -12,6 +13,7 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
+from tests import invoices
 
 from airflow_handoff._request import recovery
 from airflow_handoff._store.audit_log import LogEntry
@@ -19,9 +21,10 @@ from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff.hitl import delegation
 from airflow_handoff.hitl.callback import Address
 from airflow_handoff.hitl.question import Answer, Vote
+from airflow_handoff.hitl.result import ENGLISH, rendered
 from airflow_handoff.hitl.state import InvalidAnswer, RequestState
 from airflow_handoff.hitl.token import LinkKeys
-from airflow_handoff.operators import callback, taskflow
+from airflow_handoff.operators import callback, results, taskflow
 from airflow_handoff.operators.conversation import AskedAnswer, Conversation
 from airflow_handoff.server.models import AuditEntry
 from airflow_handoff.server.services import audit
@@ -181,3 +184,16 @@ def test_audit_lines(rows: Rows) -> None:
             known = {name: value for name, value in stored.items() if name in read}
             assert {"chosen_options", "params_input", "digest"} <= known.keys()
             assert not list(lost(known, read))
+
+
+def test_the_layout_in_v2_digests_is_unchanged() -> None:
+    """A retry must reproduce the body that 698f95c9 rendered, or its votes are lost."""
+    result = {
+        "run": invoices.payment_run(7),
+        "tags": ["a", "b"],
+        "text": "a\nb",
+        "odd": [{"a": 1}, {"b": None}],
+    }
+    body = rendered(results.shown(result, is_private=False, markdown=False), ENGLISH)
+    expected = "ea86146d52086400f4da0d1bb0d236e128f0375c296c3fff43039fc191989432"
+    assert hashlib.sha256(body.encode()).hexdigest() == expected
