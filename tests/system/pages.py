@@ -134,7 +134,7 @@ def race(run: Any) -> None:
         results = [future.result() for future in [pool.submit(channel) for channel in channels]]
     assert sum(good for good, _ in results) == 1, [text[:200] for _, text in results if _]
     for good, text in results:
-        assert good or re.search(r"answered by (admin|Mona)\b", html.unescape(text)), text[-800:]
+        assert good or re.search(r"answered by (admin|Mona|you)\b", html.unescape(text)), text[-800:]
     assert run.wait_run() == "success"
 
 

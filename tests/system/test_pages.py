@@ -199,7 +199,7 @@ def test_email_webhook_and_chat_links_work(stack: Stack) -> None:
         page = httpx.get(link, trust_env=False)
         assert ">Reject</button>" in page.text
     page = httpx.get(html.unescape(button[1]), trust_env=False)
-    assert ">Reject</button>" not in page.text
+    assert ">Reject</button>" in page.text, "an Approve link can also reject"
     # This answer waits for the resume delay.
     sent = httpx.post(
         f"{stack.url}/handoff/link",

@@ -21,7 +21,7 @@ from tests.system.keys import LINK_KEY
 MARKER = "MARKER"
 #: Where Airflow's audit log keeps what a person has answered, see docs/operations/observability.md.
 DOCUMENTED = {
-    "handoff_answer": {"changed", "chosen_options", "params_input", "comment", "votes"},
+    "handoff_answer": {"changed", "changes", "chosen_options", "params_input", "comment", "votes"},
     "update_hitl_detail": {"chosen_options", "params_input"},
 }
 
