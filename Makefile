@@ -94,8 +94,11 @@ smoke: $(call ready,$(NEWEST)) ## Run one approval on a real Airflow
 system: system-shared system-separate
 system-shared: SELECTED = shared
 system-separate: SELECTED = not shared
-system-separate: executors
+# With executors as a prerequisite, a parallel make would start this long target last.
+system-separate: $(EXECUTORS)
+system-separate: PREPARE = scripts/install-kubernetes.sh
 system-shared system-separate: $(ALL)
+	@$(or $(PREPARE),true)
 	@HANDOFF_DATABASE=postgresql $(BIN)/python $(TESTS) -m "$(SELECTED) and $(DIFFERS)" tests/system
 
 # In-process tests reconfigure Airflow permanently, so they need a separate pytest process.
