@@ -68,9 +68,10 @@ class History:
         self.random = choose = random.Random(seed)
         self.cls = (dict, Line, Item)[seed % 3]
         self.rows = {key: self.row(key) for key in choose.sample(range(100), choose.randrange(3, 12))}
-        self.before, self.excluded = None, set()
+        self.before, self.excluded, self.to_exclude = None, set(), set()
         if seed % 2:
             same, changed, _added, *others = self.rows
+            self.to_exclude = {changed}
             kept = [same, *choose.sample(others, len(others) // 2)]
             self.before = {key: dict(self.rows[key]) for key in kept} | {
                 key: self.row(key) for key in (changed, 100, 101)
@@ -80,7 +81,7 @@ class History:
             for key in {**self.rows, **(self.before or {})}
             if not self.before or self.before.get(key) != self.rows.get(key)
         )
-        self.excludable = list(differs)[1:]
+        self.excludable = list(differs)[0 if self.before else 1 :]  # One row must remain.
 
     def row(self, key):
         """Return a random row."""
@@ -93,11 +94,15 @@ class History:
 
     def edit(self, page, keys):
         """Change some of the rows *keys*, on whichever page they are."""
-        for key in self.random.sample(keys, min(len(keys), self.random.randrange(1, 4))):
+        chosen = self.random.sample(keys, min(len(keys), self.random.randrange(1, 4)))
+        required = self.to_exclude.intersection(keys) - self.excluded
+        for key in dict.fromkeys([*required, *chosen]):
             page = page.enter("q", "").press("All")
             while str(key) not in [row["Id"] for row in page.table()]:
                 page = page.press("Next")
-            if key in self.excludable and (key not in self.rows or self.random.random() < 0.4):
+            if key in required or (
+                key in self.excludable and (key not in self.rows or self.random.random() < 0.4)
+            ):
                 self.excluded ^= {key}
                 page.enter(f"Exclude {'the change to ' * bool(self.before)}{key}", key in self.excluded)
             elif key in self.rows:
