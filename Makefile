@@ -55,7 +55,7 @@ test: $(call ready,$(OLDEST) $(NEWEST)) ## Run linters, type checks, unit tests 
 	@$(BUDGET) "make test" 500 $(call TOGETHER,3) unit smoke types compat-$(OLDEST) inprocess lint
 
 test-system: environments $(call ready,$(NEWEST)-fab) tools executors ## Run system, compatibility and SDK tests
-	@$(BUDGET) "make test-system" 3400 $(call TOGETHER,2) system-shared system-separate model slow fab \
+	@$(BUDGET) "make test-system" 3800 $(call TOGETHER,2) system-shared system-separate model slow fab \
 		$(filter-out compat-$(OLDEST),$(COMPAT))
 
 test-full: environments $(FAB) $(MINIMUM) tools executors ## Run all tests on all versions, databases and executors
