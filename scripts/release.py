@@ -90,7 +90,8 @@ def check(built: list[Path]) -> None:
     """Check the distributions with twine and check-wheel-contents."""
     tool = (environment.uv(), "tool", "run", "--quiet")
     run(*tool, "twine", "check", "--strict", *built)
-    run(*tool, "check-wheel-contents", *(path for path in built if path.suffix == ".whl"))
+    # W009 is for the second top-level module, which Airflow imports. test_wheel.py checks the exact list.
+    run(*tool, "check-wheel-contents", "--ignore=W009", *(path for path in built if path.suffix == ".whl"))
 
 
 def try_out(package: Path, version: str) -> None:
