@@ -168,6 +168,18 @@ def test_attachments_are_templated(human, tmp_path):
     ]
 
 
+def test_attachments_of_other_operators_in_default_args_are_ignored(human):
+    """Slack operators take a list of this name, which the standard HITL operators ignore."""
+    with DAG("shared_defaults", default_args={"attachments": [{"color": "good"}]}) as dag:
+        HITLEntryOperator(task_id="entry", subject="Check")
+        HITLEntryOperator.partial(task_id="mapped").expand(subject=["Check"])
+        task.approval(task_id="review")(returning(1))()
+    for name, option in (("entry", "OK"), ("mapped", "OK"), ("review", "Approve")):
+        human.will(name, option)
+    run = human.run(dag)
+    assert (run.errors, run.state) == ({}, "success")
+
+
 def test_a_local_attachment_is_not_needed_after_the_answer(human, tmp_path):
     """The task may resume on another worker."""
     (path := tmp_path / "report.txt").write_text("Fine")

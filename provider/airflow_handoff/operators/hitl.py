@@ -257,7 +257,9 @@ class HITLOperator(BaseOperator):
         )
         self.subject, self.body, self.options, self.defaults, self.approval_key = templated
         self.multiple = multiple
-        if attachments is not None:
+        # A list in default_args is meant for another operator, such as Slack's.
+        shared: Any = (kwargs.get("default_args") or {}).get("attachments")
+        if attachments is not None and not (isinstance(shared, list) and shared == attachments):
             self.attachments, self._has_attachments = attachments, True
         self.assigned_users = [assigned_users] if isinstance(assigned_users, Mapping) else assigned_users
         self._has_assignees = assigned_users is not None
