@@ -204,7 +204,7 @@ def test_veto_in_time_prevents_automatic_approval(airflow):
 
 def test_answer_in_time_replaces_the_defaults_that_airflow_has_applied(airflow):
     if not can_wake():
-        pytest.skip("a reassignment cannot resume the task")
+        pytest.skip("before Airflow 3.3, the API server cannot resume a task on SQLite")
     run = pending(airflow, APPROVAL, defaults="Approve")
     assert run.reassign("ada", "dan").status_code == 200
     assert run.state() == "scheduled"

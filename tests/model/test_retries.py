@@ -72,7 +72,7 @@ def test_expired_link_can_retry_only_its_delayed_answer(airflow):
 @pytest.mark.full
 def test_page_retries_while_airflow_has_applied_the_defaults(airflow):
     if not can_wake():
-        pytest.skip("a reassignment cannot resume the task")
+        pytest.skip("before Airflow 3.3, the API server cannot resume a task on SQLite")
     run = pending(airflow, APPROVAL, defaults="Approve", response_timeout=10 * MINUTE)
     assert run.reassign("ada", "dan").status_code == 200
     page = run.answer("bob", "Reject", channel="page")

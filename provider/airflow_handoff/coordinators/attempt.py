@@ -47,7 +47,7 @@ _TEMPLATE = re.compile(r"\{\{-?\s*[A-Za-z_]")
 
 @contextlib.contextmanager
 def _warm_shutdown() -> Iterator[None]:
-    """Let the task finish and report its outcome after SIGTERM, if Airflow lets a Python task do so."""
+    """Keep running after SIGTERM and report the outcome, on Airflow versions where a Python task does."""
     # Unlike SIG_IGN, a handler is not inherited by child processes.
     with _handling([signal.SIGTERM] if HAS_WARM_SHUTDOWN else [], lambda number: None):
         yield

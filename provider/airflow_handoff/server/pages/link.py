@@ -83,7 +83,7 @@ class Opened:
         return hashlib.sha256(self.token.encode()).hexdigest()
 
     def options(self, request: OpenRequest) -> tuple[str, ...] | None:
-        """Return the options that the link is limited to. Whoever may approve may also reject."""
+        """Return the options that the link is limited to. An Approve link also allows Reject."""
         option, state = self.claim.option, request.state
         if option == APPROVE and state is not None and state.kind == "approval":
             return APPROVE, REJECT

@@ -1,4 +1,4 @@
-"""Let a page send a delayed answer again, so that the approver presses the button only once."""
+"""Resubmit a delayed answer from its page, so that the approver submits it only once."""
 
 from __future__ import annotations
 

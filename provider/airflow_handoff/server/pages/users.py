@@ -32,10 +32,6 @@ class Names(dict[str, str]):
         label = username if shown in ("", username) else f"{shown} ({username})"
         return self.setdefault(name, "you" if username == self.reader else label)
 
-    def with_username(self, name: str) -> str:
-        """Return a user's name."""
-        return self[name]
-
     def acting(self, name: str, delegator: str | None) -> str:
         """Name a user who may have answered as a delegate."""
         return f"{self[name]} for {self[delegator]}" if delegator else self[name]
