@@ -259,7 +259,7 @@ class HITLOperator(BaseOperator):
         self.multiple = multiple
         # A list in default_args is meant for another operator, such as Slack's.
         shared: Any = (kwargs.get("default_args") or {}).get("attachments")
-        if attachments is not None and not (isinstance(shared, list) and shared == attachments):
+        if attachments is not None and not (shared == attachments and isinstance(shared, list)):
             self.attachments, self._has_attachments = attachments, True
         self.assigned_users = [assigned_users] if isinstance(assigned_users, Mapping) else assigned_users
         self._has_assignees = assigned_users is not None
