@@ -168,8 +168,9 @@ full-model: $(FAB)
 		HANDOFF_DATABASE=postgresql .venv-$$version-fab/bin/python $(TESTS) tests/model || failed=1; \
 	done; exit $$failed
 
-# These tests choose their own database and executor.
-full-deployments: $(ALL) $(FAB) $(MINIMUM) executors
+# These tests choose their own database and executor. As above, executors must not be a prerequisite.
+full-deployments: $(ALL) $(FAB) $(MINIMUM) $(EXECUTORS)
+	@scripts/install-kubernetes.sh
 	@$(BIN)/python $(TESTS) -m "not shared" tests/system
 
 # -- docs, releases and benchmarks
