@@ -5,7 +5,7 @@ rejected_item:
   situation: One instance of a mapped approval is rejected.
   standard: Later tasks of a chain still run for that item. On some Airflow versions, so do the tasks of a mapped group. If it is the first item, the run can end before the others start.
   handoff: The item is skipped in every later task that needs it.
-  reason: "[Mapped approvals](../hitl/operators.md#mapped-approvals)"
+  reason: "[Mapped approvals](../hitl/mapped-approvals.md)"
 
 unasked_item:
   situation: One instance of a mapped approval is skipped, and the task for that item has a trigger rule that needs one success.
@@ -17,7 +17,7 @@ shared_or_unmatched:
   situation: An instance is rejected, and the next task is not mapped, or its items cannot be matched.
   standard: An unmapped task runs. A mapped task skips the same index, which can be another item.
   handoff: The whole task is skipped, whatever its trigger rule. With `reject_policy="all"`, an unmapped task runs unless all items are rejected.
-  reason: "[Mapped approvals](../hitl/operators.md#mapped-approvals)"
+  reason: "[Mapped approvals](../hitl/mapped-approvals.md)"
 
 no_retry:
   situation: A rejection or timeout fails a request that has `retries`.
