@@ -6,8 +6,7 @@ request kind is in its operator.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol, runtime_checkable
 
@@ -82,35 +81,48 @@ class QuestionChange(Protocol):
         """Return the fields that are set, by name."""
 
 
-@dataclass(frozen=True, kw_only=True)
-class Hooks:
-    """Everything that a runner needs from its operator, apart from the arguments.
+class RequestOperator(Protocol):
+    """What a runner needs from its operator. The names are private, because users subclass the operators."""
 
-    :param new_state: Builds the first request.
-    :param revision: Takes what ``revise`` returned, and returns the state with the next question and result.
-    :param with_corrections: Takes form values, and returns the state with its result recalculated for them.
-    :param answer_errors: Runs the checks that need Dag code.
-    :param outcome: Returns the outcome of an answer, and the error name if it fails the task.
-    :param value: Computes the task's return value from the standard result.
-    :param follow: Acts on the answer, for example by skipping tasks.
-    :param show: Copies the current question to the task's attributes, and returns Airflow's form for it.
-    :param replay: Resumes the task with a recovered answer, so that a subclass sees it too.
-    :param on_error: Lets a subclass raise its own exception for an error event.
-    :param summary: Receives the details that listeners read from ``hitl_summary``.
-    """
+    hitl_summary_extra: dict[str, Any]
 
-    new_state: Callable[[RequestRunner], RequestState]
-    revision: Callable[[RequestRunner, RequestState, Any], RequestState]
-    with_corrections: Callable[[RequestRunner, RequestState, Mapping[str, Any]], RequestState]
-    answer_errors: Callable[[RequestRunner, RequestState, Answer], Sequence[str]]
-    outcome: Callable[[RequestState, Answer], tuple[str, str | None]]
-    value: Callable[[RequestRunner, RequestState, Answer, dict[str, Any]], Any]
-    follow: Callable[[Context, RequestState, Answer, Any], None]
-    show: Callable[[RequestState], Mapping[str, Any]]
-    replay: Callable[[RequestRunner, RequestState, dict[str, Any]], Any]
-    on_error: Callable[[Mapping[str, Any]], None]
-    summary: MutableMapping[str, Any]
-    log: Any
+    @property
+    def log(self) -> Any:
+        """The task's logger."""
+
+    def _new_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
+        """Build the first request."""
+
+    def _revision(self, run: RequestRunner, state: RequestState, returned: Any) -> RequestState:
+        """Return the state with the question and result that ``revise`` returned."""
+
+    def _with_corrections(
+        self, run: RequestRunner, state: RequestState, values: Mapping[str, Any]
+    ) -> RequestState:
+        """Return the state with its result recalculated for these form values."""
+
+    def _answer_errors(self, run: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
+        """Run the checks that need Dag code."""
+
+    def _outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
+        """Return the outcome of an answer, and the error name if it fails the task."""
+
+    def _value(
+        self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
+    ) -> Any:
+        """Compute the task's return value from the standard result."""
+
+    def _finish(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
+        """Act on the answer, for example by skipping tasks."""
+
+    def _show(self, state: RequestState) -> Mapping[str, Any]:
+        """Copy the current question to the task's attributes, and return Airflow's form for it."""
+
+    def _replay(self, run: RequestRunner, state: RequestState, event: dict[str, Any]) -> Any:
+        """Resume the task with a recovered answer, so that a subclass sees it too."""
+
+    def _call_error_hook(self, event: Mapping[str, Any]) -> None:
+        """Let a subclass raise its own exception for an error event."""
 
 
 class RequestRunner:
@@ -123,29 +135,29 @@ class RequestRunner:
     def __init__(
         self,
         given: RequestArguments,
-        hooks: Hooks,
+        task: RequestOperator,
         context: Context,
         resumed: RequestState | None,
         extra_kwargs: Mapping[str, Any],
     ) -> None:
-        self.arguments, self.policy, self.hooks, self.log = given, given.written, hooks, hooks.log
+        self.arguments, self.policy, self.task, self.log = given, given.written, task, task.log
         self.context, self.resumed, self.extra_kwargs = context, resumed, dict(extra_kwargs)
-        self.notifications = Notifications(given, context, self.log, hooks.show)
-        self._may_approve = False
+        self.notifications = Notifications(given, context, self.log, task._show)
         self._is_due_date = arguments.due_date(given.response_timeout) is not None
 
     # -- Start
 
-    def state_for(self, given: RequestArguments) -> RequestState:
-        """Build a request from the task's arguments, of which a decorated function may have replaced some."""
+    def state_for(self, given: RequestArguments, *, may_approve: bool = False) -> RequestState:
+        """Build a request from the task's arguments, of which a decorated function may have replaced some.
+
+        :param may_approve: Whether to evaluate ``approve_if``, which applies only before the request opens.
+        """
         self._is_due_date = arguments.due_date(given.response_timeout) is not None
-        may_approve, self._may_approve = self._may_approve, False
         return opening.new_state(given, self.context, may_approve=may_approve)
 
     def begin(self) -> Any:
         """Open the request, unless ``approve_if`` or recovered answers already decide it."""
-        self._may_approve = True
-        state = self.hooks.new_state(self)
+        state = self.task._new_state(self, may_approve=True)
         if (self.arguments.notifiers or self.policy.called) and self._began_before:
             state = state.model_copy(update={"threads": plugin_calls.threads(self.context["ti"])})
         self.notifications.remember(state)
@@ -227,7 +239,7 @@ class RequestRunner:
         """Run the checks that only the task can make."""
         unverifiable = exclusions.unverifiable(state, answer, self.context)
         reason = unverifiable or exclusions.undecided(self.arguments, self.context["ti"])
-        return [reason] if reason else self.hooks.answer_errors(self, state, answer)
+        return [reason] if reason else self.task._answer_errors(self, state, answer)
 
     def ask_unless_answered(self, state: RequestState) -> Any:
         """Resume with a recovered answer if there is one, and otherwise open the request."""
@@ -235,7 +247,7 @@ class RequestRunner:
             if one.stands and one.is_about(state):
                 who = one.answer.respondent
                 self.log.info("Recovered an earlier answer from %s.", who.name if who else "an unknown user")
-                return self.hooks.replay(self, one.restore_state(state), one.event)
+                return self.task._replay(self, one.restore_state(state), one.event)
             if one.stands:
                 self.log.warning("The question has changed since it was answered. Asking again.")
         self.ask(state)
@@ -251,7 +263,7 @@ class RequestRunner:
         :param write: Whether to write the row. This clears any response, so it must be false after a timer.
         """
         if state.result is not None and state.result.is_outdated:
-            state = self.hooks.with_corrections(self, state, display.defaults(state.question.form))
+            state = self.task._with_corrections(self, state, display.defaults(state.question.form))
         if state.question.assigned_users:
             known = delegation.read(variables.of_task(delegation.VARIABLE))
             delegations = delegation.concerning(known, state, utcnow())
@@ -261,7 +273,7 @@ class RequestRunner:
             )
             reassignments = state.reassignments or self._reassignments()
             state = state.model_copy(update={"delegations": delegations, "reassignments": reassignments})
-        self.hooks.show(state)
+        self.task._show(state)  # Notifiers read the question from the task.
         before = utcnow()
         selected = self.arguments.notifiers if notifiers is None else list(notifiers)
         if selected:
@@ -272,7 +284,7 @@ class RequestRunner:
         if not self._is_due_date:
             state = transitions.extended(state, utcnow() - before)
         resumes = False
-        params = self.hooks.show(state)
+        params = self.task._show(state)  # The deadline may have changed.
         if write:
             state, resumes = self._write_row(state, params)
             if traces.recording():
@@ -291,10 +303,10 @@ class RequestRunner:
         """
         state = self.resumed
         if state is None:  # The standard provider's operator suspended the task with the same question.
-            state = self.hooks.new_state(self)
+            state = self.task._new_state(self)
             ends = self.arguments.deadline(self.context["ti"].start_date)
             state = state.model_copy(update={"row_people": state.question.assigned_users, "deadline": ends})
-        self.hooks.show(state)
+        self.task._show(state)
         self.notifications.remember(state)
         self._skip_if_superseded(state)
         state = transitions.with_exclusions(state, exclusions.excluded_since(self.arguments, self.context))
@@ -318,13 +330,13 @@ class RequestRunner:
                     self.ask(postponed, notifiers=(), write=isinstance(parsed, events.DefaultsApplied))
                 return self._timed_out(after(state, decided, utcnow()), event)
             case events.Withdrawn(by=who, note=note):
-                self.hooks.summary["error_type"] = event["error_type"]
+                self.task.hitl_summary_extra["error_type"] = event["error_type"]
                 withdrawal = Answer(chosen_options=(), respondent=who, comment=note)
                 self.end(state, "withdrawn", RequestWithdrawn.__name__, withdrawal)
                 raise RequestWithdrawn(state.approval_key, who.name)
             case events.Lost(error=error):
-                self.hooks.summary["error_type"] = event.get("error_type")
-                self.hooks.on_error(event)
+                self.task.hitl_summary_extra["error_type"] = event.get("error_type")
+                self.task._call_error_hook(event)
                 raise RequestLost(f"Failed while waiting for an answer to {state.approval_key!r}: {error}")
         self._keep_waiting(state, decided, now)
 
@@ -349,7 +361,7 @@ class RequestRunner:
         """Apply ``on_timeout`` or the defaults."""
         action = state.policy and state.policy.on_timeout
         if "error" in event:
-            self.hooks.summary["error_type"] = "timeout"
+            self.task.hitl_summary_extra["error_type"] = "timeout"
         if action in ("reject", "auto_approve"):
             self.log.info("The request timed out. Applying on_timeout=%r.", action)
             option, outcome = (REJECT, None) if action == "reject" else (APPROVE, "auto_approved")
@@ -360,7 +372,7 @@ class RequestRunner:
             reasons = (
                 verdict.reasons
                 if isinstance(verdict, Refused)
-                else self.hooks.answer_errors(self, state, verdict.answer)
+                else self.task._answer_errors(self, state, verdict.answer)
             )
             if isinstance(verdict, Accepted) and not reasons:
                 at = events.answer_from(event).responded_at or utcnow()
@@ -368,17 +380,17 @@ class RequestRunner:
                     "The request timed out. Using the defaults %s.", list(verdict.answer.chosen_options)
                 )
                 return Decided(state, verdict.answer.model_copy(update={"responded_at": at}), timedout=True)
-        self.hooks.summary["error_type"] = "timeout"
+        self.task.hitl_summary_extra["error_type"] = "timeout"
         self.end(state, "timed_out", None if action == "skip" else HumanTimeout.__name__, timedout=True)
         if action == "skip":
             raise AirflowSkipException(f"Request {state.approval_key!r} timed out.")
         if uses_defaults and "error" in event:
-            self.hooks.on_error(event)
+            self.task._call_error_hook(event)
         raise HumanTimeout(state.approval_key, " ".join(reasons))
 
     def resume_without_kwargs(self, reason: str) -> NoReturn:
         """Reopen the request after an answer that Airflow could not deliver."""
-        state, ti = self.hooks.new_state(self), self.context["ti"]
+        state, ti = self.task._new_state(self), self.context["ti"]
         # Without the index Airflow returns what all instances of a mapped task have pushed.
         known, votes = (
             ti.xcom_pull(key=key, task_ids=self.arguments.task_id, map_indexes=map_index(ti))
@@ -410,7 +422,7 @@ class RequestRunner:
         if len(invalid_answers) >= MAX_INVALID_ANSWERS:
             self.end(state, "refused", TooManyRefused.__name__)
             raise TooManyRefused(state.approval_key, invalid_answers)
-        self.hooks.summary["refused"] = [str(item) for item in invalid_answers]
+        self.task.hitl_summary_extra["refused"] = [str(item) for item in invalid_answers]
         self.ask(state)
 
     def finish(self, decided: Decided) -> Any:
@@ -419,19 +431,19 @@ class RequestRunner:
         :returns: The task's return value.
         """
         state, answer, timedout = decided.state, decided.answer, decided.timedout
-        outcome, code = self.hooks.outcome(state, answer)
+        outcome, code = self.task._outcome(state, answer)
         outcome = decided.outcome or outcome
         returned = outcomes.result(answer, timedout=timedout)
         if state.policy is not None:
             returned.update(outcomes.decided(state, outcome, code))
         at = answer.responded_at
         shown = {name: returned[name] for name in ("chosen_options", "params_input", "responded_by_user")}
-        self.hooks.summary.update(shown, responded_at=at.isoformat() if at else None)
-        value = self.hooks.value(self, state, answer, returned)
+        self.task.hitl_summary_extra.update(shown, responded_at=at.isoformat() if at else None)
+        value = self.task._value(self, state, answer, returned)
         is_approved = APPROVE in answer.chosen_options
         final = answer.params_input if is_approved else display.defaults(state.question.form)
-        self.end(self.hooks.with_corrections(self, state, final), outcome, code, answer, timedout=timedout)
-        self.hooks.follow(self.context, state, answer, value)
+        self.end(self.task._with_corrections(self, state, final), outcome, code, answer, timedout=timedout)
+        self.task._finish(self.context, state, answer, value)
         return value
 
     def end(
@@ -485,7 +497,7 @@ class RequestRunner:
         if isinstance(returned, QuestionChange) and "attachments" in (given := returned.said()):
             attachments = files.attach(self.context["ti"], given["attachments"])
             state = state.model_copy(update={"attachments": attachments})
-        revised = self.hooks.revision(self, state, returned)
+        revised = self.task._revision(self, state, returned)
         changed, options, users = revised.question, state.question.options, state.question.assigned_users
         if changed.options != options or changed.multiple:
             raise InvalidQuestion(f'"revise" must not change the options {list(options)!r}.')

@@ -153,9 +153,7 @@ class ExternalCallbackOperator(HITLOperator):
         # A retry needs the queue, so it is deleted only after Airflow has recorded the final state.
         for name in ("on_success_callback", "on_failure_callback", "on_skipped_callback"):
             setattr(self, name, [*getattr(self, name), self._queue_of(context).discard])
-        run = _CallbackRunner(
-            self._arguments(context), self._hooks(), context, self._resumed_state, extra_kwargs
-        )
+        run = _CallbackRunner(self._arguments(context), self, context, self._resumed_state, extra_kwargs)
         run.early = partial(self.early, context)
         return run
 
@@ -184,8 +182,8 @@ class ExternalCallbackOperator(HITLOperator):
             return run.finish(decided)
         return self._received(run, decided.state, decided.answer)
 
-    def _new_state(self, run: RequestRunner) -> RequestState:
-        state = super()._new_state(run)
+    def _new_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
+        state = super()._new_state(run, may_approve=may_approve)
         wait = arguments.duration(run.arguments.response_timeout)
         terms = CallbackSettings(
             schema_=self.payload_schema, manual=self.manual, extends=wait.total_seconds() if wait else None

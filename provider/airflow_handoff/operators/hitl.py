@@ -63,7 +63,7 @@ if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
 
     from airflow_handoff._request.definition import RequestArguments
-    from airflow_handoff._request.runner import Hooks, RequestRunner
+    from airflow_handoff._request.runner import RequestRunner
     from airflow_handoff.compat.structure import MappedOperator, RuntimeTaskInstanceProtocol
     from airflow_handoff.hitl import annotations as types
     from airflow_handoff.hitl.question import FormField
@@ -398,9 +398,7 @@ class HITLOperator(BaseOperator):
     def _runner(self, context: Context, **extra_kwargs: Any) -> RequestRunner:
         from airflow_handoff._request.runner import RequestRunner  # Not needed for Dag parsing.
 
-        return RequestRunner(
-            self._arguments(context), self._hooks(), context, self._resumed_state, extra_kwargs
-        )
+        return RequestRunner(self._arguments(context), self, context, self._resumed_state, extra_kwargs)
 
     def _arguments(self, context: Context) -> RequestArguments:
         """Copy the rendered arguments, before :meth:`_show` overwrites them."""
@@ -443,24 +441,6 @@ class HITLOperator(BaseOperator):
     def _earlier_approvals(self) -> list[str]:
         names = arguments.texts(self.policy.get("distinct_from") or ())
         return [dagchecks.upstream_task(self, name) for name in names]
-
-    def _hooks(self) -> Hooks:
-        from airflow_handoff._request.runner import Hooks
-
-        return Hooks(
-            new_state=self._new_state,
-            revision=self._revision,
-            with_corrections=self._with_corrections,
-            answer_errors=self._answer_errors,
-            outcome=self._outcome,
-            value=self._value,
-            follow=self._finish,
-            show=self._show,
-            replay=self._replay,
-            on_error=self._call_error_hook,
-            summary=self.hitl_summary_extra,
-            log=self.log,
-        )
 
     def _show(self, state: RequestState) -> Mapping[str, Any]:
         """Copy the current question to the attributes that notifiers, callbacks and listeners read."""
@@ -537,12 +517,12 @@ class HITLOperator(BaseOperator):
 
     # -- Hooks for the different request kinds
 
-    def _new_state(self, run: RequestRunner) -> RequestState:
+    def _new_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
         """Build the request state from the rendered arguments.
 
         :raises InvalidQuestion: If the arguments are invalid.
         """
-        return run.state_for(run.arguments)
+        return run.state_for(run.arguments, may_approve=may_approve)
 
     def _revision(self, run: RequestRunner, state: RequestState, returned: Any) -> RequestState:
         """Return *state* with the question of the next round, and its result if it has one."""
@@ -891,8 +871,8 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
         if arguments.is_literal(self.options):
             self._targets(self.options)
 
-    def _new_state(self, run: RequestRunner) -> RequestState:
-        state = super()._new_state(run)
+    def _new_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
+        state = super()._new_state(run, may_approve=may_approve)
         self._targets(state.question.options)
         return state
 

@@ -161,10 +161,10 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
             kwargs.setdefault("options", Computed())
         super().__init__(python_callable=python_callable, **kwargs)
 
-    def _new_state(self, run: RequestRunner) -> RequestState:
-        return self._state_of(run, self._question_of(run, call(self, run.context)))
+    def _new_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
+        return self._state_of(run, self._question_of(run, call(self, run.context)), may_approve)
 
-    def _state_of(self, run: RequestRunner, question: Question) -> RequestState:
+    def _state_of(self, run: RequestRunner, question: Question, may_approve: bool) -> RequestState:
         """Merge the function's question with the decorator's arguments."""
         overrides = {name: value for name, value in question.said().items() if name != "result"}
         if overrides.pop("before", None) is not None:
@@ -176,7 +176,7 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
             raise InvalidQuestion(
                 f"{self.task_id!r} has no options. Pass them to the decorator or return them in a Question."
             )
-        return run.state_for(given)
+        return run.state_for(given, may_approve=may_approve)
 
     def _question_of(self, run: RequestRunner, value: Any) -> Question:
         """Convert the function's return value to a question.
@@ -239,8 +239,8 @@ class HITLBranchFunctionOperator(FunctionOperator, HITLBranchOperator):
     custom_operator_name: str = "@task.hitl_branch"
     needs_options = True
 
-    def _new_state(self, run: RequestRunner) -> RequestState:
-        state = super()._new_state(run)
+    def _new_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
+        state = super()._new_state(run, may_approve=may_approve)
         self._targets(state.question.options)
         return state
 
@@ -304,7 +304,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
     def _continues(self) -> bool:
         return False  # Downstream tasks would run without a result.
 
-    def _new_state(self, run: RequestRunner) -> RequestState:
+    def _new_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
         _check_on_reject(self.policy.get("on_reject"))  # It may be a template.
         value = call(self, run.context)
         is_question = isinstance(value, (Question, AskedQuestion))
@@ -313,7 +313,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             given["result"] = given.get("body")
             given |= {"body": None} if "body" in given else {}
         question, shown = self._held(run, given)
-        return self._with_result(run, self._state_of(run, question), given, shown)
+        return self._with_result(run, self._state_of(run, question, may_approve), given, shown)
 
     def _held(self, run: RequestRunner, given: Mapping[str, Any]) -> tuple[Question, ShownResult | None]:
         """Store a result, and return its question and its description for approvers.
