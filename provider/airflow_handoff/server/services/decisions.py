@@ -193,7 +193,8 @@ def _answer_of(voter: Mapping[str, Any], answers: Sequence[LogEntry]) -> int | N
         name = (line.facts.get("respondent") or {}).get("name", line.who)
         if line.facts.get("chosen_options") != voter["options"]:
             continue
-        if abs(answered_at(line) - at) < _ROUNDING if at else name == voter["name"]:
+        is_this_vote = name == voter["name"] if at is None else abs(answered_at(line) - at) < _ROUNDING
+        if is_this_vote:
             return line.id
     return None
 
@@ -218,6 +219,6 @@ def _decision(line: LogEntry) -> str | None:
     outcome = str(line.facts.get("outcome"))
     if line.facts.get("timedout"):
         return "timeout"
-    return (
-        "rule" if outcome.endswith("_by_rule") else outcome if outcome in ("superseded", "refused") else None
-    )
+    if outcome.endswith("_by_rule"):
+        return "rule"
+    return outcome if outcome in ("superseded", "refused") else None
