@@ -201,8 +201,6 @@ bench-answers: environments ## Benchmark answers; see docs/reference/benchmarks.
 	@set -e; for part in resume settle "settle --executor CeleryExecutor" standalone policy batch; do \
 		$(BIN)/python benchmarks/answers.py $$part; done
 
-bench-whole-dags: bench-native-dags # The former name.
-
 .PHONY: help venv environments constraints tools executors clean test test-system test-full test-language lint types unit \
 	compat $(COMPAT) inprocess smoke system system-shared system-separate slow fab model model-long model-mutations \
 	compare coverage mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-model docs release check-tag demo features \
