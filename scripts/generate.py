@@ -501,18 +501,17 @@ def benchmarks() -> str:
     return str(runpy.run_path(str(ROOT / "scripts" / "benchmark_table.py"))["table"]())
 
 
-def patches() -> str:
-    """Return a table of Handoff's changes to each Airflow component."""
+def patches(reach: str) -> str:
+    """Return a table of Handoff's changes to Airflow that have this reach."""
     from airflow_handoff._airflow.patches import PATCHES
 
-    lines = []
+    lines = ["| Name | Component | Change | Purpose |", "|---|---|---|---|"]
     for component, group in PATCHES.items():
-        lines += [f"## {component}", "", "| Name | Change | Purpose | Airflow |", "|---|---|---|---|"]
-        for patch in group:
+        for patch in (one for one in group if one.reach == reach):
+            where = component if patch.versions == "All" else f"{component} ({patch.versions})"
             setting = f" Controlled by `[handoff] {patch.setting}`." if patch.setting else ""
-            lines.append(f"| `{patch.name}` | {patch.change}{setting} | {patch.purpose} | {patch.versions} |")
-        lines.append("")
-    return "\n".join(lines)
+            lines.append(f"| `{patch.name}` | {where} | {patch.change}{setting} | {patch.purpose} |")
+    return "\n".join(lines) + "\n"
 
 
 def differences() -> str:
@@ -631,7 +630,12 @@ def outputs() -> dict[Path, str]:
         "hitl/operators.md": {"operators": operators()},
         "language-sdks/compatibility-matrix.md": {"operations": operations()},
         "language-sdks/native-dags.md": {"options": options_table()},
-        "operations/airflow-changes.md": {"patches": patches(), "differences": differences()},
+        "operations/airflow-changes.md": {
+            "shared": patches("shared"),
+            "patches": patches("handoff"),
+            "differences": differences(),
+        },
+        "contributing/architecture.md": {"patches": patches("internal")},
         "reference/benchmarks.md": {"results": benchmarks()},
         "reference/messages.md": {"index": index(), "messages": sections()},
         "reference/policy.md": {"arguments": policy()},

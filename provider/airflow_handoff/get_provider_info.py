@@ -233,6 +233,16 @@ def get_provider_info() -> dict[str, Any]:
                         "example": "False",
                         "default": "True",
                     },
+                    "ui_details": {
+                        "description": (
+                            "Whether a request in the Airflow UI shows a link to its Handoff page, the field "
+                            "values of a prefilled link, and the reason for a refused answer."
+                        ),
+                        "version_added": "0.3.0",
+                        "type": "boolean",
+                        "example": "False",
+                        "default": "True",
+                    },
                     "audit_snapshots": {
                         "description": (
                             "Whether audit log entries include the subject, body, values and result of a "

@@ -1,13 +1,14 @@
 """
 The registry of everything that Handoff patches, wraps or intercepts in Airflow.
 
-``handoff doctor`` checks these entries, and ``docs/operations/airflow-changes.md`` is generated from them.
+``handoff doctor`` checks these entries, and their tables in the documentation are generated from them.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from typing import Literal
 
 from airflow_handoff._airflow.routes import DAG, REQUEST, RUN, TASK
 from airflow_handoff._airflow.supervisor.native import needs_parser_fallback
@@ -30,6 +31,8 @@ class Patch:
     :param setting: The ``[handoff]`` option that enables it, if any.
     :param requires: The Airflow members that it depends on, as ``module:attribute(parameters)``.
     :param routes: The Airflow routes that it intercepts or calls, as ``METHOD /path``.
+    :param reach: ``shared`` if it also runs for Dags or requests that do not use Handoff, and ``internal``
+        if it is only a detail of the implementation. This decides where the documentation lists it.
     """
 
     name: str
@@ -41,6 +44,7 @@ class Patch:
     setting: str | None = None
     requires: tuple[str, ...] = ()
     routes: tuple[str, ...] = ()
+    reach: Literal["shared", "handoff", "internal"] = "handoff"
 
 
 #: The patches, by the component that they affect.
@@ -63,6 +67,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Records the account that supplied a run's configuration, to prevent self-approval.",
             requires=("airflow.models.dagrun:DagRun", "airflow.models.backfill:BackfillDagRun.dag_run_id"),
             routes=(f"POST {DAG}/dagRuns", "POST /api/v2/backfills"),
+            reach="shared",
         ),
         Patch(
             "login-return",
@@ -80,6 +85,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             setting="guard_mark_success",
             routes=(f"PATCH {RUN}", f"PATCH {TASK}"),
             requires=("airflow.models.taskinstance:TaskInstance.state",),
+            reach="shared",
         ),
         Patch(
             "partial-clears",
@@ -89,6 +95,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             setting="guard_partial_clears",
             routes=(f"POST {DAG}/clearTaskInstances", f"POST {RUN}/clear"),
             requires=("airflow.models.taskinstance:TaskInstance.state",),
+            reach="shared",
         ),
         Patch(
             "start-check",
@@ -102,12 +109,14 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
                 "airflow.callbacks.callback_requests:TaskCallbackRequest",
                 "airflow.callbacks.callback_requests:EmailNotificationRequest",
             ),
+            reach="shared",
         ),
         Patch(
             "ui-details",
             ("server.middleware.airflow_ui",),
             "Extends the response of `GET .../hitlDetails` for browsers.",
             "Prefills fields and shows validation errors in the Airflow UI.",
+            setting="ui_details",
             requires=(f"{_MODELS}.hitl:HITLDetail(task_instance, body, params, response_received)",),
             routes=(f"GET {REQUEST}",),
         ),
@@ -127,6 +136,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "the stored request.",
             "Reports unknown assignees, and shows the current question after a retry.",
             routes=("POST /execution/hitlDetails/{task_instance_id}",),
+            reach="shared",
         ),
         Patch(
             "virtual-xcoms",
@@ -148,6 +158,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Removes the query string of signed links, and starts gauges with the server.",
             "Keeps tokens out of access logs, and reports pending request metrics.",
             requires=("airflow.plugins_manager:AirflowPlugin.fastapi_root_middlewares",),
+            reach="internal",
         ),
         Patch(
             "internal-requests",
@@ -155,6 +166,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Calls Airflow's REST API in-process. Before Airflow 3.4, SQLite needs a second event loop.",
             "Applies Airflow's authorization.",
             routes=(f"GET {RUN}/hitlDetails", f"PATCH {REQUEST}", f"PATCH {TASK}/{{map_index}}"),
+            reach="internal",
         ),
         Patch(
             "accounts",
@@ -164,6 +176,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             requires=(
                 "airflow.api_fastapi.auth.managers.simple.simple_auth_manager:SimpleAuthManager.get_users",
             ),
+            reach="internal",
         ),
     ),
     "Metadata database": (
@@ -176,6 +189,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
                 "airflow.models.hitl:HITLDetail.chosen_options",
                 "airflow.models.taskinstance:TaskInstance.next_kwargs",
             ),
+            reach="internal",
         ),
         Patch(
             "trigger-migration",
@@ -183,6 +197,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Rewrites triggers during `handoff to-standard`.",
             "Lets pending requests survive uninstalling Handoff.",
             requires=("airflow.models.trigger:Trigger.kwargs",),
+            reach="internal",
         ),
         Patch(
             "audit-log",
@@ -201,6 +216,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
                 "airflow.models.variable:Variable.val",
                 "airflow.models.variable:Variable.get_variable_from_secrets(key)",
             ),
+            reach="internal",
         ),
     ),
     "Dag processor and workers": (
@@ -299,6 +315,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Temporarily replaces signal handlers and pauses the `execution_timeout` timer.",
             "Limits notifier run time, and controls how programs stop.",
             requires=("airflow.sdk.execution_time.timeout:TimeoutPosix.handle_timeout(signum)",),
+            reach="internal",
         ),
         Patch(
             "private-calls",
@@ -310,6 +327,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
                 "airflow.sdk.bases.xcom:BaseXCom._set_xcom_in_db",
                 "airflow.sdk.bases.xcom:BaseXCom._get_xcom_db_ref",
             ),
+            reach="internal",
         ),
     ),
     "Tests": (
@@ -319,6 +337,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Patches the `dag.test()` loop, the in-process API server, settings and stub execution.",
             "Implements the `human` fixture and `handoff test`.",
             requires=("airflow.sdk.definitions.dag:_run_task", "airflow.models.dagrun:DagRun.update_state"),
+            reach="internal",
         ),
     ),
 }

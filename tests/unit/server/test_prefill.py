@@ -121,6 +121,21 @@ def test_details_include_question_marker(known: list[Any]) -> None:
     assert shown_question.shows(open_request(), blanks(ask(referer=plain)[1]) or "")
 
 
+def test_ui_details_can_be_turned_off_without_the_stale_tab_check(monkeypatch, known):
+    """The link, the values and the error go, and the marker stays."""
+    known[0].state.files = ("report.pdf",)
+    known[0].record.coordinates, known[0].record.iteration = ("dag", "run", "task", -1), None
+    cookie = airflow_ui.error_cookie("Too much.", "/x").partition(";")[0]
+    extended = ask(cookie=cookie)[1]
+    assert "Too much." in extended["body"]
+    assert "/handoff/answer" in extended["body"]
+    monkeypatch.setattr(settings, "switch", lambda name: name != "ui_details")
+    plain = ask(cookie=cookie)[1]
+    assert "body" not in plain
+    assert plain["params"] == QUESTION["params"] != extended["params"]
+    assert blanks(plain) == blanks(extended) == shown_question.blanks("ti-2:abc")
+
+
 def test_choice_keeps_its_empty_form() -> None:
     """Airflow's page labels it by its empty form: "Choice Required"."""
     assert ask(body={**QUESTION, "params": {}})[1]["params"] == {}

@@ -56,18 +56,25 @@ def fill(exchange: Exchange) -> BufferedResponse:
         cookie = shown_question.cookie(content, managed, path) if path else None
         header = () if cookie is None else ((b"set-cookie", cookie.encode("latin-1")),)
         return replace(reply, headers=(*reply.headers, *header))
-    for detail in details:
-        _link_to_the_page(detail, managed, request.scope.get("root_path", ""))
-    if is_one and (task_key := shown_question.task_key_of(content)):
-        # Prefilled values and errors apply to a single request, not to a list.
-        if isinstance(content.get("params"), dict):
-            content["params"] = prefilled(content["params"], _query_of_the_page(request, task_key))
-        if reason := _last_error(request):
-            notice = f"> **Your last answer was not accepted.** {escaped(' '.join(reason.split()))}"
-            content["body"] = f"{notice}\n\n{content.get('body') or ''}".rstrip()
+    if settings.switch("ui_details"):
+        for detail in details:
+            _link_to_the_page(detail, managed, request.scope.get("root_path", ""))
+        if is_one:
+            _add_values_and_error(content, request)
     if guarded:
         shown_question.add(details, managed)
     return reply.with_json(content)
+
+
+def _add_values_and_error(detail: Any, request: Request) -> None:
+    """Prefill the fields of a single request from its link, and show why the last answer was refused."""
+    if not (task_key := shown_question.task_key_of(detail)):
+        return
+    if isinstance(detail.get("params"), dict):
+        detail["params"] = prefilled(detail["params"], _query_of_the_page(request, task_key))
+    if reason := _last_error(request):
+        notice = f"> **Your last answer was not accepted.** {escaped(' '.join(reason.split()))}"
+        detail["body"] = f"{notice}\n\n{detail.get('body') or ''}".rstrip()
 
 
 def _link_to_the_page(detail: Any, managed: Mapping[Any, OpenRequest], root: str) -> None:
