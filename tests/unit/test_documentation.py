@@ -19,7 +19,11 @@ from airflow_handoff.cli import COMMANDS, handoff
 from airflow_handoff.exceptions import EnvironmentUnfit
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "docs/index.md", *sorted(ROOT.glob("docs/[!_]*/*.md"))]
+PAGES = [
+    *sorted(ROOT.glob("*.md")),
+    *(ROOT / name for name in ("benchmarks/README.md", "tests/README.md", "docs/index.md")),
+    *sorted(ROOT.glob("docs/[!_]*/*.md")),
+]
 #: The guides of the SDKs have tests of their own, for their code.
 GUIDES = sorted(ROOT.glob("sdks/*/README.md"))
 READERS = {
