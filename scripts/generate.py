@@ -19,12 +19,14 @@ from typing import Any
 import yaml
 from msgspec import inspect
 
+from airflow_handoff.capabilities.dimensions import known_dimensions
 from airflow_handoff.capabilities.manifest import SCHEMA_FILE, json_schema
 from airflow_handoff.get_provider_info import get_provider_info
 from airflow_handoff.hitl.policy import APPROVAL_ONLY, ApprovalPolicy
 from airflow_handoff.wire.limits import OLDEST_SCHEMA_VERSION, SCHEMA_VERSION
 from airflow_handoff.wire.messages import REQUESTS
-from airflow_handoff.wire.reference import REPLIES, fields_of, first_line, index, sections, values_in
+from airflow_handoff.wire.reference import REPLIES, fields_of, first_line, sections, values_in
+from airflow_handoff.wire.requests import TERMINAL
 from airflow_handoff.wire.values import Request
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -529,6 +531,47 @@ def operations() -> str:
     return "\n".join(lines) + "\n"
 
 
+def dimensions() -> str:
+    """Return the table that describes the rows of the compatibility matrix."""
+    lines = ["| Dimension | Description | Since |", "|---|---|---|"]
+    listed = known_dimensions().newest
+    for group in listed.groups:
+        lines += [f"| `{one.name}` | {one.description}. | {one.since} |" for one in listed.in_group(group)]
+    return "\n".join(lines) + "\n"
+
+
+#: The topics of the message index. A request belongs to the first whose pattern is in its name.
+TOPICS = {
+    "XComs": "XCom", "Variables, connections and secrets": "Variable|Connection|Secret",
+    "Human input": "HITL", "State stores": "StateStore", "Assets": "Asset|Inlets",
+    "Dags and Dag runs": "Dag|DR", "Task instances and other": "",
+}  # fmt: skip
+
+
+def message_index() -> str:
+    """Return a table of links to all requests, by topic."""
+    links: dict[str, list[str]] = {topic: [] for topic in ("Terminal messages", *TOPICS)}
+    for name, cls in REQUESTS.items():
+        topic = next(topic for topic, pattern in TOPICS.items() if re.search(pattern, name))
+        links["Terminal messages" if issubclass(cls, TERMINAL) else topic].append(
+            f"[{name}](#{name.lower()})"
+        )
+    rows = [f"| {topic} | {', '.join(found)} |" for topic, found in links.items()]
+    return "\n".join(["| Topic | Requests |", "|---|---|", *rows]) + "\n"
+
+
+def messages() -> str:
+    """Return the sections of ``handoff wire reference``, without what the page says once for all of them."""
+    text = sections().replace(", or an error.", ".")
+    # A table in which every row ends with an empty cell does not need that column.
+    return re.sub(
+        r"^\| Field \| Type \| Required \| Since \|\n.*\n((?:\|.*\|  \|\n)+)(?!\|)",
+        lambda found: "| Field | Type | Required |\n| --- | --- | --- |\n" + found[1].replace("  |\n", "\n"),
+        text,
+        flags=re.M,
+    )
+
+
 def arguments(cls: type[Any]) -> Iterator[tuple[str, str]]:
     """Yield each parameter that the docstring of a class describes, in Markdown."""
     pattern = r":param (\w+): (.*?)(?=\s*:(?:param|raises)|\n\n|\s*\Z)"
@@ -628,7 +671,7 @@ def outputs() -> dict[Path, str]:
     pages = {page: page.read_text(encoding="utf-8") for page in docs.glob("[!_]*/*.md")}
     tables = {
         "hitl/operators.md": {"operators": operators()},
-        "language-sdks/compatibility-matrix.md": {"operations": operations()},
+        "language-sdks/compatibility-matrix.md": {"operations": operations(), "dimensions": dimensions()},
         "language-sdks/native-dags.md": {"options": options_table()},
         "operations/airflow-changes.md": {
             "shared": patches("shared"),
@@ -637,7 +680,7 @@ def outputs() -> dict[Path, str]:
         },
         "contributing/architecture.md": {"patches": patches("internal")},
         "reference/benchmarks.md": {"results": benchmarks()},
-        "reference/messages.md": {"index": index(), "messages": sections()},
+        "reference/messages.md": {"index": message_index(), "messages": messages()},
         "reference/policy.md": {"arguments": policy()},
         "reference/rest-api.md": {"routes": routes()},
         "reference/settings.md": {"settings": settings()},

@@ -48,8 +48,8 @@ def test_a_new_message_is_one_class(script, monkeypatch):
         monkeypatch.setattr(module, "REQUESTS", {**reference.REQUESTS, "WaterPlants": WaterPlants})
     made = {path.name: text for path, text in script.outputs().items() if path.read_text() != text}
     assert sorted(made) == ["messages.go", "messages.md", "messages.rs", "requests.py"]
-    assert "| [WaterPlants](#waterplants) | Water the plants. |" in made["messages.md"]
-    assert "Water the plants. Reply: [OKResponse](#okresponse), or an error." in made["messages.md"]
+    assert ", [WaterPlants](#waterplants) |" in made["messages.md"]
+    assert "Water the plants. Reply: [OKResponse](#okresponse)." in made["messages.md"]
     assert "| `litres` | number or null | no, `null` |" in made["messages.md"]
     assert "def WaterPlants(*, room: str, litres: float | None = UNSET)" in made["requests.py"]
     assert "pub litres: Option<f64>," in made["messages.rs"]
