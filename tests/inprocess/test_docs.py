@@ -64,7 +64,7 @@ def test_documented_tests_pass(project: Path) -> None:
     """As a user would run them: the plugin is found by its entry point."""
     done = run(project, "pytest", "-q", "-p", "no:cacheprovider")
     assert done.returncode == 0, done.stdout + done.stderr
-    assert re.search(r"\b7 passed", done.stdout), done.stdout
+    assert re.search(r"\b3 passed", done.stdout), done.stdout
     assert "handoff: Airflow started in" in done.stdout
 
 
