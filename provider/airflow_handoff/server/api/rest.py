@@ -196,7 +196,7 @@ def run_status(run: Annotated[Run, Depends(_run)], user: User) -> models.RunStat
 
 @router.get("/health", responses=_READ, dependencies=[Depends(apiserver.configuration_dependency())])
 def health() -> models.Health:
-    """Check this API server's configuration. Requires permission to read the configuration."""
+    """Check this API server's configuration. Requires permission to read it and to edit Connections."""
     from airflow_handoff.doctor.examination import configuration
     from airflow_handoff.doctor.patches import check_unchecked_starts
     from airflow_handoff.server.middleware.start_check import UNCHECKED
