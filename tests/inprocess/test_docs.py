@@ -153,6 +153,16 @@ def test_invoice_example(human: Human, tmp_path: Path) -> None:
     assert "1199.9" in str(human.run(path).xcom("review"))
 
 
+def test_automatic_approval_example(human, tmp_path):
+    """Only the large amount is asked about, and the small one is released."""
+    (path := tmp_path / "refunds.py").write_text(dags_of("hitl/auto-approval.md")[0])
+    human.will("review", "Reject", map_index=1)
+    done = human.run(path)
+    outcomes = [done.xcom("review", key="handoff", map_index=index)["outcome"] for index in (0, 1)]
+    assert outcomes == ["approved_by_rule", "rejected"]
+    assert done.xcom("review", map_index=0) == 80
+
+
 def test_llm_review_example(human: Human, tmp_path: Path) -> None:
     """The edited draft is sent."""
     (path := tmp_path / "reply.py").write_text(dags_of("hitl/llm-review.md")[0])
