@@ -396,6 +396,14 @@ async def test_case_answers_outlive_their_process_in_the_history(
     assert "counted in attempt 2" in await page_of(api, dag_id, "tried again")
 
 
+async def test_task_that_has_not_asked_yet_has_no_outcome(api, dag_id):
+    """Its page must not claim that it was cleared."""
+    rows.add_task(dag_id, "run", "early", state="queued", ours=False, row=False)
+    page = await page_of(api, dag_id, "early")
+    assert "has not created a request yet" in page
+    assert "cleared or retried" not in page
+
+
 async def test_case_quorum_on_one_thing_in_the_history(api: Api, dag_id: str) -> None:
     """Votes from before a correction or a clear are marked as outdated."""
     amount = {"amount": FormField(name="amount", schema={"type": "integer"}, has_default=True, value=500)}

@@ -168,7 +168,7 @@ def task_result(request: OpenRequest, outcome: Outcome | None) -> str:
     failed = record.state in ("failed", "up_for_retry")
     if request.status is RequestStatus.NOT_ASKED and not failed:
         # If there are kwargs, another provider's task is resuming with its answer.
-        return "the task was later cleared or retried" if record.next_kwargs is None else ""
+        return "the task was later cleared or retried" if record.row and record.next_kwargs is None else ""
     attempt = f"attempt {record.try_number}" if record.try_number > 1 else "the task"
     if outcome is not None:
         result = str(outcome["outcome"]).replace("_", " ")
