@@ -212,6 +212,17 @@ async def test_case_batch_with_forms(api: Api, dag_id: str) -> None:
     assert "You approved “long”" in end.text
 
 
+async def test_bulk_answer_mentions_a_quorum_only_if_there_is_one(api, dag_id):
+    """A policy that one approval satisfies is not a quorum."""
+    ask(dag_id, "alone", policy=Rules(on_timeout="reject"))
+    ask(dag_id, "both", policy=Rules(required_approvals=2))
+    path = f"/handoff/inbox?dag={dag_id}"
+    page = await api.call("GET", path, user="alice", cookie=True)
+    ticked = re.findall(r'name="request" value="([^"]+)"', page.text)
+    sent = await batch(api, path, page, "Approve", ticked, user="alice")
+    assert "2 answered with Approve.</strong> 1 counted" in sent.text
+
+
 async def test_bulk_answer_reports_duplicate_vote(api: Api, dag_id: str) -> None:
     """The message includes the time of the earlier vote."""
     ask(dag_id, "both", policy=Rules(required_approvals=2))

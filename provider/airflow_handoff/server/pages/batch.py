@@ -24,11 +24,12 @@ from airflow_handoff._store import records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.markdown import as_text
+from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.question import COMMENT, REJECT
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.services.answer import AnswerService, NotSavedYet
+from airflow_handoff.server.services.answer import AcceptedAnswer, AnswerService, NotSavedYet
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.validation import Submission
 
@@ -185,7 +186,7 @@ async def answer(
 
     async def one(packed: str) -> Result:
         if done := accepted.get(packed):
-            return Result(True, done.progress or "")
+            return _saved(done, option)
         name = ""
         try:
             task_key, expected = unpack(packed)
@@ -202,6 +203,15 @@ async def answer(
         except HandoffError as error:
             reason = textwrap.shorten(str(error), _MAX_REASON, placeholder=" …")
             return Result(False, f"{name}: {reason}" if name else reason)
-        return Result(True, alone.progress or "")
+        return _saved(alone, option)
 
     return dict(zip(selected, await asyncio.gather(*map(one, selected)), strict=True))
+
+
+def _saved(accepted: AcceptedAnswer, option: str) -> Result:
+    """Return the result of a saved answer, with its progress only if *option* needs several votes."""
+    rules = accepted.request.state and accepted.request.state.policy
+    if not rules:
+        return Result(True, "")
+    needed = rules.required_rejections if option == REJECT else needed_approvals(rules)
+    return Result(True, (accepted.progress or "") if needed > 1 else "")
