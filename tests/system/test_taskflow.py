@@ -24,6 +24,13 @@ def test_a_model_form_then_a_correction(run: Any) -> None:
     assert run.xcom("pay") == ["Claim", 400, "tables", {"amount": {"before": 500, "after": 400}}]
 
 
+@pytest.mark.run("taskflow_refunds")
+def test_models_of_a_mapped_approval_reach_the_next_task(run):
+    """That task runs in another process, which only parses the Dag."""
+    assert run.wait_run() == "success"
+    assert run.xcom("total") == 100
+
+
 @pytest.mark.run("taskflow_talk")
 def test_two_questions_in_one_function(run: Any) -> None:
     """The second question is on the page after the first was answered, and the function gets both."""

@@ -154,12 +154,17 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
             kwargs["params"] = modelform.params_of(form)
             object.__setattr__(self, "_given_params", frozenset(kwargs["params"]))
         self.form_model = form if modelform.is_model(form) else None
-        if self.form_model is not None:
-            modelform.register_model(self.form_model)
+        self._register_models(python_callable, {**vars(self), "form": form})
         kwargs.setdefault("subject", headline(python_callable))
         if self.needs_options:
             kwargs.setdefault("options", Computed())
         super().__init__(python_callable=python_callable, **kwargs)
+
+    @classmethod
+    def _register_models(cls, function: Callable[..., Any], given: Mapping[str, Any]) -> None:
+        """Allow downstream tasks to deserialize the models that a task with these arguments returns."""
+        if modelform.is_model(form := given.get("form")):
+            modelform.register_model(form)
 
     def _new_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
         return self._state_of(run, self._question_of(run, call(self, run.context)), may_approve)
@@ -295,9 +300,13 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         _check_on_reject(self.policy.get("on_reject"))
         hint = return_annotation(python_callable)
         self.result_model = hint if modelform.is_model(hint) else None
-        if self.result_model is not None:
-            modelform.register_model(self.result_model)
-        if row_key or edit:
+
+    @classmethod
+    def _register_models(cls, function: Callable[..., Any], given: Mapping[str, Any]) -> None:
+        super()._register_models(function, given)
+        if modelform.is_model(hint := return_annotation(function)):
+            modelform.register_model(hint)
+        if given.get("row_key") or given.get("edit"):
             modelform.register_rows(hint)
 
     @property
@@ -570,17 +579,20 @@ def decorator(operator_class: Any, function: Callable[..., Any] | None, argument
     made: Any = task_decorator_factory(
         python_callable=function, decorated_operator_class=operator_class, **arguments
     )
-    if not issubclass(operator_class, (ApprovalOperator, HITLBranchOperator)):
+    if not issubclass(operator_class, FunctionOperator):
         return made
     # A mapped task creates no operator at parse time.
-    _check_on_reject(arguments.get("on_reject") or getattr(arguments.get("policy"), "on_reject", None))
+    if issubclass(operator_class, (ApprovalOperator, HITLBranchOperator)):
+        _check_on_reject(arguments.get("on_reject") or getattr(arguments.get("policy"), "on_reject", None))
     if function is None:
         return lambda later: checking_mapped(made(later), _check_mapped)
     return checking_mapped(made, _check_mapped)
 
 
-def _check_mapped(task: MappedOperator) -> None:
-    dagchecks.warn_about_rejections(task, task.partial_kwargs)
+def _check_mapped(task: Any) -> None:
+    task.operator_class._register_models(task.python_callable, task.partial_kwargs)
+    if issubclass(task.operator_class, (ApprovalOperator, HITLBranchOperator)):
+        dagchecks.warn_about_rejections(task, task.partial_kwargs)
     if issubclass(task.operator_class, ApprovalFunctionOperator):
         task._can_skip_downstream = _skips_by_index(task)
 

@@ -34,6 +34,29 @@ def taskflow_claim():
     pay(checked, checked["diff"])
 
 
+class Refund(BaseModel):
+    """A result that only a mapped task returns."""
+
+    amount: int
+
+
+@dag(schedule=None)
+def taskflow_refunds():
+    @task.approval(approve_if="{{ task.op_kwargs.amount < 100 }}")
+    def check(amount: int) -> Refund:
+        return Refund(amount=amount)
+
+    @task
+    def pay(refund: Refund):
+        return refund.amount
+
+    @task
+    def total(amounts):
+        return sum(amounts)
+
+    total(pay.expand(refund=check.expand(amount=[80, 20])))
+
+
 @dag(schedule=None)
 def taskflow_talk():
     @task.asking
@@ -46,4 +69,5 @@ def taskflow_talk():
 
 
 taskflow_claim()
+taskflow_refunds()
 taskflow_talk()
