@@ -77,7 +77,7 @@ def test_a_draft_survives_paging_sorting_and_searching(airflow):
     assert (paid["INV-4103"].amount, paid["INV-4219"].due) == (Decimal("1200.00"), date(2027, 3, 1))
     assert (len(paid), run.xcom("excluded")[0]["reason"]) == (119, "Paid in December")
     closed = page.press("Excluded 1").table()
-    assert [(row["Number"], row["Note"]) for row in closed] == [("INV-4106", "Paid in December")]
+    assert [(row["Number"], row["Review note"]) for row in closed] == [("INV-4106", "Paid in December")]
 
 
 def test_concurrent_corrections_of_a_table_are_kept(airflow):
