@@ -235,8 +235,8 @@ def get_provider_info() -> dict[str, Any]:
                     },
                     "ui_details": {
                         "description": (
-                            "Whether a request in the Airflow UI shows a link to its Handoff page, the field "
-                            "values of a prefilled link, and the reason for a refused answer."
+                            "Whether the Airflow UI shows the field values of a prefilled link, the reason "
+                            "for a refused answer, and a link to Handoff's page above a form, result or file."
                         ),
                         "version_added": "0.3.0",
                         "type": "boolean",
