@@ -33,7 +33,7 @@ from dev.stack import NEWEST, VERSIONS, Stack  # noqa: E402
 
 from airflow_handoff.hitl.links import answer_page_url, signed_link_url  # noqa: E402 - after the path is set
 from airflow_handoff.hitl.markdown import as_text  # noqa: E402
-from airflow_handoff.hitl.question import Respondent  # noqa: E402
+from airflow_handoff.hitl.question import PATCH_FIELDS, Respondent  # noqa: E402
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys  # noqa: E402
 
 APPROVE, REJECT = "Approve", "Reject"
@@ -190,7 +190,8 @@ def show(stack: Stack, run_id: str, request: Mapping[str, Any], clock: Clock) ->
         print(f"    {line}")
     print(f"  options: {', '.join(request['options'])}")
     for name, value in _form(request).items():
-        print(f"  form:    {name} = {value!r}")
+        if name not in PATCH_FIELDS:
+            print(f"  form:    {name} = {value!r}")
     print()
     print(f"  page:    {page}\n           log in as {user}, password {stack.passwords[user]}")
     if KEEPS:
