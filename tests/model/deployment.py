@@ -93,6 +93,8 @@ class Deployment:
         self.client, self.clock, self.emails = client, clock, emails
         #: The API server that workers call.
         self.execution_api = client
+        #: The exception of the task that ran last, if it raised one.
+        self.last_error = None
         self.slack = slack
         slack.post = lambda **request: self.call(None, "POST", "/handoff/v1/slack", **request)
         self.dags, self._parsers, self._dag_bag = {}, {}, DBDagBag()
@@ -277,7 +279,7 @@ class Deployment:
             mock.patch("tenacity.nap.time"),
         ):
             try:
-                run_task_in_process(sdk_models.TaskInstance(**fields), task)
+                self.last_error = run_task_in_process(sdk_models.TaskInstance(**fields), task).error
             except (WorkerKilled, Exception):
                 # Airflow's cleanup can raise other errors, but a killed process would never reach it.
                 if not denied and (kill_after is None or calls <= kill_after):

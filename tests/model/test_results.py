@@ -196,10 +196,8 @@ class Payee(BaseModel):
 
 def test_a_model_that_airflow_cannot_read_back(airflow):
     """The error names the remedy."""
-    errors = []
-    record = {"on_failure_callback": lambda context: errors.append(str(context["exception"]))}
-    assert Approval(airflow, Payee(Empfänger="Öz"), **record).state("ask") == "failed"
-    assert "populate_by_name" in errors[0]
+    assert Approval(airflow, Payee(Empfänger="Öz")).state("ask") == "failed"
+    assert "populate_by_name" in str(airflow.last_error)
 
 
 def test_a_huge_result_needs_a_body(airflow):

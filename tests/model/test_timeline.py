@@ -133,8 +133,9 @@ def test_vote_that_cannot_be_saved_keeps_its_input(airflow, monkeypatch, paused,
     monkeypatch.setattr("airflow_handoff.server.services.answer.AnswerService.max_wait", 0)
     run = Run(airflow, QUORUM)
     run.advance()
+    assert run.answer("ada").is_success
+    assert airflow.schedule(run.dag_id)  # The task is ready to count the vote, but does not start.
     run.ok("admin", "PATCH", f"/api/v2/dags/{run.dag_id}", is_paused=paused)
-    assert run.answer("ada").is_success  # Its task does not start to count it.
     response = run.answer("bob", quantity=77, channel="page")
     assert (response.status_code, "not saved" in response.text, 'value="77"' in response.text) == (
         status,

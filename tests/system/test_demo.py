@@ -109,10 +109,11 @@ def test_a_link_answers_and_airflow_stays_up_until_ctrl_c():
         demo.until("y or n?")
         link = re.search(r"link: +(http://127\.0\.0\.1:\d+/handoff/link\?token=[\w.-]+)", demo.shown)[1]
         page = httpx.get(link, trust_env=False).text
-        hidden = dict(re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)"', page))
-        answer = {**hidden, "option": "Approve"}
+        inputs = [dict(re.findall(r'(\w+)="([^"]*)"', tag)) for tag in re.findall(r"<input [^>]*>", page)]
+        values = {one["name"]: one.get("value", "") for one in inputs if one.get("type") != "checkbox"}
+        answer = {**values, "option": "Approve"}
         sent = httpx.post(link.partition("?")[0], data=answer, trust_env=False, timeout=60)
-        assert sent.status_code == 200
+        assert (sent.status_code, "You approved" in sent.text) == (200, True), sent.text
         demo.until("answered elsewhere")
         demo.until("Press Ctrl-C")
         assert "chose Approve; Dag run state: success" in demo.shown

@@ -516,16 +516,18 @@ def delete_task(history):
 @action(2, interferes=True)
 def bulk_tasks(history):
     """Mark or delete several task instances with one request."""
-    run_id, actions = _run(history), []
-    for ti in (_instance(history), _instance(history)):
-        entity = {"task_id": ti.task_id, "map_index": channels.map_index(ti)} | channels.region(ti)
-        if history.random.random() < 0.2:
-            actions.append({"action": "delete", "entities": [entity]})
-        else:
-            actions.append(
-                {"action": "update", "entities": [entity | {"new_state": history.random.choice(_STATES)}]}
-            )
-    history.api(_user(history), "bulk_task_instances", {"actions": actions}, dag_run_id=run_id)
+    for _ in range(3):  # A guard can refuse the whole request.
+        run_id, actions = _run(history), []
+        for ti in (_instance(history), _instance(history)):
+            entity = {"task_id": ti.task_id, "map_index": channels.map_index(ti)} | channels.region(ti)
+            if history.random.random() < 0.2:
+                actions.append({"action": "delete", "entities": [entity]})
+            else:
+                state = history.random.choice(_STATES)
+                actions.append({"action": "update", "entities": [entity | {"new_state": state}]})
+        body = {"actions": actions}
+        if history.api(_user(history), "bulk_task_instances", body, dag_run_id=run_id).is_success:
+            break
 
 
 @action(2, interferes=True, needs=("patch_task_group_instances",))
