@@ -6,7 +6,7 @@ import json
 from datetime import timedelta
 
 import pytest
-from airflow.models import Log
+from airflow.models import DagRun, Log, TaskInstance
 from airflow.models.db_callback_request import DbCallbackRequest
 from airflow.models.hitl import HITLDetail
 from airflow.models.xcom import XComModel
@@ -546,3 +546,32 @@ def test_a_version_that_airflow_updates_in_place_is_read_again(airflow):
     run.call("rita", "POST", run.path.removesuffix("/R"), dag_run_id="R", logical_date=None)
     run.mark("prepare")
     assert (run.paid, run.state("ask"), run.state("pay")) == (["A"], "pending", "failed")
+
+
+@pytest.mark.parametrize(("bundle_version", "paid"), [(None, ["A", "A"]), ("commit", ["A"])])
+def test_task_with_an_outdated_version_is_checked_against_the_dag_that_runs(airflow, bundle_version, paid):
+    """Airflow leaves the old version on a cleared task, and 3.2 and 3.3 on any task without a state."""
+    name = "ask"
+
+    def dag():
+        with DAG(run.dag_id) as built:
+            build()
+        return built
+
+    def build():
+        ApprovalOperator(task_id=name, subject="Pay?") >> pay("A")
+
+    run = Payments(airflow, build)
+    run.answer("ask", "Approve")
+    old, name = airflow.task_instance(run.dag_id, "pay").dag_version_id, "review"
+    airflow.deploy(dag)
+    run.clear("pay")
+    path = f"{run.path}/taskInstances/review/-1/hitlDetails"
+    assert airflow.call("ada", "PATCH", path, json={"chosen_options": ["Approve"]}).is_success
+    airflow.execute(*airflow.schedule(run.dag_id))
+    (ready,) = airflow.schedule(run.dag_id)
+    with create_session() as session:
+        session.get(TaskInstance, ready.id).dag_version_id = old
+        session.scalar(select(DagRun).filter_by(dag_id=run.dag_id)).bundle_version = bundle_version
+    airflow.execute(ready)
+    assert run.paid == paid

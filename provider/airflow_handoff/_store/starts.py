@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from airflow.models.dag_version import DagVersion
+from airflow.models.dagrun import DagRun
 from airflow.models.log import Log
 from airflow.models.serialized_dag import SerializedDagModel
 from airflow.models.taskinstance import TaskInstance as TI
@@ -120,9 +122,17 @@ def _parsed(text: str | None) -> Any:
 
 
 def dag_version_of(ti_id: str) -> tuple[str, str, Any, str | None] | None:
-    """Return the Dag ID, the task ID, and the ID and hash of the Dag version of a task instance."""
-    query = select(TI.dag_id, TI.task_id, TI.dag_version_id, SerializedDagModel.dag_hash)
-    query = query.outerjoin(SerializedDagModel, SerializedDagModel.dag_version_id == TI.dag_version_id)
+    """Return the Dag ID, the task ID, and the ID and hash of the Dag version that a task instance runs.
+
+    Without a versioned bundle, that is the latest one. The instance itself can name an earlier version: after
+    a clear, and on Airflow 3.2 and 3.3 if it had no state when the Dag was edited.
+    """
+    versions = select(DagVersion.id).where(DagVersion.dag_id == TI.dag_id).correlate(TI)
+    latest = versions.order_by(DagVersion.version_number.desc()).limit(1).scalar_subquery()
+    version = case((DagRun.bundle_version.is_(None), latest), else_=TI.dag_version_id)
+    query = select(TI.dag_id, TI.task_id, version, SerializedDagModel.dag_hash).select_from(TI)
+    query = query.join(DagRun, and_(DagRun.dag_id == TI.dag_id, DagRun.run_id == TI.run_id))
+    query = query.outerjoin(SerializedDagModel, SerializedDagModel.dag_version_id == version)
     return next(map(tuple, fetch(query.where(TI.id == native(TI.id, ti_id)))), None)
 
 
