@@ -26,6 +26,15 @@ def airflow(database_url):
         yield deployment
 
 
+@pytest.fixture(autouse=True)
+def restored_accounts(request):
+    """Keep a test's changes to accounts from reaching the next test."""
+    airflow = request.getfixturevalue("airflow") if "airflow" in request.fixturenames else None
+    yield
+    if airflow:
+        airflow.restore_users()
+
+
 @pytest.fixture
 def separate_execution_api(airflow, monkeypatch):
     """Let workers bypass the plugin, which ``airflow api-server --apps execution`` does not load."""

@@ -98,6 +98,7 @@ class Deployment:
         self.slack = slack
         slack.post = lambda **request: self.call(None, "POST", "/handoff/v1/slack", **request)
         self.dags, self._parsers, self._dag_bag = {}, {}, DBDagBag()
+        self._original_users = {}
         self.user_ids = {name: self.add_user(name, role) for name, role in ROLES.items()}
 
     def add_user(self, name, role):
@@ -111,10 +112,18 @@ class Deployment:
             return user.id
 
     def edit_user(self, name, **fields):
-        """Change an account."""
+        """Change an account until :meth:`restore_users` is called."""
         with create_session() as session:
+            user = session.get(User, self.user_ids[name])
             for field, value in fields.items():
-                setattr(session.get(User, self.user_ids[name]), field, value)
+                self._original_users.setdefault(name, {}).setdefault(field, getattr(user, field))
+                setattr(user, field, value)
+
+    def restore_users(self):
+        """Undo :meth:`edit_user`."""
+        for name, fields in self._original_users.items():
+            self.edit_user(name, **fields)
+        self._original_users.clear()
 
     def token(self, user):
         """Return a valid login token."""

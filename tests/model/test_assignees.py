@@ -12,13 +12,6 @@ from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Gro
 OUT_OF_REACH = "cannot get enough approvals, because bob has no active account. Ask an Airflow administrator"
 
 
-@pytest.fixture(autouse=True)
-def restored_accounts(airflow):
-    yield
-    for name in ("ada", "bob"):
-        airflow.edit_user(name, username=name, active=True)
-
-
 def pending(airflow, scenario, *users, **arguments):
     run = Run(airflow, scenario, assigned_users=list(users), **arguments)
     run.advance()

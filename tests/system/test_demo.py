@@ -109,11 +109,13 @@ def test_a_link_answers_and_airflow_stays_up_until_ctrl_c():
         demo.until("y or n?")
         link = re.search(r"link: +(http://127\.0\.0\.1:\d+/handoff/link\?token=[\w.-]+)", demo.shown)[1]
         page = httpx.get(link, trust_env=False).text
-        inputs = [dict(re.findall(r'(\w+)="([^"]*)"', tag)) for tag in re.findall(r"<input [^>]*>", page)]
-        values = {one["name"]: one.get("value", "") for one in inputs if one.get("type") != "checkbox"}
-        answer = {**values, "option": "Approve"}
-        sent = httpx.post(link.partition("?")[0], data=answer, trust_env=False, timeout=60)
-        assert (sent.status_code, "You approved" in sent.text) == (200, True), sent.text
+        for title in ("Mira Holm claims", "Confirm the approval"):
+            assert f"<title>{title}" in page
+            inputs = [dict(re.findall(r'(\w+)="([^"]*)"', tag)) for tag in re.findall(r"<input [^>]*>", page)]
+            values = {one["name"]: one.get("value", "") for one in inputs if one.get("type") != "checkbox"}
+            answer = {**values, "option": "Approve"}
+            page = httpx.post(link.partition("?")[0], data=answer, trust_env=False, timeout=60).text
+        assert "Nothing is saved yet" not in page
         demo.until("answered elsewhere")
         demo.until("Press Ctrl-C")
         assert "chose Approve; Dag run state: success" in demo.shown

@@ -17,7 +17,8 @@ from airflow.providers.standard.operators.hitl import (
 from airflow.sdk import DAG, BaseNotifier, Param, TaskGroup, task
 
 SIDE = "standard" if ApprovalOperator.__module__.startswith("airflow.") else "handoff"
-SOON = timedelta(seconds=3)
+# Before Airflow 3.4, a busy scheduler fails a task that resumes before it has noticed the suspension.
+SOON = timedelta(seconds=45)
 
 
 def dag(name, **options):
