@@ -11,11 +11,11 @@ import pytest
 from airflow.sdk import BaseOperator
 from tests.unit.test_documentation import ROOT, blocks
 
-from airflow_handoff.compat.versions import HAS_COORDINATORS
+from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 from airflow_handoff.notifications.base import NotifierArguments, RequestNotifier
 from airflow_handoff.operators import hitl, keywords, taskflow
 
-pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="the types describe the newest Airflow")
+pytestmark = pytest.mark.skipif(not HAS_NATIVE_DAGS, reason="the types describe the newest Airflow")
 
 #: Examples have no annotations, and some continue an earlier one.
 LENIENT = (

@@ -9,7 +9,7 @@ from inspect import Parameter, Signature, signature
 import pytest
 from tests.unit.promises import surface
 
-from airflow_handoff.compat.versions import HAS_COORDINATORS
+from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 
 #: Lines of ``public.txt`` that hold no longer, each with its reason: only what was wrong may go.
 CORRECTED: dict[str, str] = {
@@ -60,7 +60,7 @@ def _stricter(before: Signature, now: Signature) -> Iterator[str]:
     )
 
 
-@pytest.mark.skipif(not HAS_COORDINATORS, reason="once is enough: with the newest Airflow")
+@pytest.mark.skipif(not HAS_NATIVE_DAGS, reason="once is enough: with the newest Airflow")
 def test_nothing_public_is_missing() -> None:
     """Every entry in ``public.txt`` still applies, apart from the listed exceptions."""
     before = surface.promised()
