@@ -74,7 +74,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             ("server.middleware.login_return",),
             "Redirects `GET /` after a login that started on a Handoff page.",
             "Returns users to the request if the auth manager ignores `next`.",
-            requires=("airflow.api_fastapi.core_api.security:get_user(request)",),
+            requires=("airflow.api_fastapi.core_api.security:get_user",),
         ),
         Patch(
             "mark-success",
