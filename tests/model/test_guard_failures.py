@@ -158,7 +158,11 @@ def test_listeners_take_no_second_connection(airflow, build):
     def note(*_):
         frames = {(Path(frame.filename).name, frame.name) for frame in traceback.extract_stack()}
         listeners = {name for file, name in frames if file in ("changes.py", "requesters.py")}
-        if any(name.startswith("_on_") for name in listeners) and "_within" not in listeners:
+        # These take the session's own first connection, which Airflow's commit would take anyway.
+        is_first = "_within" in listeners or (
+            listeners == {"_on_commit"} and ("session.py", "flush") in frames
+        )
+        if any(name.startswith("_on_") for name in listeners) and not is_first:
             taken.append(listeners)
 
     event.listen(settings.engine, "checkout", note)
