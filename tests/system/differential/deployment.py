@@ -33,13 +33,11 @@ class DefaultAirflow(Stack):
         self.venv = venv
 
     def _environment(self) -> dict[str, str]:
-        kept = {
+        return {
             name: value
             for name, value in super()._environment().items()
             if not name.startswith("AIRFLOW__") or name.removeprefix("AIRFLOW__") in _KEPT
         }
-        # The order decides whether a warning on import is logged by a parser or by the Dag processor.
-        return {**kept, "AIRFLOW__DAG_PROCESSOR__FILE_PARSING_SORT_MODE": "alphabetical"}
 
 
 def without_handoff(venv: Path, folder: Path) -> Path:
