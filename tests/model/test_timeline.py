@@ -11,6 +11,8 @@ from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM, TIMEOUT
 from tests.model.test_history import rows, text
 
+from airflow_handoff._store.answers import is_sqlite
+from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Group
 
@@ -133,9 +135,14 @@ def test_vote_that_cannot_be_saved_keeps_its_input(airflow, monkeypatch, paused,
     monkeypatch.setattr("airflow_handoff.server.services.answer.AnswerService.max_wait", 0)
     run = Run(airflow, QUORUM)
     run.advance()
-    assert run.answer("ada").is_success
-    assert airflow.schedule(run.dag_id)  # The task is ready to count the vote, but does not start.
-    run.ok("admin", "PATCH", f"/api/v2/dags/{run.dag_id}", is_paused=paused)
+    dag = f"/api/v2/dags/{run.dag_id}"
+    run.ok("admin", "PATCH", dag, is_paused=paused)
+    assert run.answer("ada").is_success  # Its task does not start to count it.
+    if paused and not HAS_AWAITING_INPUT and is_sqlite():
+        # Here a trigger resumes the task, and this deployment runs triggers only for an unpaused Dag.
+        run.ok("admin", "PATCH", dag, is_paused=False)
+        assert airflow.schedule(run.dag_id)
+        run.ok("admin", "PATCH", dag, is_paused=True)
     response = run.answer("bob", quantity=77, channel="page")
     assert (response.status_code, "not saved" in response.text, 'value="77"' in response.text) == (
         status,

@@ -114,7 +114,9 @@ def test_a_link_answers_and_airflow_stays_up_until_ctrl_c():
             inputs = [dict(re.findall(r'(\w+)="([^"]*)"', tag)) for tag in re.findall(r"<input [^>]*>", page)]
             values = {one["name"]: one.get("value", "") for one in inputs if one.get("type") != "checkbox"}
             answer = {**values, "option": "Approve"}
-            page = httpx.post(link.partition("?")[0], data=answer, trust_env=False, timeout=60).text
+            sent = httpx.post(link.partition("?")[0], data=answer, trust_env=False, timeout=60)
+            assert sent.status_code == 200
+            page = sent.text
         assert "Nothing is saved yet" not in page
         demo.until("answered elsewhere")
         demo.until("Press Ctrl-C")

@@ -11,11 +11,11 @@ import pytest
 from airflow.sdk import BaseOperator
 from tests.unit.test_documentation import ROOT, blocks
 
-from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
+from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_NATIVE_DAGS
 from airflow_handoff.notifications.base import NotifierArguments, RequestNotifier
 from airflow_handoff.operators import hitl, keywords, taskflow
 
-pytestmark = pytest.mark.skipif(not HAS_NATIVE_DAGS, reason="the types describe the newest Airflow")
+pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="the types describe the newest Airflow")
 
 #: Examples have no annotations, and some continue an earlier one.
 LENIENT = (
@@ -70,6 +70,7 @@ review("many")  # type: ignore[arg-type]
 
 
 @pytest.mark.slow
+@pytest.mark.skipif(not HAS_NATIVE_DAGS, reason="only the latest environment has mypy")
 def test_examples_pass_and_mistakes_do_not(tmp_path):
     """The examples are those of the docs and of ``example_dags``, with Handoff's typed ``task``."""
     examples = {block.id: block.values[0] for block in blocks("python")}
