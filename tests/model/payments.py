@@ -40,14 +40,18 @@ class Payments:
     def __init__(self, airflow, build):
         self.airflow, self.dag_id = airflow, f"payments_{next(_NUMBERS):04}"
         self.path, self.paid = f"/api/v2/dags/{self.dag_id}/dagRuns/R", _PAID[self.dag_id]
+        self.deploy(build)
+        self.call("rita", "POST", self.path.removesuffix("/R"), dag_run_id="R", logical_date=None)
+
+    def deploy(self, build):
+        """Store a version of the Dag."""
 
         def dag():
             with DAG(self.dag_id) as built:
                 build()
             return built
 
-        airflow.deploy(dag)
-        self.call("rita", "POST", self.path.removesuffix("/R"), dag_run_id="R", logical_date=None)
+        self.airflow.deploy(dag)
 
     def call(self, user, method, path, **body):
         """Send a request and return the response."""

@@ -553,18 +553,13 @@ def test_task_with_an_outdated_version_is_checked_against_the_dag_that_runs(airf
     """Airflow leaves the old version on a cleared task, and 3.2 and 3.3 on any task without a state."""
     name = "ask"
 
-    def dag():
-        with DAG(run.dag_id) as built:
-            build()
-        return built
-
     def build():
         ApprovalOperator(task_id=name, subject="Pay?") >> pay("A")
 
     run = Payments(airflow, build)
     run.answer("ask", "Approve")
     old, name = airflow.task_instance(run.dag_id, "pay").dag_version_id, "review"
-    airflow.deploy(dag)
+    run.deploy(build)
     run.clear("pay")
     path = f"{run.path}/taskInstances/review/-1/hitlDetails"
     assert airflow.call("ada", "PATCH", path, json={"chosen_options": ["Approve"]}).is_success

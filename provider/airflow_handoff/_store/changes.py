@@ -43,8 +43,8 @@ class Guard(Protocol):
     def mark_entry(self, ti: Any) -> Any:
         """Return the audit log entry for a task instance that is marked as successful or skipped, if any."""
 
-    def checks_clears(self, dag_id: str, dag_version_id: Any) -> bool:
-        """Return whether to observe clears and deletions in the runs of a Dag version."""
+    def checks_clears(self, dag_id: str, run_id: str, dag_version_id: Any) -> bool:
+        """Return whether to observe clears and deletions in a run, given the version of a task instance."""
 
     def check_commit(self, runs: Sequence[ChangedRun]) -> None:
         """Check a transaction that is about to be committed."""
@@ -119,7 +119,7 @@ def _note(session: Session | None, ti: Any, *, deleted: bool = False) -> None:
     key = (session, ti.dag_id, ti.run_id)
     if key not in observer.runs:
         with _within(session):
-            if not observer.guard.checks_clears(ti.dag_id, ti.dag_version_id):
+            if not observer.guard.checks_clears(ti.dag_id, ti.run_id, ti.dag_version_id):
                 return
         observer.runs[key] = ChangedRun(ti.dag_id, ti.run_id, ti.dag_version_id, _read_run(*key))
     run = observer.runs[key]

@@ -47,6 +47,20 @@ def read_hash(dag_version_id: str) -> str | None:
     return next((found for (found,) in fetch(query)), None)
 
 
+def read_latest_version(dag_id: str) -> Any:
+    """Return the ID of a Dag's latest version, or ``None`` if it has none."""
+    query = select(DagVersion.id).where(DagVersion.dag_id == dag_id)
+    return next(
+        (found for (found,) in fetch(query.order_by(DagVersion.version_number.desc()).limit(1))), None
+    )
+
+
+def is_pinned(dag_id: str, run_id: str) -> bool:
+    """Return whether a run keeps its own Dag version. Without a versioned bundle, it uses the latest."""
+    query = select(DagRun.bundle_version).where(DagRun.dag_id == dag_id, DagRun.run_id == run_id)
+    return any(version is not None for (version,) in fetch(query))
+
+
 def read_retries(dag_id: str, dag_version_id: str, task_id: str) -> int:
     """Return a task's ``retries`` in one Dag version."""
     task = read_dag(dag_id, dag_version_id).get(task_id, {})

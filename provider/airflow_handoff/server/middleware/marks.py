@@ -60,7 +60,9 @@ class _Guard:
         self.scope, self.marks, self.partial_clears = {**scope}, marks, partial_clears
         self.is_atomic, self._denial = is_atomic, ""
         #: Marking a run asks for each of its task instances.
-        self.graph_of = functools.cache(self._read_graph)
+        self._latest_version = functools.cache(dags.read_latest_version)
+        self._is_pinned = functools.cache(dags.is_pinned)
+        self._graph = functools.cache(self._read_graph)
 
     @functools.cached_property
     def user(self) -> Any:
@@ -73,6 +75,12 @@ class _Guard:
     def is_exempt(self) -> bool:
         """Whether the user may edit Variables."""
         return self.user is not None and apiserver.may_edit_variable(self.user, keys.Variable.DELEGATIONS)
+
+    def graph_of(self, dag_id: str, run_id: str, dag_version_id: Any) -> Graph | None:
+        """Return the structure of the Dag that a run uses. A task instance can name an earlier version."""
+        latest = self._latest_version(dag_id)
+        is_own = dag_version_id == latest or self._is_pinned(dag_id, run_id)
+        return self._graph(dag_id, dag_version_id if is_own else latest)
 
     def _read_graph(self, dag_id: str, dag_version_id: Any) -> Graph | None:
         """Return the structure of a Dag version, or of the latest one if that is missing.
@@ -95,11 +103,10 @@ class _Guard:
             "parsed again, or ask a user with permission to edit Variables.",
         )
 
-    def checks_clears(self, dag_id: str, dag_version_id: Any) -> bool:
-        """Return whether the user's clears in this Dag version are checked."""
-        return (
-            self.partial_clears and self.graph_of(dag_id, dag_version_id) is not None and not self.is_exempt
-        )
+    def checks_clears(self, dag_id: str, run_id: str, dag_version_id: Any) -> bool:
+        """Return whether the user's clears in this run are checked."""
+        has_approvals = self.partial_clears and self.graph_of(dag_id, run_id, dag_version_id) is not None
+        return has_approvals and not self.is_exempt
 
     def check_success(self, ti: Any) -> None:
         """Raise 403 if the user may not mark a task instance as successful."""
@@ -112,7 +119,7 @@ class _Guard:
         if self.is_atomic and self._denial:
             raise HTTPException(403, self._denial)
         for run in runs:
-            if graph := self.graph_of(run.dag_id, run.dag_version_id):
+            if graph := self.graph_of(run.dag_id, run.run_id, run.dag_version_id):
                 _check_clear(graph, run)
 
     def mark_denial(self, ti: Any) -> str | None:
@@ -149,7 +156,7 @@ class _Guard:
         )
 
     def _kind_of(self, ti: Any) -> str | None:
-        graph = self.graph_of(ti.dag_id, ti.dag_version_id)
+        graph = self.graph_of(ti.dag_id, ti.run_id, ti.dag_version_id)
         return graph.nodes[ti.task_id].kind if graph and ti.task_id in graph.nodes else None
 
 
