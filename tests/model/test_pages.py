@@ -104,3 +104,19 @@ def test_closed_request_shows_its_body_without_the_vote_count(airflow, scenario)
     run = Run(airflow, scenario, body="**420 EUR for 3 chairs.**")
     run.approve()
     assert ("420 EUR for 3 chairs." in page(run), "1 of 2" in page(run)) == (True, False)
+
+
+def test_partly_approved_lists_a_request_from_its_first_vote(airflow):
+    """The vote is in the request's row at first, and in the task's state once it has been counted."""
+    run = Run(airflow, QUORUM)
+
+    def is_listed():
+        text = airflow.call("cleo", "GET", f"/handoff/inbox?view=votes&dag={run.dag_id}").text
+        return f"answer?dag_id={run.dag_id}" in text
+
+    run.advance()
+    assert not is_listed()
+    assert run.answer("ada", "Approve").is_success
+    assert is_listed()
+    run.advance()
+    assert (run.state(), is_listed()) == ("pending", True)

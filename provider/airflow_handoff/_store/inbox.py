@@ -109,12 +109,16 @@ def row_has_word(word: str) -> Any:
     )
 
 
-def keys(filters: Filters, order: Order, *, active: bool = True) -> list[Key]:
+def keys(filters: Filters, order: Order, *, active: bool = True, with_votes: bool = False) -> list[Key]:
     """Return the sorted keys of all matching requests.
 
     :param active: Whether to include only tasks in :data:`ACTIVE_STATES`.
+    :param with_votes: Whether to omit open requests without a vote. The others may be counting their first.
     """
-    return [Key._make(row) for row in fetch(_select_keys(filters, active).order_by(*_sort_columns(order)))]
+    query = _select_keys(filters, active)
+    if with_votes:
+        query = query.where(~_is_open() | (_state_field("votes") != "[]"))
+    return [Key._make(row) for row in fetch(query.order_by(*_sort_columns(order)))]
 
 
 def ids_after(filters: Filters, ti_id: str | None, limit: int) -> dict[str, str]:

@@ -49,7 +49,7 @@ def listed(
     personal = view in ("mine", "votes")
     if view == "asked":
         filters = dataclasses.replace(filters, started_by=apiserver.names(user))
-    keys = inbox.keys(filters, order, active=view != "asked")
+    keys = inbox.keys(filters, order, active=view != "asked", with_votes=view == "votes")
     pending_in = {key.dag_id for key in keys}
     dag_ids = permitted_dags(user, pending_in, *((READ, ANSWER) if personal else (READ,)))
     if dag_ids != pending_in:
