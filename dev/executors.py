@@ -11,7 +11,6 @@ import argparse
 import getpass
 import json
 import signal
-import socket
 import time
 from collections.abc import Mapping
 from contextlib import suppress
@@ -51,11 +50,9 @@ class _RemoteStack(Stack):
     def _environment(self) -> dict[str, str]:
         if not self.venv.exists():
             raise StackError(f"{self.venv} does not exist: run `make executors`")
-        # Airflow asks a task's host for its log. Reserve a port that refuses the connection.
-        reserved = self._services.enter_context(socket.socket())
-        reserved.bind((LOOPBACK, 0))
         env = {name: value for name, value in super()._environment().items() if not name.startswith("KUBE")}
-        return {**env, "AIRFLOW__LOGGING__WORKER_LOG_SERVER_PORT": str(reserved.getsockname()[1])}
+        # Airflow asks a task's host for its log.
+        return {**env, "AIRFLOW__LOGGING__WORKER_LOG_SERVER_PORT": str(self._reserve_port())}
 
     def _worker_environment(self, env: Mapping[str, str]) -> dict[str, str]:
         names = [name for name in env if name.startswith("AIRFLOW__") or name in self._extra]

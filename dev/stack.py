@@ -10,6 +10,7 @@ import json
 import os
 import secrets
 import shutil
+import socket
 import subprocess
 import sys
 import tempfile
@@ -244,6 +245,12 @@ class Stack(AirflowApi):
             **{f"AIRFLOW__{key}": value for key, value in settings.items()},
             **self._extra,
         }
+
+    def _reserve_port(self) -> int:
+        """Return a port that refuses connections, and on which no server can listen."""
+        reserved = self._services.enter_context(socket.socket())
+        reserved.bind(("127.0.0.1", 0))
+        return int(reserved.getsockname()[1])
 
     def _database_url(self) -> str:
         if self.database == "sqlite":

@@ -11,7 +11,6 @@ from typing import Any
 
 import psutil
 
-from dev.processes import free_port
 from dev.rest import StackError
 from dev.stack import Stack
 
@@ -20,12 +19,7 @@ class Standalone(Stack):
     """A running ``airflow standalone``. Unlike ``Stack``, it sends answers concurrently on SQLite."""
 
     def __init__(self, version: str, dags_folder: Path, **more: Any) -> None:
-        ports = {
-            "AIRFLOW__LOGGING__WORKER_LOG_SERVER_PORT": str(free_port()),
-            "AIRFLOW__LOGGING__TRIGGER_LOG_SERVER_PORT": str(free_port()),
-            "AIRFLOW__API__HOST": "127.0.0.1",
-        }
-        super().__init__(version, dags_folder, env={**ports, **more.pop("env", {})}, **more)
+        super().__init__(version, dags_folder, **more)
         self._one_answer_at_a_time = False
 
     @property
@@ -37,7 +31,14 @@ class Standalone(Stack):
         return [str(self.venv / "bin" / "airflow"), name]
 
     def _environment(self) -> dict[str, str]:
-        return {**super()._environment(), "AIRFLOW__API__PORT": str(self.port)}
+        return {
+            **super()._environment(),
+            "AIRFLOW__API__HOST": "127.0.0.1",
+            "AIRFLOW__API__PORT": str(self.port),
+            # Airflow's log servers listen on every interface, unless their port is in use.
+            "AIRFLOW__LOGGING__WORKER_LOG_SERVER_PORT": str(self._reserve_port()),
+            "AIRFLOW__LOGGING__TRIGGER_LOG_SERVER_PORT": str(self._reserve_port()),
+        }
 
     def _database_url(self) -> str:
         # Keep the default lock timeout of five seconds.
