@@ -33,11 +33,13 @@ class DefaultAirflow(Stack):
         self.venv = venv
 
     def _environment(self) -> dict[str, str]:
-        return {
+        kept = {
             name: value
             for name, value in super()._environment().items()
             if not name.startswith("AIRFLOW__") or name.removeprefix("AIRFLOW__") in _KEPT
         }
+        # Otherwise, the order of the files decides which log gets a warning from an imported module.
+        return {**kept, "AIRFLOW__DAG_PROCESSOR__PARSING_PRE_IMPORT_MODULES": "False"}
 
 
 def without_handoff(venv: Path, folder: Path) -> Path:
