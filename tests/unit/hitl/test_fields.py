@@ -113,6 +113,20 @@ def test_the_field_can_settle_an_ambiguous_number(schema: Any, current: Any, tex
 
 
 @pytest.mark.parametrize(
+    ("schema", "other"),
+    [
+        (DECIMAL, "1.2340"),
+        ({**DECIMAL, "decimalPlaces": 2}, "round it to 2 decimal places"),
+        ({"type": "integer"}, "round it"),
+    ],
+)
+def test_an_ambiguous_number_gets_advice_for_both_readings(schema: Any, other: str) -> None:
+    """Suggesting only 1234 could make an amount a thousand times too large."""
+    with pytest.raises(InvalidInput, match=f"Enter 1234 or {other}$"):
+        type_of(schema, None).parse("1.234", Formats("en"))
+
+
+@pytest.mark.parametrize(
     ("schema", "hint"),
     [
         ({"pattern": r"^\d{4}$"}, "enter 4 digits"),

@@ -163,9 +163,11 @@ class Number(FieldType):
         if is_thousands or is_fraction:
             return
         fraction = digits.removesuffix("0") if digits.endswith("0") else f"{digits}0"
-        fits = limit is None or len(fraction.rstrip("0")) <= limit > 0
-        alternative = f" or {integer_part}{notation.point}{fraction}" if fits else ""
-        raise InvalidInput(f"{text} is ambiguous. Enter {integer_part}{digits}{alternative}")
+        if limit is None or len(fraction.rstrip("0")) <= limit > 0:
+            alternative = f"{integer_part}{notation.point}{fraction}"
+        else:
+            alternative = f"round it to {limit} decimal place{'s' * (limit > 1)}" if limit else "round it"
+        raise InvalidInput(f"{text} is ambiguous. Enter {integer_part}{digits} or {alternative}")
 
 
 class Integer(Number):
