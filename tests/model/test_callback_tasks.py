@@ -36,6 +36,22 @@ def target(request, monkeypatch, operator):
     return f"ask?map_index={request.param}"
 
 
+def test_only_an_op_can_reassign_a_callback_to_a_person(airflow):
+    run = Run(airflow, CALLBACK)
+    run.advance()
+
+    def answer():
+        path = f"{run.path}/taskInstances/ask/-1/hitlDetails"
+        return airflow.call("bob", "PATCH", path, json={"chosen_options": ["Received"]}).status_code
+
+    path, body = f"{run.handoff_path}/requests/ask/hand-over", {"from": "callback", "to": "bob"}
+    assert answer() == 403
+    assert [airflow.call(user, "POST", path, json=body).status_code for user in ("bob", "olaf")] == [403, 200]
+    assert answer() == 200
+    run.advance()
+    assert run.state() == "success"
+
+
 def test_escalated_payload_is_not_audited(airflow, target):
     run = Run(airflow, CALLBACK, on_fatal="hitl_escalate")
     run.advance()
