@@ -39,13 +39,15 @@ def test_float_in_form(airflow):
 def test_large_request_can_be_listed_and_answered(airflow):
     choices = [f"supplier {number:040}" for number in range(8000)]
     run = Run(airflow, QUORUM, params={"supplier": Param(choices[0], enum=choices)})
+    searches = ("", "supplier")
     run.approve("ada")
     assert request_page(run).status_code == 200
     run.ok("admin", "GET", run.handoff_path)
-    assert all(rows(run, "inbox", "bob", order=order) for order in ORDERS)
+    assert all(rows(run, "inbox", "bob", order=order, text=text) for order in ORDERS for text in searches)
     run.approve("bob")
     assert run.state("pay") == "success"
-    assert rows(run)
+    assert all(rows(run, order=order, text=text) for order in ORDERS for text in searches)
+    assert rows(run, approver="bob", text="supplier")
     assert request_page(run).status_code == 200
 
 

@@ -19,7 +19,7 @@ from airflow_handoff._store.envelopes import tasks_of
 from airflow_handoff._store.records import (
     native,
 )
-from airflow_handoff._store.sql import borrowing, equals, fetch, reading
+from airflow_handoff._store.sql import borrowing, equals, fetch, ordered, reading
 
 
 def read_dag(dag_id: str, dag_version_id: str | None = None) -> dict[str, dict[str, Any]]:
@@ -35,7 +35,7 @@ def read_serialized(dag_id: str, dag_version_id: str | None) -> dict[str, Any]:
         column = SerializedDagModel.dag_version_id
         query = query.where(column == native(column, dag_version_id))
     with reading() as session:
-        model = session.scalar(query.order_by(SerializedDagModel.created_at.desc()).limit(1))
+        model = session.scalar(ordered(query, SerializedDagModel.created_at.desc()).limit(1))
         data = None if model is None else model.data
     return {**data.get("dag", data), "__version": data.get("__version")} if data else {}
 

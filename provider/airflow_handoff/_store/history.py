@@ -29,6 +29,7 @@ from airflow_handoff._store.sql import (
     dialect,
     fetch,
     json_between,
+    ordered,
     text_after,
     within,
 )
@@ -108,7 +109,7 @@ def entry_conditions(filters: Filters) -> list[Any]:
 def _sorted(query: Any, order: Order, limit: int) -> list[Key]:
     ti_id, dag_id, _, _, at, subject, *_ = query.selected_columns
     first = {"dag": [dag_id], "subject": [subject]}.get(order, [])
-    query = query.order_by(*first, at.desc() if order == "newest" else at, ti_id).limit(limit)
+    query = ordered(query, *first, at.desc() if order == "newest" else at, ti_id).limit(limit)
     return [Key._make(row) for row in fetch(query)]
 
 

@@ -1,7 +1,6 @@
 """Filter and sort requests.
 
-Queries select narrow keys first and load full rows only for one page. Sorting full rows is slow, and exceeds
-MySQL's sort buffer if a request is large.
+Queries select narrow keys first and load full rows only for one page. Sorting full rows is slow.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from airflow_handoff._store.records import (
     native,
     request_columns,
 )
-from airflow_handoff._store.sql import ascii_json, contains, contains_json, equals, fetch
+from airflow_handoff._store.sql import ascii_json, contains, contains_json, equals, fetch, ordered
 
 Order = Literal["oldest", "newest", "deadline", "dag", "subject"]
 #: Further search terms are ignored.
@@ -118,7 +117,7 @@ def keys(filters: Filters, order: Order, *, active: bool = True, with_votes: boo
     query = _select_keys(filters, active)
     if with_votes:
         query = query.where(~_is_open() | (_state_field("votes") != "[]"))
-    return [Key._make(row) for row in fetch(query.order_by(*_sort_columns(order)))]
+    return [Key._make(row) for row in fetch(ordered(query, *_sort_columns(order)))]
 
 
 def ids_after(filters: Filters, ti_id: str | None, limit: int) -> dict[str, str]:
@@ -128,7 +127,7 @@ def ids_after(filters: Filters, ti_id: str | None, limit: int) -> dict[str, str]
     query = select_requests(filters, cast(TI.id, Text), TI.dag_id).where(TI.state.in_(ACTIVE_STATES))
     if ti_id is not None:
         query = query.where(TI.id > native(TI.id, ti_id), HITLDetail.ti_id > native(TI.id, ti_id))
-    return dict(fetch(query.order_by(TI.id).limit(limit)))
+    return dict(fetch(ordered(query, TI.id).limit(limit)))
 
 
 def load(ti_ids: Sequence[str]) -> dict[str, RequestRecord]:
@@ -161,7 +160,7 @@ def undelivered(limit: int) -> list[RequestRecord]:
         _is_open(), _state_field("untold", "nobody").in_(["true", "1"])
     )
     return list(
-        load([row[0] for row in fetch(query.order_by(*_sort_columns("oldest")).limit(limit))]).values()
+        load([row[0] for row in fetch(ordered(query, *_sort_columns("oldest")).limit(limit))]).values()
     )
 
 

@@ -11,6 +11,7 @@ from sqlalchemy import select
 from sqlalchemy.orm import aliased
 
 from airflow_handoff._store.records import RequestRecord, as_record, map_index_column, request_columns
+from airflow_handoff._store.sql import ordered
 
 
 def read(record: RequestRecord, states: Collection[str], *, newer: bool, limit: int) -> list[RequestRecord]:
@@ -30,6 +31,6 @@ def read(record: RequestRecord, states: Collection[str], *, newer: bool, limit: 
                 map_index_column() == record.map_index,
             )
             .where(TI.state.in_(states), run.id != own.id, is_newer if newer else ~is_newer)
-            .order_by(run.run_after.desc(), run.id.desc())
         )
+        query = ordered(query, run.run_after.desc(), run.id.desc())
         return [as_record(row) for row in session.execute(query.limit(limit))]

@@ -64,6 +64,14 @@ def fetch(query: Any) -> list[Any]:
         return list(session.execute(query).all())
 
 
+def ordered(query: Any, *columns: Any) -> Any:
+    """Sort a query that selects or searches a JSON column.
+
+    MySQL fails if a JSON value does not fit in its sort buffer. It allocates only as much as the sort needs.
+    """
+    return query.order_by(*columns).prefix_with("/*+ SET_VAR(sort_buffer_size = 64M) */", dialect="mysql")
+
+
 def serialized_dags(dag_ids: Collection[str]) -> Iterator[str]:
     """Yield the JSON of every version of these Dags. This needs none of Airflow's models."""
     from airflow import settings

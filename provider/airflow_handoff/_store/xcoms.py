@@ -18,7 +18,7 @@ from airflow_handoff._store.records import (
     iteration_column,
     map_index_column,
 )
-from airflow_handoff._store.sql import fetch, reading
+from airflow_handoff._store.sql import fetch, ordered, reading
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 
@@ -84,7 +84,7 @@ def _xcoms(key: str) -> Any:
     if not HAS_REGIONS:
         return query
     stored: Any = XComModel
-    return query.select_from(XComModel).join(TI, TI.id == stored.task_instance_id).order_by(TI.id)
+    return ordered(query.select_from(XComModel).join(TI, TI.id == stored.task_instance_id), TI.id)
 
 
 def _decoded(value: Any) -> Any:
