@@ -9,7 +9,7 @@ from urllib.parse import urlencode
 
 from tests.model.generated import rules
 from tests.model.generated.plans import CALLBACK
-from tests.model.run import Forms
+from tests.model.run import Forms, post_form
 
 CHANNELS = ("rest", "airflow", "page", "link", "slack")
 _COMMENT = "Checked."
@@ -129,4 +129,4 @@ def _submit(airflow, user, url, option, fields):
     for name, label in labels:
         if label.lower() in fields:
             values[name] = fields[label.lower()]
-    return airflow.call(user, "POST", action, data=values | {"option": option})
+    return post_form(airflow, user, action, values | {"option": option})
