@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import shutil
@@ -140,6 +141,17 @@ class Browser:
         self._call(
             "POST", f"{self._session}/actions", actions=[{"type": "key", "id": "keys", "actions": strokes}]
         )
+
+    def answer_dialog(self, *, accept: bool) -> str:
+        """Wait for a confirmation dialog, close it, and return its text."""
+
+        def text() -> str | None:
+            with contextlib.suppress(RuntimeError):
+                return self._call("GET", f"{self._session}/alert/text")
+
+        found = self.until("dialog", text)
+        self._call("POST", f"{self._session}/alert/{'accept' if accept else 'dismiss'}")
+        return found
 
     def scripts(self, *, run: bool) -> None:
         """Enable or disable page scripts. The test's own scripts still run."""

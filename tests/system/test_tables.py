@@ -187,3 +187,41 @@ def test_a_table_on_mysql():
         run.clear(["review", "pay"])
         run.wait_tasks({"review": stack.suspended_state})
         assert "all 2,000 rows" in stack.client("alice").get(page_of(run, "review")).text
+
+
+@pytest.mark.run("table_payments")
+def test_table_in_the_airflow_ui_moves_to_a_row_and_warns_about_unsent_changes(run):
+    """Browsers ignore autofocus and beforeunload in Airflow's frame."""
+
+    def in_frame(script):
+        return browser.run(f"const page = document.querySelector('iframe')?.contentDocument; {script}")
+
+    def wait_for(selector):
+        script = f'return page?.readyState === "complete" && Boolean(page.querySelector("{selector}"))'
+        browser.until(selector, lambda: in_frame(script), timeout=120)
+
+    def click(selector, page="page"):
+        wait_for(selector if page == "page" else "body")
+        # A dialog would block the script.
+        in_frame(f'setTimeout(() => {page}.querySelector("{selector}").click())')
+
+    with Browser() as browser:
+        log_in(browser, run.stack, "alice")
+        browser.open(f"{run.stack.url}/plugin/handoff")
+        wait_for("[name=text]")
+        browser.run("frames[0].location = arguments[0]", page_of(run, "review"))
+        click("[aria-label='Exclude INV-4190']")
+        click("[value=Approve]")
+        click("[value='row:INV-4190']")
+        wait_for("tr:focus")
+        assert in_frame("return page.activeElement.innerText").strip().startswith("INV-4190")
+
+        for link in (("nav.steps a",), ("a[href$='/dags']", "document")):
+            click(*link)
+            assert "not sent yet" in browser.answer_dialog(accept=False)
+            assert in_frame("return page.querySelector('tr.excluded').innerText").count("INV-4190")
+        click("nav.steps a")
+        browser.answer_dialog(accept=True)
+        wait_for("[name=text]")
+        click("a[href$='/dags']", "document")
+        browser.until("list of Dags", lambda: browser.url.endswith("/dags"))

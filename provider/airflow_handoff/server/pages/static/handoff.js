@@ -117,9 +117,28 @@
       row?.cells[cell.cellIndex].querySelector("input, select, textarea")?.focus();
     });
     addEventListener("submit", (event) => { submitted = !event.defaultPrevented; });
-    addEventListener("beforeunload", (event) => {
+    const warn = (event) => {
       if (unsent && !submitted) event.preventDefault();
       submitted = false;
+    };
+    addEventListener("beforeunload", warn);
+    if (!embedded) return;
+
+    // Airflow's frame cannot show that warning, and its menu replaces the frame without unloading a page.
+    const confirmLeaving = (event) => {
+      const link = event.target.closest("a[href]:not([href^='#'], [target=_blank], [download])");
+      if (!unsent || !link || event.ctrlKey || event.metaKey) return;
+      submitted = parent.confirm("Leave this page? Your changes are not sent yet, and will be lost.");
+      if (submitted) return;
+      event.preventDefault();
+      event.stopPropagation();
+    };
+    addEventListener("click", confirmLeaving, true);
+    attempt(() => {
+      const listening = new AbortController();
+      parent.addEventListener("click", confirmLeaving, { capture: true, signal: listening.signal });
+      parent.addEventListener("beforeunload", warn, { signal: listening.signal });
+      addEventListener("pagehide", () => listening.abort());
     });
   }
 
@@ -152,6 +171,8 @@
     all("#answer").forEach(watchChanges);
     all("[data-all]").forEach(enableSelectAll);
     for (const select of all("[data-submit]")) select.addEventListener("change", () => select.form.requestSubmit());
-    document.querySelector("tr[autofocus][id] :is(input, select, textarea), #notice")?.focus();
+    // In a frame, browsers apply autofocus only to the first page.
+    const first = document.querySelector("tr[autofocus][id] :is(input, select, textarea), #notice");
+    (first ?? document.querySelector("[autofocus]"))?.focus();
   });
 })();
