@@ -203,7 +203,7 @@ def test_table_in_the_airflow_ui_moves_to_a_row_and_warns_about_unsent_changes(r
     def click(selector, page="page"):
         wait_for(selector if page == "page" else "body")
         # A dialog would block the script.
-        in_frame(f'setTimeout(() => {page}.querySelector("{selector}").click())')
+        in_frame(f'const e = {page}.querySelector("{selector}"); e.focus(); setTimeout(() => e.click())')
 
     with Browser() as browser:
         log_in(browser, run.stack, "alice")
