@@ -261,6 +261,14 @@ def test_keys_numbers_and_address(configure, monkeypatch):
     assert "hunter2" not in str(examine(probing=False))
 
 
+@pytest.mark.parametrize("name", ["guards", "guard_mark_success", "ui_details"])
+def test_invalid_boolean_is_reported(configure, monkeypatch, name):
+    """The default is used instead, so a typo would otherwise go unnoticed."""
+    configure({})
+    monkeypatch.setenv(f"AIRFLOW__HANDOFF__{name.upper()}", "flase")
+    assert f"{name} is 'flase'" in found("setting", probing=False).said
+
+
 def test_the_command(configure, tmp_path, monkeypatch):
     """A table with advice, JSON, and exit codes: 0 where nothing is wrong, 1 where something is."""
     bundle(tmp_path)

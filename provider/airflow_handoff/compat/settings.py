@@ -27,6 +27,7 @@ BOUNDS: dict[str, tuple[float, float]] = {
 }
 #: The options that ``guards = False`` turns off.
 GUARDS = ("start_check", "guard_mark_success", "guard_partial_clears", "guard_airflow_api")
+BOOLEANS = {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}
 
 
 @functools.cache
@@ -51,17 +52,16 @@ def number(name: str) -> float:
 
 def switch(name: str) -> bool:
     """Read a boolean, falling back to the default if it is invalid."""
-    words = {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}
     found = _read(name)
     if name in GUARDS and not switch("guards"):
         return False
-    if name == "guard_mark_success" and found.strip().lower() not in words:
+    if name == "guard_mark_success" and found.strip().lower() not in BOOLEANS:
         return switch("guard_airflow_api")
-    value = words.get(found.strip().lower())
+    value = BOOLEANS.get(found.strip().lower())
     if value is not None:
         return value
     _complain(name, found, "True or False")
-    return words[default(name).lower()]
+    return BOOLEANS[default(name).lower()]
 
 
 def _read(name: str) -> str:

@@ -57,7 +57,7 @@ def link_key_texts() -> list[str]:
 
 
 def invalid_settings() -> list[str]:
-    """Return an error message for each invalid numeric ``[handoff]`` option."""
+    """Return an error message for each invalid numeric or boolean ``[handoff]`` option."""
     from airflow.configuration import conf
 
     found = []
@@ -72,4 +72,10 @@ def invalid_settings() -> list[str]:
             fits = False
         if not fits:
             found.append(f"[handoff] {name} is {value!r}, expected a number from {lowest:g} to {highest:g}")
+    for name in (
+        name for name, option in declared.items() if option["type"] == "boolean" or name in settings.GUARDS
+    ):
+        value = str(conf.get("handoff", name, fallback="")).strip()
+        if value and value.lower() not in settings.BOOLEANS:
+            found.append(f"[handoff] {name} is {value!r}, expected True or False")
     return found
