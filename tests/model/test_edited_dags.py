@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import pytest
 from airflow.models import DagRun, TaskInstance
+from airflow.sdk import task
 from airflow.utils.session import create_session
 from sqlalchemy import update
 from tests.model.payments import Payments, pay, step
 
+from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator
 
 
@@ -61,3 +63,30 @@ def test_task_that_became_an_approval_cannot_be_marked(airflow):
     airflow.advance(run.dag_id)
     change(TaskInstance, run, dag_version_id=old)
     assert (run.mark("review").status_code, run.state("review"), run.paid) == (403, None, [])
+
+
+def test_request_opens_again_if_its_removal_is_reverted(airflow):
+    """Airflow restores the task with the resume method of its last attempt, but without an event."""
+
+    def build(name):
+        def dag():
+            @task.approval(task_id=name, required_approvals=2)
+            def review():
+                return "A"
+
+            pay(review())
+            HITLEntryOperator(task_id="form", subject="Cost center?")  # This keeps the run active.
+
+        return dag
+
+    run = Payments(airflow, build("ask"))
+    run.answer("ask", "Approve")
+    for name, state in (("review", "removed"), ("ask", "pending")):
+        run.deploy(build(name))
+        airflow.advance(run.dag_id)
+        assert run.state("ask") == state
+    run.answer("ask", "Approve", user="cleo")
+    if HAS_REGIONS:  # Airflow 3.4 restores the task with a new ID, so the earlier vote does not count.
+        assert run.paid == []
+        run.answer("ask", "Approve")
+    assert run.paid == ["A"]

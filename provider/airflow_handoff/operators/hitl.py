@@ -481,9 +481,12 @@ class HITLOperator(BaseOperator):
         reason = unusable_answer(next_method, next_kwargs)
         if reason is not None:
             self._runner(context).resume_without_kwargs(reason)
+        kwargs = {name: value for name, value in (next_kwargs or {}).items() if name != HANDOFF_KEY}
+        if next_method == "execute_complete" and HANDOFF_KEY in (next_kwargs or {}) and "event" not in kwargs:
+            # The task was removed from its Dag while it waited. Airflow restores it with its resume method.
+            return self.execute(context)
         # Stored on the task so that subclasses can override execute_complete with the standard signature.
         self._resumed_state = RequestState.from_kwargs(next_kwargs)
-        kwargs = {name: value for name, value in (next_kwargs or {}).items() if name != HANDOFF_KEY}
         return super().resume_execution(next_method, kwargs, context)
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
