@@ -39,7 +39,7 @@ class Browser:
     def __enter__(self) -> Browser:
         self.home = Path(tempfile.mkdtemp(prefix="handoff-browser-"))
         port = free_port()
-        command = ["chromedriver", f"--port={port}", "--allowed-ips=127.0.0.1"]
+        command = ["chromedriver", f"--port={port}"]  # --allowed-ips would bind all interfaces.
         env = {"PATH": os.environ["PATH"], "HOME": str(self.home), "LANG": "C.UTF-8"}
         log = self.home / "driver.log"
         self._driver = Component("chromedriver", command, env=env, log=log, cwd=self.home)
