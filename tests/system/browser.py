@@ -28,6 +28,7 @@ ARGUMENTS = (
     "--disable-background-networking",
     "--disable-component-update",
     "--disable-sync",
+    "--disable-back-forward-cache",  # Load a page again, as browsers do after a few minutes.
     "--no-proxy-server",
     "--window-size=1400,1600",
 )

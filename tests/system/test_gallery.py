@@ -120,6 +120,17 @@ def test_every_page_is_fit_to_be_seen(gallery: dict[str, Any], browser: Browser,
     assert not found, json.dumps(found, indent=1)
 
 
+def test_back_button_selects_no_request(gallery: dict[str, Any], browser: Browser) -> None:
+    """Browsers restore checkboxes by their position, where the list may now have another request."""
+    browser.open(f"{gallery['url']}/handoff/inbox?view=all")
+    browser.run("document.querySelector('input[name=request]:enabled').click()")
+    browser.open(f"{gallery['url']}/handoff/history")
+    browser.run("history.back()")
+    script = "return location.pathname.endsWith('/inbox') && document.readyState === 'complete'"
+    browser.until("inbox", lambda: browser.run(script))
+    assert not browser.run("return document.querySelectorAll('[name=request]:checked').length")
+
+
 def test_link_page_survives_a_reload(gallery: dict[str, Any], browser: Browser) -> None:
     """The token is not in the URL, but the tab remembers it."""
     browser.open(gallery["link"])

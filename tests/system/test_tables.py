@@ -225,3 +225,20 @@ def test_table_in_the_airflow_ui_moves_to_a_row_and_warns_about_unsent_changes(r
         wait_for("[name=text]")
         click("a[href$='/dags']", "document")
         browser.until("list of Dags", lambda: browser.url.endswith("/dags"))
+
+
+@pytest.mark.run("table_payments")
+def test_back_button_does_not_move_values_to_other_rows(run):
+    """Browsers restore controls by their position, but going back loads the first page of rows."""
+    changed = """return [...document.querySelectorAll('.grid input')].filter(
+      one => one.checked || one.value !== one.defaultValue).map(one => one.ariaLabel)"""
+    with Browser() as browser:
+        log_in(browser, run.stack, "alice")
+        browser.open(page_of(run, "review"))
+        arrive(browser, "100 of 2,000")
+        go(browser, "Next", "200 of 2,000")
+        enter(browser, "Exclude INV-4205", True)
+        go(browser, "Approve…", "1,999 of 2,000 rows")
+        browser.run("window.isPrevious = true; history.back()")
+        arrive(browser, "100 of 2,000")
+        assert browser.run(changed) == []
