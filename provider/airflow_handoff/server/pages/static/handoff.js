@@ -127,7 +127,7 @@
     // Airflow's frame cannot show that warning, and its menu replaces the frame without unloading a page.
     const confirmLeaving = (event) => {
       const link = event.target.closest("a[href]:not([href^='#'], [target=_blank], [download])");
-      if (!unsent || !link || event.ctrlKey || event.metaKey) return;
+      if (!unsent || !link || link.pathname.endsWith("/plugin/handoff") || event.ctrlKey || event.metaKey) return;
       submitted = parent.confirm("Leave this page? Your changes are not sent yet, and will be lost.");
       if (submitted) return;
       event.preventDefault();
