@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import psutil
+from dev.rest import RUN_FINISHED
 from dev.stack import Stack
 
 RUN = "first"
@@ -81,17 +82,23 @@ def _use(stack: Stack) -> Iterator[str]:
     ended = {"same_xcom_keys": ("success", "failed"), "ticket": "failed"}
     stack.wait_tasks("lookalikes", RUN, {"asked_twice": stack.suspended_state, **ended})
     _wait_for_log(stack, "lookalikes", "ticket")
+    # On SQLite, Airflow's API server can deadlock if it writes an audit log entry while a task is running.
+    stack.until("example_xcom to finish", lambda: _has_finished(stack, "example_xcom"))
+    for task_id in list(ANSWERS)[:3]:
+        _wait_for_exit(stack, DAGS[0], task_id)
     yield from call("marked", "PATCH", f"{tasks}/ticket", json={"new_state": "success"})
     yield from call("pending", "GET", request)
     yield from call("invalid", "PATCH", request, json={"chosen_options": []})
     yield from _response("unassigned", stack.answer("lookalikes", RUN, "asked_twice", "Yes", user="bob"))
     _wait_for_exit(stack, "lookalikes", "asked_twice")
     stack.clear("lookalikes", RUN, ["asked_twice"])
+    _wait_for_exit(stack, "lookalikes", "asked_twice", try_number=2)
 
     for task_id, (options, values) in ANSWERS.items():
         _wait_for_exit(stack, DAGS[0], task_id)
         yield from _response(f"answer {task_id}", stack.answer(DAGS[0], RUN, task_id, options, values))
-    _wait_for_exit(stack, "lookalikes", "asked_twice", try_number=2)
+        stack.wait_tasks(DAGS[0], RUN, {task_id: "success"})
+    stack.wait_run(DAGS[0], RUN)
     yield from call("cleared", "GET", request)
     for label in ("valid", "repeated"):
         yield from call(label, "PATCH", request, json={"chosen_options": ["No"]})
@@ -115,6 +122,10 @@ def _is_parsed(stack: Stack) -> bool:
     )
     started = list((stack.home / "logs" / "dag_processor").glob("2*/**/*.log"))
     return 0 < found <= len(started) and not psutil.Process(stack.pids["dag-processor"]).children()
+
+
+def _has_finished(stack: Stack, dag_id: str) -> bool:
+    return all(run["state"] in RUN_FINISHED for run in stack.get(f"dags/{dag_id}/dagRuns")["dag_runs"])
 
 
 def _wait_for_exit(stack: Stack, dag_id: str, task_id: str, try_number: int = 1) -> None:
