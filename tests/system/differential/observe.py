@@ -53,7 +53,7 @@ _SERIOUS = ("warning", "error", "critical")
 
 def observe(stack: Stack) -> set[str]:
     """Return one line for each fact, without the values that differ between any two deployments."""
-    lines = [*_use(stack), *_stored(stack)]
+    lines = [*_use(stack), *_read(stack), *_stored(stack)]
     for name in stack.component_names:
         stack.stop(name)
     text = "\n".join([*lines, *_logged(stack)]).replace(str(stack.home), "HOME").replace(stack.url, "URL")
@@ -71,6 +71,9 @@ def _use(stack: Stack) -> Iterator[str]:
         yield from _response(f"{label} {method} {path}", response)
 
     stack.until("all Dag files to be parsed", lambda: _is_parsed(stack), timeout=600)
+    # The trigger of a cleared attempt fails, and on SQLite it can take the next attempt with it.
+    if has_triggerer := "triggerer" in stack.component_names:
+        stack.stop("triggerer")
     for dag_id in DAGS:
         body = {"dag_run_id": RUN, "logical_date": None, "conf": {"amount": 7}}
         yield from call("trigger", "POST", f"/api/v2/dags/{dag_id}/dagRuns", json=body)
@@ -93,6 +96,9 @@ def _use(stack: Stack) -> Iterator[str]:
     _wait_for_exit(stack, "lookalikes", "asked_twice")
     stack.clear("lookalikes", RUN, ["asked_twice"])
     _wait_for_exit(stack, "lookalikes", "asked_twice", try_number=2)
+    if has_triggerer:
+        stack.start("triggerer")
+    stack.wait_tasks(DAGS[0], RUN, {"wait_for_default_option": "success"})
 
     for task_id, (options, values) in ANSWERS.items():
         _wait_for_exit(stack, DAGS[0], task_id)
@@ -107,6 +113,9 @@ def _use(stack: Stack) -> Iterator[str]:
         yield from (f"task {dag_id}.{key}: {state}" for key, state in stack.states(dag_id, RUN).items())
     yield f"XComs that were read back: {stack.xcom('lookalikes', RUN, 'same_xcom_keys')}"
 
+
+def _read(stack: Stack) -> Iterator[str]:
+    """Call each endpoint that returns the state of the deployment."""
     paths = stack.client().get("/openapi.json").json()["paths"]
     yield from (f"endpoint {method} {path}" for path, methods in paths.items() for method in methods)
     for path in (*(path for path, methods in paths.items() if "get" in methods), *_UI_PATHS):
