@@ -10,7 +10,8 @@ from sqlalchemy import update
 from tests.model.payments import Payments, pay, step
 
 from airflow_handoff.compat.versions import HAS_REGIONS
-from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator
+from airflow_handoff.decorators import ask
+from airflow_handoff.operators.hitl import ApprovalOperator, HITLBranchOperator, HITLEntryOperator
 
 
 def payment(approval=None):
@@ -65,28 +66,50 @@ def test_task_that_became_an_approval_cannot_be_marked(airflow):
     assert (run.mark("review").status_code, run.state("review"), run.paid) == (403, None, [])
 
 
-def test_request_opens_again_if_its_removal_is_reverted(airflow):
-    """Airflow restores the task with the resume method of its last attempt, but without an event."""
+def with_form(build):
+    """Add a pending request to a Dag, so that its run stays active."""
+    return lambda: (build(), HITLEntryOperator(task_id="form", subject="Cost center?"))
 
-    def build(name):
-        def dag():
-            @task.approval(task_id=name, required_approvals=2)
-            def review():
-                return "A"
 
-            pay(review())
-            HITLEntryOperator(task_id="form", subject="Cost center?")  # This keeps the run active.
-
-        return dag
-
-    run = Payments(airflow, build("ask"))
-    run.answer("ask", "Approve")
-    for name, state in (("review", "removed"), ("ask", "pending")):
-        run.deploy(build(name))
-        airflow.advance(run.dag_id)
+def remove_and_restore(run, build):
+    """Airflow restores a task with the resume method of its last attempt, but without an event."""
+    for version, state in ((lambda: None, "removed"), (build, "pending")):
+        run.deploy(with_form(version))
+        run.airflow.advance(run.dag_id)
         assert run.state("ask") == state
+
+
+@pytest.mark.parametrize("restored", ["A", "B"])
+def test_restored_approval_keeps_votes_only_for_the_same_result(airflow, restored):
+    def build(result):
+        return lambda: pay(task.approval(task_id="ask", required_approvals=2)(lambda: result)())
+
+    run = Payments(airflow, with_form(build("A")))
+    run.answer("ask", "Approve")
+    remove_and_restore(run, build(restored))
     run.answer("ask", "Approve", user="cleo")
-    if HAS_REGIONS:  # Airflow 3.4 restores the task with a new ID, so the earlier vote does not count.
+    if restored != "A" or HAS_REGIONS:  # Airflow 3.4 restores the task with a new ID.
         assert run.paid == []
         run.answer("ask", "Approve")
+    assert run.paid == [restored]
+
+
+@pytest.mark.parametrize(
+    ("request_task", "option"),
+    [
+        (lambda: ApprovalOperator(task_id="ask", subject="Pay?"), "Approve"),
+        (lambda: HITLEntryOperator(task_id="ask", subject="Pay?"), "OK"),
+        (lambda: HITLBranchOperator(task_id="ask", subject="Pay?", options=["pay"]), "pay"),
+        (lambda: task.asking(task_id="ask")(lambda: bool(ask("Pay?", options=["Yes"])))(), "Yes"),
+    ],
+    ids=["approval", "entry", "branch", "asking"],
+)
+def test_request_opens_again_if_its_removal_is_reverted(airflow, request_task, option):
+    def build():
+        request_task() >> pay("A")
+
+    run = Payments(airflow, with_form(build))
+    remove_and_restore(run, build)
+    assert run.paid == []
+    run.answer("ask", option)
     assert run.paid == ["A"]
