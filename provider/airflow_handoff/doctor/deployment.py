@@ -72,9 +72,8 @@ def invalid_settings() -> list[str]:
             fits = False
         if not fits:
             found.append(f"[handoff] {name} is {value!r}, expected a number from {lowest:g} to {highest:g}")
-    for name in (
-        name for name, option in declared.items() if option["type"] == "boolean" or name in settings.GUARDS
-    ):
+    booleans = {name for name, option in declared.items() if option["type"] == "boolean"}
+    for name in sorted({*booleans, *settings.GUARDS}):
         value = str(conf.get("handoff", name, fallback="")).strip()
         if value and value.lower() not in settings.BOOLEANS:
             found.append(f"[handoff] {name} is {value!r}, expected True or False")
