@@ -127,6 +127,7 @@
     // Airflow's frame cannot show that warning, and its menu replaces the frame without unloading a page.
     const confirmLeaving = (event) => {
       const link = event.target.closest("a[href]:not([href^='#'], [target=_blank], [download])");
+      // The Requests menu item keeps the frame.
       if (!unsent || !link || link.pathname.endsWith("/plugin/handoff") || event.ctrlKey || event.metaKey) return;
       submitted = parent.confirm("Leave this page? Your changes are not sent yet, and will be lost.");
       if (submitted) return;
@@ -171,7 +172,7 @@
     all("#answer").forEach(watchChanges);
     all("[data-all]").forEach(enableSelectAll);
     for (const select of all("[data-submit]")) select.addEventListener("change", () => select.form.requestSubmit());
-    // In a frame, browsers apply autofocus only to the first page.
+    // Browsers ignore autofocus in a frame that already has the focus.
     const first = document.querySelector("tr[autofocus][id] :is(input, select, textarea), #notice");
     (first ?? document.querySelector("[autofocus]"))?.focus();
   });
