@@ -86,7 +86,8 @@ def get_provider_info() -> dict[str, Any]:
                     "poke_rate": {
                         "description": (
                             "The maximum number of polls per second for one triggerer, across all requests. "
-                            "The rate is reduced if polling takes more than one twelfth of its time."
+                            "With more than 100 pending requests, the rate is reduced if polling takes more "
+                            "than one twelfth of its time."
                         ),
                         "version_added": "0.1.0",
                         "type": "float",

@@ -29,6 +29,8 @@ NETS_PER_SECOND = 0.5
 #: The fraction of a triggerer's time available for polling. This includes Airflow's scan of all triggers
 #: after each poll, which takes longer than the poll if there are a thousand.
 SHARE = 0.08
+#: Up to this many requests, the scan is short, and :data:`SHARE` would only delay answers.
+FEW = 100
 #: The maximum pause after a poll in seconds. Longer pauses would delay timeouts.
 LONGEST_PAUSE = 0.5
 
@@ -39,7 +41,7 @@ class Pace:
 
     :param shortest: The interval for a new request, in seconds.
     :param longest: The maximum interval. Up to this value, the interval is 1/15 of the request's age.
-    :param per_second: The total rate limit, which is reduced if polling exceeds :data:`SHARE`.
+    :param per_second: The total rate limit, which is reduced if polling many requests exceeds :data:`SHARE`.
     """
 
     shortest: float = 3.0
@@ -235,8 +237,9 @@ class Poller:
             await self._read(waiting)
             if waiting.net or waiting.hangs:
                 break
-        took = self._clock() - before
-        pause = max(1.0 / self._pace.per_second, min(took / SHARE, LONGEST_PAUSE))
+        pause = 1.0 / self._pace.per_second
+        if len(self._waiting) > FEW:
+            pause = max(pause, min((self._clock() - before) / SHARE, LONGEST_PAUSE))
         self._not_before = began + reads * pause
 
     async def _read(self, waiting: _Waiting[Any]) -> None:

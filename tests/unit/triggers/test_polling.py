@@ -144,6 +144,16 @@ def test_expensive_reads_are_fewer(kind: type[ScriptedRequest], takes: float, pe
     assert len(ledger.times()) == pytest.approx(per_second * 120, rel=0.03)
 
 
+@pytest.mark.parametrize("count", [30, 100])
+@pytest.mark.parametrize("kind", [ScriptedRequest, BusyAfterwards])
+def test_few_requests_keep_the_full_rate_if_reads_are_slow(kind, count):
+    """A real poll takes 20 ms or more, which must not delay the answers to an ordinary number of requests."""
+    BusyAfterwards.free_at = 0.0
+    ledger = Ledger()
+    run(waiting_for(30, *(kind(ledger, f"r{n}", takes=0.04) for n in range(count))))
+    assert len(ledger.times()) == pytest.approx(8 * 30, rel=0.05)
+
+
 def test_many_requests_are_read_fairly() -> None:
     """No request is polled twice as often as another of the same age."""
     ledger = Ledger()
