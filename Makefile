@@ -198,7 +198,7 @@ $(BENCHMARKS): environments
 	@$(BIN)/python benchmarks/$(subst -,_,$(@:bench-%=%)).py
 
 bench-answers: environments ## Benchmark answers; see docs/reference/benchmarks.md for all bench-* targets
-	@set -e; for part in resume settle "settle --executor CeleryExecutor" standalone policy batch; do \
+	@set -e; for part in resume settle "settle --executor CeleryExecutor" standalone policy batch votes; do \
 		$(BIN)/python benchmarks/answers.py $$part; done
 
 .PHONY: help venv environments constraints tools executors clean test test-system test-full test-language lint types unit \

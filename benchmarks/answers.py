@@ -45,6 +45,8 @@ KINDS = {"handoff": "server_many", "standard": "server_stock_many"}
 TARGET = 1.5
 #: Seconds from a batch of answers to the page with its results.
 BATCH_TARGET = 1.0
+#: The latest Airflow version on which Handoff must delay answers to avoid losing them.
+DELAYS = "3.3"
 
 
 def log(text: str) -> None:
@@ -340,9 +342,9 @@ def main() -> int:
     elif asked.part == "votes":
         results = [measure_votes(v, asked.count or 5) for v in asked.versions or [NEWEST]]
     elif asked.part == "standalone":
-        results = [measure_standalone(v, asked.count or 40) for v in asked.versions or [NEWEST]]
+        results = [measure_standalone(v, asked.count or 40) for v in asked.versions or [DELAYS]]
     else:
-        results = [measure_settle(v, asked.executor, asked.count or 30) for v in asked.versions or [NEWEST]]
+        results = [measure_settle(v, asked.executor, asked.count or 30) for v in asked.versions or [DELAYS]]
     if asked.count is None:  # Save only full runs.
         save(results)
     good = all(result["good"] for result in results)
