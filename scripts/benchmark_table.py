@@ -156,10 +156,11 @@ def sdks(results: Any) -> Iterator[str]:
 
 
 def native_dags(results: Any) -> Iterator[str]:
-    """Yield the row for parsing native Dags."""
+    """Yield the rows for parsing native Dags."""
     figures = results["beyond one Dag"]
-    peer = ("Python", figures["python seconds"])
-    yield row("Parsing 99 additional Rust Dags", "3.4", "s", figures["rust seconds"], peer, "<= 0.5")
+    for key, what, unit in (("seconds", "time", "s"), ("mb", "peak memory", "MB")):
+        name, peer = f"Parsing 99 additional Rust Dags: {what}", ("Python", figures[f"python {key}"])
+        yield row(name, "3.4", unit, figures[f"rust {key}"], peer, "<= 0.5")
 
 
 def latest(results: Any) -> tuple[str, Any]:
