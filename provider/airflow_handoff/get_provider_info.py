@@ -86,8 +86,8 @@ def get_provider_info() -> dict[str, Any]:
                     "poke_rate": {
                         "description": (
                             "The maximum number of polls per second for one triggerer, across all requests. "
-                            "With more than 100 pending requests, the rate is reduced if polling takes more "
-                            "than one twelfth of its time."
+                            "With more than 100 pending requests, slow polls can reduce the rate to 2, so "
+                            "that polling uses about one twelfth of the triggerer's time."
                         ),
                         "version_added": "0.1.0",
                         "type": "float",
