@@ -198,8 +198,8 @@ $(BENCHMARKS): environments
 	@$(BIN)/python benchmarks/$(subst -,_,$(@:bench-%=%)).py
 
 bench-answers: environments ## Benchmark answers; see docs/reference/benchmarks.md for all bench-* targets
-	@set -e; for part in resume settle "settle --executor CeleryExecutor" standalone policy batch votes; do \
-		$(BIN)/python benchmarks/answers.py $$part; done
+	@failed=0; for part in resume settle "settle --executor CeleryExecutor --versions $(NEWEST)" \
+		standalone policy batch votes; do $(BIN)/python benchmarks/answers.py $$part || failed=1; done; exit $$failed
 
 .PHONY: help venv environments constraints tools executors clean test test-system test-full test-language lint types unit \
 	compat $(COMPAT) inprocess smoke system system-shared system-separate slow fab model model-long model-mutations \

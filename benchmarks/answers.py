@@ -59,7 +59,10 @@ def airflow(version: str, count: int, executor: str = "LocalExecutor") -> Iterat
     """Run an Airflow with *count* mapped requests of each kind."""
     os.environ.pop("HANDOFF_TEST_MANY", None)
     env = {"HANDOFF_TEST_MANY": str(count), "AIRFLOW__CORE__MAX_MAP_LENGTH": "2048"}
-    with Stack(version, DAGS, database="postgresql", executor=executor, env=env, verbose=log) as stack:
+    files = ["server_requests.py", "bench_stock.py"]  # Other test Dags have schedules and open requests too.
+    with Stack(
+        version, DAGS, dag_files=files, database="postgresql", executor=executor, env=env, verbose=log
+    ) as stack:
         yield stack
 
 
@@ -145,8 +148,7 @@ def _dead(stack: Stack) -> bool:
 
 
 def measure_settle(version: str, executor: str, count: int) -> dict[str, Any]:
-    """Answer each request as soon as it exists, and count the lost answers."""
-    lost: dict[str, int] = {}
+    """Answer each request as soon as it exists, and count the answers that are accepted but lost."""
     result: dict[str, Any] = {"part": "settle", "airflow": version, "executor": executor, "count": count}
     with airflow(version, count, executor) as stack:
         for kind, dag_id in KINDS.items():
@@ -169,10 +171,9 @@ def measure_settle(version: str, executor: str, count: int) -> dict[str, Any]:
             # A standard task that was answered too early can wait forever, so the run might not finish.
             stack.until("the run to stand still", still, timeout=600)
             ended = [task["state"] for task in instances(stack, dag_id, run_id)].count("success")
-            lost[kind] = count - ended
-            result[kind] = {"got_200": taken, "lost": count - ended}
-            log(f"{version} {executor} {kind}: {taken} of {count} got 200, {count - ended} were lost")
-    return {**result, "good": lost["handoff"] == 0}
+            result[kind] = {"got_200": taken, "lost": taken - ended}
+            log(f"{version} {executor} {kind}: {taken} of {count} got 200, {taken - ended} were lost")
+    return {**result, "good": result["handoff"] == {"got_200": count, "lost": 0}}
 
 
 def measure_standalone(version: str, count: int) -> dict[str, Any]:
@@ -202,12 +203,17 @@ def _key(result: dict[str, Any]) -> tuple[str, str, str]:
 
 
 def measure_policy(version: str, count: int) -> dict[str, Any]:
-    """Compare the latency of requests with and without a policy, answering them alternately."""
+    """Compare the latency of requests with and without a policy.
+
+    Each pair is answered together, because the scheduler's one-second loop would otherwise dominate the
+    difference.
+    """
     dags = {"plain": "policy_bench_plain", "policy": "policy_bench"}
     answered: dict[tuple[str, int], datetime] = {}
     os.environ.pop("HANDOFF_TEST_BENCH", None)
     env = {"HANDOFF_TEST_BENCH": str(count)}
-    with Stack(version, DAGS, database="postgresql", env=env, verbose=log) as stack:
+    files = ["bench_policy.py"]
+    with Stack(version, DAGS, dag_files=files, database="postgresql", env=env, verbose=log) as stack:
         runs = {kind: open_requests(stack, dag_id, count) for kind, dag_id in dags.items()}
         time.sleep(14)
         for index in range(count):
@@ -215,7 +221,7 @@ def measure_policy(version: str, count: int) -> dict[str, Any]:
                 reply = stack.answer(dags[kind], runs[kind], "ask", "Approve", map_index=index)
                 if reply.status_code == 200:
                     answered[kind, index] = datetime.fromisoformat(reply.json()["responded_at"])
-                time.sleep(0.5)
+            time.sleep(1.5)
         seconds: dict[str, list[float]] = {}
         for kind, dag_id in dags.items():
             stack.wait_run(dag_id, runs[kind], timeout=900)
