@@ -52,7 +52,8 @@ def answers(results: Any) -> Iterator[str]:
                 yield row(name, airflow, "s", handoff["median_s"], (STANDARD, standard["median_s"]))
             case "settle":
                 name = f"Immediate answers lost out of {count}, {result['executor']}"
-                yield row(name, airflow, "", handoff["lost"], (STANDARD, standard["lost"]), "<= 0")
+                refused = count - handoff["got_200"]  # Handoff must accept every answer.
+                yield row(name, airflow, "", handoff["lost"] + refused, (STANDARD, standard["lost"]), "<= 0")
             case "standalone":
                 name = f"Tasks not resumed out of {count}, concurrent answers on SQLite"
                 peer = (STANDARD, count - standard["resumed"])
