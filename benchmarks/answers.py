@@ -4,7 +4,7 @@
 
     python benchmarks/answers.py resume            # Answer to task completion on 3.1 and 3.2, 200 tasks
     python benchmarks/answers.py settle            # Answers sent as soon as a request appears
-    python benchmarks/answers.py settle --executor CeleryExecutor
+    python benchmarks/answers.py settle --executor CeleryExecutor --versions 3.4
     python benchmarks/answers.py standalone        # 40 answers, 8 concurrently, on `airflow standalone`
     python benchmarks/answers.py policy            # Answer to task completion, with and without a policy
     python benchmarks/answers.py batch             # Bulk answers to 28 and 100 requests in the inbox
@@ -46,7 +46,7 @@ TARGET = 1.5
 #: Seconds from a batch of answers to the page with its results.
 BATCH_TARGET = 1.0
 #: The latest Airflow version on which Handoff must delay answers to avoid losing them.
-DELAYS = "3.3"
+NEWEST_WITH_DELAY = "3.3"
 
 
 def log(text: str) -> None:
@@ -348,9 +348,12 @@ def main() -> int:
     elif asked.part == "votes":
         results = [measure_votes(v, asked.count or 5) for v in asked.versions or [NEWEST]]
     elif asked.part == "standalone":
-        results = [measure_standalone(v, asked.count or 40) for v in asked.versions or [DELAYS]]
+        results = [measure_standalone(v, asked.count or 40) for v in asked.versions or [NEWEST_WITH_DELAY]]
     else:
-        results = [measure_settle(v, asked.executor, asked.count or 30) for v in asked.versions or [DELAYS]]
+        results = [
+            measure_settle(v, asked.executor, asked.count or 30)
+            for v in asked.versions or [NEWEST_WITH_DELAY]
+        ]
     if asked.count is None:  # Save only full runs.
         save(results)
     good = all(result["good"] for result in results)
