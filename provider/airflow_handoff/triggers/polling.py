@@ -29,8 +29,8 @@ NETS_PER_SECOND = 0.5
 #: The fraction of a triggerer's time available for polling. This includes Airflow's scan of all triggers
 #: after each poll, which takes longer than the poll if there are a thousand.
 SHARE = 0.08
-#: Up to this many requests, the scan is short, and :data:`SHARE` would only delay answers.
-FEW = 100
+#: :data:`SHARE` applies only above this number of pending requests, because it also delays answers.
+FULL_RATE_LIMIT = 100
 #: The maximum pause after a poll in seconds. Longer pauses would delay timeouts.
 LONGEST_PAUSE = 0.5
 
@@ -238,7 +238,7 @@ class Poller:
             if waiting.net or waiting.hangs:
                 break
         pause = 1.0 / self._pace.per_second
-        if len(self._waiting) > FEW:
+        if len(self._waiting) > FULL_RATE_LIMIT:
             pause = max(pause, min((self._clock() - before) / SHARE, LONGEST_PAUSE))
         self._not_before = began + reads * pause
 

@@ -144,14 +144,14 @@ def test_expensive_reads_are_fewer(kind: type[ScriptedRequest], takes: float, pe
     assert len(ledger.times()) == pytest.approx(per_second * 120, rel=0.03)
 
 
-@pytest.mark.parametrize("count", [30, 100])
+@pytest.mark.parametrize(("count", "per_second"), [(30, 8), (100, 8), (101, 2)])
 @pytest.mark.parametrize("kind", [ScriptedRequest, BusyAfterwards])
-def test_few_requests_keep_the_full_rate_if_reads_are_slow(kind, count):
+def test_slow_reads_reduce_the_rate_only_above_100_requests(kind, count, per_second):
     """A real poll takes 20 ms or more, which must not delay the answers to an ordinary number of requests."""
     BusyAfterwards.free_at = 0.0
     ledger = Ledger()
     run(waiting_for(30, *(kind(ledger, f"r{n}", takes=0.04) for n in range(count))))
-    assert len(ledger.times()) == pytest.approx(8 * 30, rel=0.05)
+    assert len(ledger.times()) == pytest.approx(per_second * 30, rel=0.05)
 
 
 def test_many_requests_are_read_fairly() -> None:
