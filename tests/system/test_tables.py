@@ -211,6 +211,15 @@ def test_table_in_the_airflow_ui_moves_to_a_row_and_warns_about_unsent_changes(r
         wait_for("[name=text]")
         browser.run("frames[0].location = arguments[0]", page_of(run, "review"))
         click("[aria-label='Exclude INV-4190']")
+        assert "reloaded this table" not in in_frame("return page.body.innerText")
+        click("[value=Approve]")
+        wait_for("[value='row:INV-4190']")
+        browser.run("history.back()")
+        wait_for(".warning:focus")
+        assert "reloaded this table" in in_frame("return page.activeElement.innerText")
+        assert in_frame("return page.activeElement.getBoundingClientRect().top") >= 0
+
+        click("[aria-label='Exclude INV-4190']")
         click("[value=Approve]")
         click("[value='row:INV-4190']")
         wait_for("tr:focus")

@@ -143,6 +143,21 @@
     });
   }
 
+  // Airflow's frame cannot warn before the Back button discards changes, so say it afterwards.
+  function warnAfterGoingBack() {
+    const cell = document.querySelector("#answer .grid td :is(input, select, textarea)");
+    if (!cell || performance.getEntriesByType("navigation")[0]?.type !== "back_forward") return;
+    const notice = Object.assign(document.createElement("p"), {
+      className: "notice warning",
+      role: "alert",
+      tabIndex: -1,
+      textContent: "The browser reloaded this table. If you had unsent changes, enter them again before you answer.",
+    });
+    document.querySelector("main").prepend(notice);
+    history.scrollRestoration = "manual";
+    notice.focus();
+  }
+
   function enableSelectAll(toggle) {
     const boxes = all("input[name=request]:enabled");
     toggle.hidden = false;
@@ -175,5 +190,6 @@
     // Browsers ignore autofocus in a frame that already has the focus.
     const first = document.querySelector("tr[autofocus][id] :is(input, select, textarea), #notice");
     (first ?? document.querySelector("[autofocus]"))?.focus();
+    if (embedded) warnAfterGoingBack();
   });
 })();
