@@ -24,8 +24,8 @@ UV_VERSION = "0.13.9"
 
 #: The Airflow pins, oldest first. The constraint files pin all other packages.
 PINS = {
-    # Airflow 3.1 cannot load a Fernet key with later cryptography versions.
-    "3.1": ["apache-airflow==3.1.8", "cryptography<51"],
+    # Airflow 3.1 cannot load a Fernet key with later cryptography versions. It also tests pandas 2.
+    "3.1": ["apache-airflow==3.1.8", "cryptography<51", "pandas<3"],
     # Airflow 3.2.2's API server and Dag processor fail to start with later FastAPI versions.
     "3.2": ["apache-airflow==3.2.2", "fastapi<0.137"],
     "3.3": ["apache-airflow==3.3.2"],
@@ -39,7 +39,7 @@ METAPACKAGE = {"3.4": "apache-airflow==3.4.0"}
 EXTRAS = ["airflow", "client", "server"]
 #: Only the newest environment checks style and builds the documentation.
 GROUPS = {"3.1": ["test"], "3.2": ["test"], "3.3": ["test", "git"]}
-GROUPS[NEWEST] = ["test", "lint", "docs", "node", "git", "ai", "coverage"]
+GROUPS[NEWEST] = ["test", "lint", "docs", "node", "git", "ai", "coverage", "tables"]
 #: Groups of environments. FAB needs separate ones because its pins conflict with the test tools.
 SEVERAL = {"all": list(PINS), "fab": [f"{version}-fab" for version in PINS]}
 for _version in SEVERAL["all"]:
@@ -50,6 +50,7 @@ PINS["3.1.0"], PYTHONS["3.1.0"], GROUPS["3.1.0"] = ["apache-airflow==3.1.0"], PY
 # It has no upper bounds for these dependencies, so use the same versions as Airflow 3.1.8.
 PINS["3.1.0"] += ["fastapi<0.118", "cadwyn<6", "aiosqlite<0.22", "universal-pathlib<0.3", "httpx<0.29"]
 PINS["3.1.0"] += ["structlog<25.5", "pyjwt<2.11", "cryptography<51"]  # It fails with later versions.
+PINS["3.1.0"] += ["pandas<3"]
 SEVERAL["minimum"] = ["3.1.0"]
 GROUPS[f"{NEWEST}-fab"].append("sso")
 #: KubernetesExecutor and EdgeExecutor have their own environment, because they slow down Airflow's start.
