@@ -23,6 +23,8 @@ from airflow_handoff.hitl.verdict import MAX_REASONS, Refused
 
 CHANGES, EXCLUDED = PATCH_FIELDS
 MAX_REASON_CHARS = 500
+#: Joins the values of several key columns. The task checks that the resulting keys are unique.
+KEY_SEPARATOR = " / "
 Row = Mapping[str, Any]
 Difference = Literal["changed", "added", "removed"]
 
@@ -55,9 +57,16 @@ class RowChange(NamedTuple):
     after: Any
 
 
-def keyed(rows: Sequence[Row], column: str | None) -> dict[str, Row]:
-    """Return rows by their key as text. Without a key column, rows are numbered."""
-    return {to_text(row[column] if column else number): row for number, row in enumerate(rows, 1)}
+def keyed(rows: Sequence[Row], columns: Sequence[str]) -> dict[str, Row]:
+    """Return rows by their key as text. Without key columns, rows are numbered."""
+    if not columns:
+        return {str(number): row for number, row in enumerate(rows, 1)}
+    return {key_text([row[name] for name in columns]): row for row in rows}
+
+
+def key_text(values: Sequence[Any]) -> str:
+    """Return the text that identifies a row in a patch, from the JSON values of its key columns."""
+    return KEY_SEPARATOR.join(map(to_text, values))
 
 
 @dataclass(frozen=True)
@@ -80,13 +89,13 @@ class Review:
         loaded = {sha256: json.loads(read(file) or "null") for sha256, file in contents.items()}
         if None in loaded.values():
             return None
-        proposed, released = (
-            keyed(loaded[one.sha256], table.key) for one in (table.proposed, table.released)
-        )
-        before = keyed(loaded[table.before.sha256], table.key) if table.before else None
-        return cls(
-            table, proposed, before, released, Patch.of(loaded[table.patch.sha256] if table.patch else {})
-        )
+        proposed = keyed(loaded[table.proposed.sha256], table.key_columns)
+        released = proposed
+        if table.released.sha256 != table.proposed.sha256:
+            released = keyed(loaded[table.released.sha256], table.key_columns)
+        before = keyed(loaded[table.before.sha256], table.key_columns) if table.before else None
+        patch = Patch.of(loaded[table.patch.sha256]) if table.patch else Patch()
+        return cls(table, proposed, before, released, patch)
 
     @functools.cached_property
     def columns(self) -> dict[str, FieldType]:
@@ -186,6 +195,8 @@ class Review:
         return next((f"column {column!r}: {message}" for _, message in errors), None)
 
     def _exclusion_problem(self, key: str, reason: Any) -> str | None:
+        if not self.table.allow_exclude:
+            return "this request does not allow excluding rows"
         if key not in self.proposed and key not in (self.before or ()):
             return "there is no such row"
         if self.before is not None and self.difference(key) is None:

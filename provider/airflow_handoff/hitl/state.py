@@ -145,7 +145,7 @@ class ShownTable(_Part):
     """The table in a result. Its rows are files, each a JSON list of objects with secrets masked.
 
     :param field: The field of the result that has the rows, or ``None`` if the result is the list itself.
-    :param key: The column that identifies each row. If ``None``, rows are numbered.
+    :param key: The column or columns that identify each row. If ``None``, rows are numbered.
     :param columns: The JSON Schema of each column by name, as JSON text.
     :param before: The rows that the proposed ones replace.
     :param before_digest: The digest of those rows with their secrets, like :attr:`RequestState.held`.
@@ -153,11 +153,14 @@ class ShownTable(_Part):
     :param differences: The number of ``changed``, ``added`` and ``removed`` rows, relative to *before*.
     :param changes: The first of the *change_count* corrections and exclusions, in English.
     :param preview: The first *preview_rows* released rows, in Markdown.
+    :param hidden: The columns in which a value is masked.
+    :param sum_columns: The columns that the Dag's author wants summed. If ``None``, the page chooses.
+    :param sum_by: The column whose values must be summed separately, such as a currency.
     """
 
     label: str
     field: str | None = None
-    key: str | None = None
+    key: str | tuple[str, ...] | None = None
     columns: str
     editable: tuple[str, ...] = ()
     allow_exclude: bool = False
@@ -173,6 +176,16 @@ class ShownTable(_Part):
     change_count: int = 0
     preview: str = ""
     preview_rows: int = 0
+    hidden: tuple[str, ...] = ()
+    sum_columns: tuple[str, ...] | None = None
+    sum_by: str | None = None
+
+    @property
+    def key_columns(self) -> tuple[str, ...]:
+        """The columns that identify each row. There are none if rows are numbered."""
+        if isinstance(self.key, str):
+            return (self.key,)
+        return self.key or ()
 
     @property
     def files(self) -> tuple[File, ...]:
@@ -306,7 +319,9 @@ class RequestState(_Part):
         unset |= {"dag_params": not self.dag_params, "attachments": not self.attachments}
         omitted: dict[str, Any] = {} if self.table else {"result": {"table"}}
         omitted |= {name: True for name in unset if unset[name]}
-        if self.files:
+        if self.table and len(self.table.key_columns) > 1:
+            version = 5
+        elif self.files:
             version = 4
         elif self.result_round > 1 or (self.result and self.result.is_private):
             version = 3

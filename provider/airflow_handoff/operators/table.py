@@ -69,6 +69,11 @@ class Table:
         key = corrections.json_key(next(iter([*rows, *table.old_rows]), None), column)
         return replace(table, key=key)
 
+    @property
+    def key_columns(self) -> tuple[str, ...]:
+        """The columns that identify a row."""
+        return (self.key,) if self.key else ()
+
     @functools.cached_property
     def rows(self) -> list[Any]:
         """The proposed rows."""
@@ -147,8 +152,10 @@ class Table:
             released=file.model_copy(update={"name": "released.json"}),
             rows=len(proposed),
         )
-        rows = keyed(proposed, self.key)
-        review = Review(table, rows, None if before is None else keyed(before, self.key), rows, Patch())
+        rows = keyed(proposed, self.key_columns)
+        review = Review(
+            table, rows, None if before is None else keyed(before, self.key_columns), rows, Patch()
+        )
         differences = Counter(filter(None, map(review.difference, review.keys)))
         return _summarized(review).model_copy(update={"differences": dict(differences)})
 
@@ -193,7 +200,7 @@ class Table:
         return masked
 
     def _by_key(self, rows: Sequence[Any]) -> dict[str, Any]:
-        return dict(zip(keyed(results.to_json(rows), self.key), rows, strict=True))
+        return dict(zip(keyed(results.to_json(rows), self.key_columns), rows, strict=True))
 
     def patched(self, review: Review, patch: Patch) -> list[Any]:
         """Return the rows that a valid patch releases.
@@ -221,16 +228,16 @@ class Table:
             files["released"] = store("released.json", _dumps(rows))
             files["patch"] = store("changes.json", _dumps(patch.values()))
         found = replace(
-            review, table=table.model_copy(update=files), released=keyed(rows, self.key), patch=patch
+            review, table=table.model_copy(update=files), released=keyed(rows, self.key_columns), patch=patch
         )
         return replace(found, table=_summarized(found))
 
     def _masked_like(self, review: Review, patch: Patch, rows: list[Row]) -> list[Row]:
         """Show unchanged cells as before. This process does not know the secrets that the function read."""
-        new, old = (keyed(results.to_json(one), self.key) for one in (self.rows, self.old_rows))
+        new, old = (keyed(results.to_json(one), self.key_columns) for one in (self.rows, self.old_rows))
         found: list[Row] = []
         for (key, row), masked in zip(
-            keyed(rows, self.key).items(), _masked(rows, review.columns), strict=True
+            keyed(rows, self.key_columns).items(), _masked(rows, review.columns), strict=True
         ):
             plain, shown = (old, review.before or {}) if key in patch.excluded else (new, review.proposed)
             same = {name for name, value in plain.get(key, {}).items() if row.get(name) == value}
@@ -241,7 +248,9 @@ class Table:
 
     def difference(self, final: Any, patch: Patch) -> dict[str, Any]:
         """Return the corrected fields and, by row key, the corrected cells of the released rows."""
-        old, new = (keyed(results.to_json(one.rows), self.key) for one in (self, replace(self, result=final)))
+        old, new = (
+            keyed(results.to_json(one.rows), self.key_columns) for one in (self, replace(self, result=final))
+        )
         cells = {
             key: {name: {"before": old[key].get(name), "after": new[key].get(name)} for name in names}
             for key, names in patch.changes.items()

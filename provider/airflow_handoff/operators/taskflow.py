@@ -445,7 +445,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             if review is None or (shown.before and _bound(before) != shown.before_digest):
                 return None
             # The Dag's arguments may have changed since the request opened.
-            table = Table(result, shown.field, shown.key, before, hint)
+            table = Table(result, shown.field, next(iter(shown.key_columns), None), before, hint)
         return PendingResult(result, _edited(run), hint, table, review)
 
     def _with_corrections(
