@@ -47,9 +47,8 @@ def test_closed_request_keeps_its_votes(airflow, suffix):
     closed = events(page(run))
     assert (closed[:2], len(closed)) == (pending, 3)
     assert ("Looks right" in closed[0], "3 → 2 One was returned" in closed[1]) == (True, True)
-    assert (
-        events(page(run, "admin")) == events(airflow.call(None, "GET", run.links("ada")[-1]).text) == closed
-    )
+    assert events(page(run, "admin")) == closed
+    assert "One was returned" not in airflow.call(None, "GET", run.links("ada")[-1]).text
     run.delete_xcoms()  # A custom XCom backend also hides the outcome from the API server.
     assert events(page(run))[1:] == closed[1:]
     assert "not counted" in events(page(run))[0]

@@ -99,7 +99,7 @@ def test_invoice_passes_two_stages_by_link_and_login(stack: Stack) -> None:
         look("link", "15,165.60")
         for price, name, text in (
             ("2250.50", "refused", "purchase order"),
-            ("1199.9", "closed", "14,558.40"),
+            ("1199.9", "closed", "Approved by"),
         ):
             browser.run(f"{PRICE}.value = arguments[0]", price)
             browser.run("document.getElementById('comment').value = 'Only after the credit note'")

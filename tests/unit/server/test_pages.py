@@ -341,7 +341,7 @@ async def test_a_link_shows_nothing_that_was_asked_later(api: Api, dag_id: str) 
     page = await api.call("GET", f"/handoff/link?token={first}", user=None)
     assert (page.status_code, "Bob" in page.text) == (410, False)
     page = await api.call("GET", f"/handoff/link?token={second}", user=None)
-    assert (page.status_code, "Bob" in page.text) == (200, True)
+    assert (page.status_code, "Approved by" in page.text, "Bob" in page.text) == (200, True, False)
 
 
 @pytest.mark.asyncio

@@ -158,10 +158,15 @@ def submission(user: Any, sent: forms.Sent, asked: OpenRequest, channel: str) ->
     values = dict(entered.values)
     if entered.review and not entered.rejects:
         values |= entered.applied[0].values(current.question.form)
-    if comment := sent.get("comment", "").replace("\r\n", "\n").strip():
+    if comment := comment_in(sent):
         values[COMMENT] = comment
     expected = {"ti_id": sent.get("ti_id", ""), "digest": sent.get("digest", "")}
     return Submission(user, entered.options, values, channel, expected)
+
+
+def comment_in(sent: forms.Sent) -> str:
+    """Return the comment in a form."""
+    return sent.get("comment", "").replace("\r\n", "\n").strip()
 
 
 def unsent(request: OpenRequest | None, sent: forms.Sent) -> list[str]:

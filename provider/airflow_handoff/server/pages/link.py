@@ -1,6 +1,7 @@
 """Answer through a signed link. A GET only displays the request; submitting the form answers it.
 
-A link has its user's current permissions, so it stops working if the account is deactivated.
+A link has its user's current permissions, so it stops working if the account is deactivated. Once it has
+expired, was used or its request has closed, it shows only the outcome.
 """
 
 from __future__ import annotations
@@ -18,22 +19,23 @@ from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import QueryParams
 
 from airflow_handoff._store import records
-from airflow_handoff.hitl.question import APPROVE, REJECT
+from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.token import InvalidLink, LinkClaim
-from airflow_handoff.hitl.votes import current_votes
+from airflow_handoff.hitl.votes import current_votes, describe_vote
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import Rate
 from airflow_handoff.server.pages import attachments, entered, forms, view
 from airflow_handoff.server.pages.html import home, page_of, render
 from airflow_handoff.server.pages.localization import formats_of
-from airflow_handoff.server.pages.status import why_closed
+from airflow_handoff.server.pages.status import status_of, why_closed
 from airflow_handoff.server.scope import HIDDEN_QUERY
 from airflow_handoff.server.services import audit, signing
 from airflow_handoff.server.services.answer import MAX_VOTE_ATTEMPTS, AnswerService
-from airflow_handoff.server.services.identity import SignedUser
+from airflow_handoff.server.services.identity import SignedUser, respondent
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.respondents import link_denial
+from airflow_handoff.server.services.validation import Submission, sentence
 
 router = APIRouter()
 _OFF = "Signed links are not enabled. Please log in to answer this request."
@@ -71,11 +73,12 @@ def current_page(request: Request, record: records.RequestRecord) -> str | None:
 
 @dataclass(frozen=True)
 class Opened:
-    """A valid link."""
+    """An authentic link."""
 
     token: str
     claim: LinkClaim
     person: SignedUser
+    is_expired: bool = False
 
     @property
     def digest(self) -> str:
@@ -88,6 +91,27 @@ class Opened:
         if option == APPROVE and state is not None and state.kind == "approval":
             return APPROVE, REJECT
         return None if option is None else (option,)
+
+    def is_used(self, request: OpenRequest) -> bool:
+        """Return whether its user has voted through a link since this one was sent."""
+        state, made_at = request.once_counted().state, self.claim.made_at
+        if state is None:
+            return False
+        user = respondent(self.person, state.question.assigned_users)
+        # A link from 0.1 has no timestamp, so it may be newer than the votes that a correction cancelled.
+        votes = state.votes if made_at is None else (*state.earlier, *state.votes)
+        return any(
+            (vote.channel or state.channel) == "link"
+            and (made_at is None or vote.responded_at is None or made_at <= vote.responded_at)
+            for vote in votes
+            if vote.respondent and vote.respondent.is_same_as(user)
+        )
+
+    def has_ended(self, request: OpenRequest) -> bool:
+        """Return whether the link must no longer give access to the request's content."""
+        if self.is_expired or self.is_used(request):
+            return True
+        return status_of(request.once_counted()).kind != "pending"
 
 
 def _open(request: Request, token: str, *, reads: bool = False, answer: forms.Sent | None = None) -> Opened:
@@ -103,7 +127,7 @@ def _open(request: Request, token: str, *, reads: bool = False, answer: forms.Se
     except InvalidLink as error:
         if error.expired and (reads or answer):
             claim = keys.read(token, datetime.min.replace(tzinfo=timezone.utc))
-            late = Opened(token, claim, SignedUser.of(claim))
+            late = Opened(token, claim, SignedUser.of(claim), is_expired=True)
             if answer and _has_ticket(late, answer):
                 return late
             if reads and _asked(late).status in (RequestStatus.ANSWERED, RequestStatus.OVER):
@@ -119,7 +143,7 @@ def _has_ticket(link: Opened, sent: forms.Sent) -> bool:
     """Return whether exactly this answer is already waiting."""
     try:
         asked = _asked(link)
-        place = AnswerService.configured().place_for(entered.submission(link.person, sent, asked, "link"))
+        place = AnswerService.configured().place_for(_submission(link, sent, asked))
     except ApiError:
         return False
     place.read(asked)
@@ -187,12 +211,12 @@ def show_link(request: Request) -> Response:
     """Show a link's request. This has no side effects, so email scanners can open it safely."""
     token = QueryParams(request.scope.get(HIDDEN_QUERY, b"")).get("token", "")
     link = _open(request, token, reads=True)
-    asked = _asked(link)
-    is_over = asked.status is RequestStatus.OVER
-    return _page(request, asked, link, current=current_page(request, asked.record) if is_over else None)
+    return _page(request, _asked(link), link)
 
 
 def _page(request: Request, asked: OpenRequest, link: Opened, status: int = 200, **rest: Any) -> Response:
+    if link.has_ended(asked):
+        return _outcome_page(request, asked, link, 410 if link.is_expired and not rest else status, **rest)
     page = view.build(
         asked,
         link.person,
@@ -204,6 +228,34 @@ def _page(request: Request, asked: OpenRequest, link: Opened, status: int = 200,
         **rest,
     )
     return render(request, view.template(page), status, page=page, who=link.claim.person.name, by_link=True)
+
+
+def _outcome_page(request: Request, asked: OpenRequest, link: Opened, status: int, **rest: Any) -> Response:
+    """Show what has become of a request, without its content."""
+    page = view.outcome(
+        asked,
+        link.person,
+        action=f"{home(request)}/link",
+        mark=forms.mark(f"link:{link.digest}"),
+        token=link.token,
+        url=page_of(request, asked.record),
+        **rest,
+    )
+    if asked.status is RequestStatus.OVER:
+        page["current"] = current_page(request, asked.record)
+    state = asked.once_counted().state
+    page["title"] = "This request is closed"
+    if page["status"].kind == "checking":
+        page["title"] = "The answer is being validated"
+    elif page["status"].kind == "pending":
+        page["title"] = "This link has expired" if link.is_expired else "This link has been used"
+    if state and page["status"].kind == "pending":
+        user = respondent(link.person, state.question.assigned_users)
+        vote = state.vote_of(user)
+        page["own_vote"] = sentence(describe_vote(state, user) or "") if vote else ""
+        is_valid = not link.is_expired and asked.once_counted().digest == link.claim.digest
+        page["may_reject"] = is_valid and vote is not None and vote.approved
+    return render(request, "outcome.html", status, page=page, who=link.claim.person.name, by_link=True)
 
 
 @router.post("/link")
@@ -221,6 +273,9 @@ async def answer_link(request: Request) -> Response:
     if answers:
         _slow_down(_ANSWERS, link.digest)
     asked = await run_in_threadpool(_asked_with, link, sent)
+    if not answers and await run_in_threadpool(link.has_ended, asked):
+        ended = ApiError(410, "This link has expired or was used, or its request has closed.")
+        return await run_in_threadpool(_outcome_page, request, asked, link, 410, sent=sent, error=ended)
     if "download" in sent:
         return await run_in_threadpool(attachments.download, asked, sent["download"])
     if not answers:
@@ -231,7 +286,7 @@ async def answer_link(request: Request) -> Response:
             raise ApiError(403, f"This link is for {' or '.join(map(repr, only))} only.")
         # The signed claims identify the question, not the form's hidden fields.
         expected = {"ti_id": link.claim.ti_id, "digest": link.claim.digest}
-        given = await run_in_threadpool(entered.submission, link.person, sent, asked, "link")
+        given = await run_in_threadpool(_submission, link, sent, asked)
         await AnswerService.configured().answer(asked.task_key, replace(given, expected=expected))
     except ApiError as error:
         again, shown = await run_in_threadpool(_asked_with, link, sent), {"sent": sent, "error": error}
@@ -239,8 +294,19 @@ async def answer_link(request: Request) -> Response:
     return await run_in_threadpool(_confirm, request, link, asked, given.chosen_options)
 
 
+def _submission(link: Opened, sent: forms.Sent, asked: OpenRequest) -> Submission:
+    """Convert a form to an answer. A used link shows no values, so it can only take its approval back."""
+    if not link.is_used(asked):
+        return entered.submission(link.person, sent, asked, "link")
+    if sent.getlist("option") != [REJECT]:
+        raise ApiError(409, "This link has already been used to answer.", code="link_used")
+    comment = entered.comment_in(sent)
+    expected = {"ti_id": link.claim.ti_id, "digest": link.claim.digest}
+    return Submission(link.person, (REJECT,), {COMMENT: comment} if comment else {}, "link", expected)
+
+
 def _confirm(request: Request, link: Opened, asked: OpenRequest, options: tuple[str, ...]) -> Response:
     record = records.read_attempt(asked.record.ti_id)
     now = OpenRequest.leniently(record) if record is not None else asked
     notice = {"kind": "good", "title": "Answer saved.", "text": view.confirmation(asked, options)}
-    return _page(request, now, link, notice=notice)
+    return _outcome_page(request, now, link, 200, notice=notice)

@@ -60,28 +60,17 @@ def build(
     :param error: Why the input was not accepted.
     :param page: The form's ``action`` and CSRF ``mark``, a link's ``token``, and a ``notice``.
     """
-    vote = counted.vote if isinstance(counted := request.vote_being_counted, Counted) else None
-    page["counting"], me = counted is not None, respondent(user)
-    # A voter must not be told that their correction counts before the task has checked it.
-    if not (vote and vote.changed and vote.respondent and vote.respondent.is_same_as(me)):
-        request = request.once_counted()
+    page["counting"] = request.vote_being_counted is not None
+    request = _as_seen_by(request, user)
     names = page["names"] = users.Names(None if isinstance(user, SignedUser) else user)
     row, status = request.record.row, status_of(request, names)
     page |= {"request": request, "requester": names[requester(request)], "status": status}
     login = None if isinstance(user, SignedUser) else user
     page["timeline"], page["withheld"] = timeline.timeline(request, formats, login)
     page["stages"] = stages.earlier(request, user, formats)
-    if isinstance(error, NotSavedYet) and sent:
-        title = f"Your answer “{shortened(', '.join(sent.getlist('option')), 100)}” is not saved yet."
-        page["retry"] = Retry(title, error.reason, page["action"], sent.multi_items())
+    page |= _feedback(page, user, sent, error, keeps_input=status.kind == "pending")
     if isinstance(error, Unconfirmed | NotSavedYet):
         error = None
-    if error is not None:
-        # After a double click, the first answer was saved.
-        is_own = bool(row and row.responded_by and me.is_same_as(Respondent.of(row.responded_by)))
-        page["notice"] = _error_notice(
-            request, error, None if is_own else sent, names, keeps_input=status.kind == "pending"
-        )
     if row is None:
         return page
     stored = content.stored(request)
@@ -97,17 +86,63 @@ def build(
         patch = stored.patch or review.patch
         page |= {"grid": Grid(review, formats, patch, patch, sent=sent or forms.Sent()), "has_rows": True}
     page["lacks_rows"] = stored.table is not None and "grid" not in page
-    if (
-        request.status is RequestStatus.ANSWERED
-        and row.responded_by
-        and _is_checked(request, row.chosen_options)
-    ):
+    return page | _closed_status(request, status, names)
+
+
+def outcome(
+    request: OpenRequest,
+    user: SignedUser,
+    *,
+    sent: forms.Sent | None = None,
+    error: ApiError | None = None,
+    **page: Any,
+) -> dict[str, Any]:
+    """Like :func:`build`, but with only the status, for a link that has ended."""
+    request, names = _as_seen_by(request, user), users.Names()
+    status = status_of(request, names)
+    page |= {"request": request, "names": names, "status": status}
+    page |= _feedback(page, user, sent, error, keeps_input=False)
+    if status.kind != "pending":
+        return page | _closed_status(request, status, names)
+    return page | {"comment": sent.get("comment", "") if sent else "", "comment_need": _comment_need(request)}
+
+
+def _as_seen_by(request: OpenRequest, user: Any) -> OpenRequest:
+    """Count a waiting vote. A voter must not be told that their correction counts before it is checked."""
+    vote = counted.vote if isinstance(counted := request.vote_being_counted, Counted) else None
+    if vote and vote.changed and vote.respondent and vote.respondent.is_same_as(respondent(user)):
+        return request
+    return request.once_counted()
+
+
+def _feedback(
+    page: dict[str, Any], user: Any, sent: forms.Sent | None, error: ApiError | None, *, keeps_input: bool
+) -> dict[str, Any]:
+    """Return the notice for an error, or the form that sends a delayed answer again."""
+    if isinstance(error, NotSavedYet) and sent:
+        title = f"Your answer “{shortened(', '.join(sent.getlist('option')), 100)}” is not saved yet."
+        return {"retry": Retry(title, error.reason, page["action"], sent.multi_items())}
+    if error is None or isinstance(error, Unconfirmed | NotSavedYet):
+        return {}
+    # After a double click, the first answer was saved.
+    row = page["request"].record.row
+    is_own = row and row.responded_by and respondent(user).is_same_as(Respondent.of(row.responded_by))
+    if is_own or error.code == "link_used":
+        sent = None
+    return {"notice": _error_notice(page["request"], error, sent, page["names"], keeps_input=keeps_input)}
+
+
+def _closed_status(request: OpenRequest, status: Status, names: users.Names) -> dict[str, Any]:
+    """Return the status of a request that is not pending, and when to reload one that may open again."""
+    row = request.record.row
+    is_answered = request.status is RequestStatus.ANSWERED
+    if row and row.responded_by and is_answered and _is_checked(request, row.chosen_options):
         waited = (datetime.now(timezone.utc) - (row.responded_at or row.created_at)).total_seconds()
         checking = Status(
             "checking", f"Answered by {names[str(row.responded_by.get('name'))]}, and being validated"
         )
-        return page | {"status": checking, "refresh": int(min(60, max(2, waited / 2)))}
-    return page | {"status": final_status(request, status, names)}
+        return {"status": checking, "refresh": int(min(60, max(2, waited / 2)))}
+    return {"status": final_status(request, status, names)}
 
 
 def _error_notice(
@@ -166,7 +201,6 @@ def _pending(request: OpenRequest, user: Any, only: Sequence[str] | None) -> dic
     disabled = obstacle(request, Viewer(user))
     newer, state = superseding.warning(request), request.state
     defaults = state.defaults if state else row and row.defaults
-    rule = state.policy.comment if state and state.policy else None
     return {
         "newer": newer,
         "newer_query": newer and links.request_query(*newer.record.coordinates[:4], newer.record.iteration),
@@ -179,9 +213,14 @@ def _pending(request: OpenRequest, user: Any, only: Sequence[str] | None) -> dic
         "options": offered,
         "defaults": [option for option in defaults or () if option in offered],
         "comment_box": comment_box(question, state, row.fields if row else ()),
-        "comment_need": "required to reject" if rule == "required_on_reject" else rule or "optional",
+        "comment_need": _comment_need(request),
         "at_deadline": _at_deadline(request),
     }
+
+
+def _comment_need(request: OpenRequest) -> str:
+    rule = request.state.policy.comment if request.state and request.state.policy else None
+    return "required to reject" if rule == "required_on_reject" else rule or "optional"
 
 
 def _at_deadline(request: OpenRequest) -> str:
@@ -286,8 +325,8 @@ def for_account(page: dict[str, Any], user: Any) -> dict[str, Any]:
     """Return the additional content that a logged-in user has permission to see."""
     request = page["request"]
     record = request.record
-    outcome = None if page["status"].kind == "pending" else outcomes_of([request]).get(record.ti_id)
-    visible = {"result": task_result(request, outcome)}
+    recorded = None if page["status"].kind == "pending" else outcomes_of([request]).get(record.ti_id)
+    visible = {"result": task_result(request, recorded)}
     if not apiserver.may_access(user, "GET", "RUN", record.dag_id):
         return visible
     task = links.task_path(*record.coordinates[:4])
