@@ -121,6 +121,16 @@ class FieldType:
         except (ValueError, OverflowError):
             return False
 
+    def to_python(self, value: Any) -> Any:
+        """Convert a JSON value to the Python class of this type, such as ``Decimal``. ``None`` stays.
+
+        :raises ValueError: If it does not have this type.
+        """
+        try:
+            return None if value is None else self._to_python(value)
+        except OverflowError as error:
+            raise ValueError(f"{value!r} is out of range") from error
+
     def normalize(self, value: Any) -> Any:
         """Return the representation of a valid value that the task receives."""
         return value
@@ -136,6 +146,9 @@ class FieldType:
     def _load(self, value: Any) -> Any:
         """Convert a JSON value to a comparable Python value."""
         return value
+
+    def _to_python(self, value: Any) -> Any:
+        return self._load(value)
 
     def _edit(self, value: Any, formats: Formats) -> str:
         return json.dumps(value, ensure_ascii=False, indent=2)

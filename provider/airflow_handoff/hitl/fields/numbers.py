@@ -122,6 +122,10 @@ class Number(FieldType):
             raise ValueError("out of range")
         return number
 
+    def _to_python(self, value: Any) -> Any:
+        number = self._load(value)
+        return value if isinstance(value, int | float) else self._dump(number)
+
     def _dump(self, number: Decimal) -> Any:
         is_whole = number.as_tuple().exponent == 0 and number.adjusted() < 19
         return int(number) if is_whole and not isinstance(self.sample, float) else float(number)
@@ -203,6 +207,9 @@ class DecimalNumber(Number):
     def normalize(self, value: Any) -> Any:
         """Return a string with at least as many decimal places as the current value."""
         return self._dump(to_decimal(value)) if _CANONICAL.fullmatch(str(value)) else value
+
+    def _to_python(self, value: Any) -> Decimal:
+        return self._load(value)
 
     def _dump(self, number: Decimal) -> str:
         places = (self.max_places or 0) if self.sample is None else decimal_places(self.sample)

@@ -5,21 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff.hitl.fields.base import Boolean, Choice, Constant, FieldType, Text, Uuid
+from airflow_handoff.hitl.fields.base import Boolean, Choice, Constant, FieldType, Text
 from airflow_handoff.hitl.fields.containers import ListOf, Record
 from airflow_handoff.hitl.fields.numbers import DecimalNumber, Integer, Number
-from airflow_handoff.hitl.fields.temporal import Date, DateTime, Duration, Time
+from airflow_handoff.hitl.fields.registry import BY_FORMAT
 
 if TYPE_CHECKING:
     from airflow_handoff.hitl.question import FormField
 
-_FORMATS: dict[Any, type[FieldType]] = {
-    "date": Date,
-    "time": Time,
-    "date-time": DateTime,
-    "duration": Duration,
-    "uuid": Uuid,
-}
 _INFERRED = {bool: "boolean", int: "number", float: "number", str: "string"}
 _COMBINATORS = {"anyOf", "oneOf", "allOf", "$ref"}
 
@@ -101,4 +94,7 @@ def _scalar(schema: Mapping[str, Any], nullable: bool, sample: Any) -> type[Fiel
         return Number if "number" in types else Integer
     if schema.get("format") == "decimal":
         return DecimalNumber
-    return _FORMATS.get(schema.get("format"), Text) if types == {"string"} else FieldType
+    if types != {"string"}:
+        return FieldType
+    formatted = BY_FORMAT.get(schema.get("format"))
+    return formatted.field_type if formatted else Text

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import functools
 import re
+from collections.abc import Iterator
 from datetime import date, datetime, time, timedelta, timezone
 from typing import Any
 
 from pydantic_core import SchemaValidator, to_jsonable_python
 
-from airflow_handoff.hitl.fields.base import FieldType, Formats, InvalidInput
+from airflow_handoff.hitl.fields.base import FieldType, Formats, InvalidInput, Path
 
+#: A keyword in the schema of a date-time. If it is true, values must have a UTC offset. If it is false, they
+#: must not. Without it, the current value decides how input is read.
+ZONED = "zoned"
 _UNITS = {"d": "days", "h": "hours", "m": "minutes", "s": "seconds"}
 _AMOUNT = re.compile(r"(\d{1,12}(?:\.\d{1,6})?) ?(d(?:ays?)?|h(?:ours?)?|m(?:in(?:utes?)?)?|s(?:econds?)?) ?")
 
@@ -19,7 +24,12 @@ def _from_iso(kind: Any, value: Any) -> Any:
     # Pydantic would read a bare number as a Unix timestamp.
     if not isinstance(value, str) or re.fullmatch(r"[-+]?[\d.]*", value.strip()):
         raise ValueError(f"not an ISO 8601 string: {value!r}")
-    return SchemaValidator({"type": kind}).validate_python(value.strip())
+    return _validator(kind).validate_python(value.strip())
+
+
+@functools.cache
+def _validator(kind: Any) -> SchemaValidator:
+    return SchemaValidator({"type": kind})
 
 
 def _clock(value: datetime | time) -> str:
@@ -101,13 +111,29 @@ def _offset(value: Any) -> str:
 
 
 class DateTime(FieldType):
-    """An instant, edited in the user's time zone. If the current value is naive, it stays naive."""
+    """An instant, edited in the user's time zone. A naive value or column stays naive."""
 
     control, noun, example_value, checked = "datetime-local", "a date and time", "2027-01-31T14:30:00", True
 
     @property
     def _is_naive(self) -> bool:
+        if ZONED in self.schema:
+            return not self.schema[ZONED]
         return bool(self.sample) and not _offset(self.sample)
+
+    def errors(self, value: Any) -> Iterator[tuple[Path, str]]:
+        """Also refuse a value that has a UTC offset if the column has none, and the reverse."""
+        wrong_type = list(super().errors(value))
+        yield from wrong_type
+        if wrong_type or value is None or value == self.sample or ZONED not in self.schema:
+            return
+        if self._is_naive and _offset(value):
+            yield (), f"{value!r} must not have a UTC offset, because this column has no time zone"
+        elif not self._is_naive and not _offset(value):
+            yield (), f"{value!r} must have a UTC offset, for example {self.example_value}Z"
+
+    def _to_python(self, value: Any) -> Any:
+        return _from_iso("datetime", value)
 
     def hint(self, formats: Formats) -> str:
         """Name the time zone."""
