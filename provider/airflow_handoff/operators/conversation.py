@@ -20,6 +20,7 @@ from airflow_handoff._request.once import run_once
 from airflow_handoff._request.outcomes import Decided
 from airflow_handoff._request.recovery import RecoveredAnswer, read
 from airflow_handoff._request.runner import RequestRunner
+from airflow_handoff._results import modelform
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowFailException
 from airflow_handoff.compat.taskflow import DecoratedOperator
@@ -27,7 +28,6 @@ from airflow_handoff.exceptions import HandoffError, InvalidQuestion
 from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Accepted, Refused
-from airflow_handoff.operators import modelform
 from airflow_handoff.operators.hitl import ApprovalPolicy, HITLOperator, HumanTimeout
 from airflow_handoff.operators.taskflow import (
     Computed,

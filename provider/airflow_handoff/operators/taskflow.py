@@ -17,6 +17,9 @@ from pydantic import BaseModel, ValidationError
 
 from airflow_handoff._request import arguments, dagchecks, files
 from airflow_handoff._request.expansion import matcher_of
+from airflow_handoff._results import corrections, display, modelform
+from airflow_handoff._results.pending import PendingResult
+from airflow_handoff._results.table import Table, patch_form, text_difference
 from airflow_handoff._store import keys
 from airflow_handoff.compat import comms, decimals
 from airflow_handoff.compat.structure import MappedOperator, checking_mapped
@@ -32,15 +35,12 @@ from airflow_handoff.hitl.result import ENGLISH, editing_fields, rendered
 from airflow_handoff.hitl.review import Review
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.hitl.verdict import Refused
-from airflow_handoff.operators import corrections, modelform, results
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
     HITLBranchOperator,
     HITLEntryOperator,
     HITLOperator,
 )
-from airflow_handoff.operators.pending import PendingResult
-from airflow_handoff.operators.table import Table, patch_form, text_difference
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -344,7 +344,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             return Question(**overrides), None
         is_text = isinstance(result, str)
         is_private = body is not None and not (is_text and body == result)
-        shown = results.shown(
+        shown = display.shown(
             result, _edited(run), is_private=is_private, markdown=self.markdown, table=table
         )
         if is_private or table or (self.edit is True and not is_text):
@@ -458,10 +458,10 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             result, table = pending.stored(values, _table_store(run))
         except ValueError:  # Only an approval must have valid values.
             return state
-        shown = results.shown(
+        shown = display.shown(
             result, _edited(run), is_private=known.is_private, markdown=known.markdown, table=table
         )
-        shown = results.in_order_of(shown, known).model_copy(update={"notice": known.notice})
+        shown = display.in_order_of(shown, known).model_copy(update={"notice": known.notice})
         return state.model_copy(update={"result": shown})
 
     def _answer_errors(self, run: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:

@@ -10,10 +10,10 @@ import pytest
 from hypothesis import given, settings
 from tests import results
 
+from airflow_handoff._results.display import shown
 from airflow_handoff.hitl.fields import Formats, tables
 from airflow_handoff.hitl.markdown import as_html, as_text
 from airflow_handoff.hitl.result import ENGLISH, rendered
-from airflow_handoff.operators.results import shown
 
 EVIL = "<script>x</script> | *a* [b](https://example.org) `c`"
 READERS = {"html": lambda source: results.text_of(as_html(source)), "text": as_text}

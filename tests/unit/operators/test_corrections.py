@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 from pydantic import BaseModel, Field, SecretStr, create_model
 
 from airflow_handoff._request.arguments import errors_from, form_fields
+from airflow_handoff._results import corrections, modelform
 from airflow_handoff.hitl.values import input_reasons
-from airflow_handoff.operators import corrections, modelform
 
 NOON = datetime(2027, 1, 15, 12, tzinfo=timezone.utc)
 

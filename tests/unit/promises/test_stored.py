@@ -16,6 +16,7 @@ import pytest
 from tests import invoices
 
 from airflow_handoff._request import recovery
+from airflow_handoff._results import display
 from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff.hitl import delegation
@@ -24,7 +25,7 @@ from airflow_handoff.hitl.question import Answer, Vote
 from airflow_handoff.hitl.result import ENGLISH, rendered
 from airflow_handoff.hitl.state import InvalidAnswer, RequestState
 from airflow_handoff.hitl.token import LinkKeys
-from airflow_handoff.operators import callback, results, taskflow
+from airflow_handoff.operators import callback, taskflow
 from airflow_handoff.operators.conversation import AskedAnswer, Conversation
 from airflow_handoff.server.models import AuditEntry
 from airflow_handoff.server.services import audit
@@ -194,6 +195,6 @@ def test_the_layout_in_v2_digests_is_unchanged() -> None:
         "text": "a\nb",
         "odd": [{"a": 1}, {"b": None}],
     }
-    body = rendered(results.shown(result, is_private=False, markdown=False), ENGLISH)
+    body = rendered(display.shown(result, is_private=False, markdown=False), ENGLISH)
     expected = "ea86146d52086400f4da0d1bb0d236e128f0375c296c3fff43039fc191989432"
     assert hashlib.sha256(body.encode()).hexdigest() == expected

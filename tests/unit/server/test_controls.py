@@ -19,12 +19,12 @@ from pydantic import BaseModel, Field, create_model
 from starlette.datastructures import QueryParams
 
 from airflow_handoff._request.arguments import form_fields
+from airflow_handoff._results import corrections, modelform
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Answer, FormField, Question
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Counted, decide
-from airflow_handoff.operators import corrections, modelform
 from airflow_handoff.server.pages import html
 from airflow_handoff.server.pages.controls import Form
 from airflow_handoff.server.pages.localization import submitted_formats

@@ -12,13 +12,13 @@ from typing import Any
 from pydantic import BaseModel, RootModel
 from pydantic_core import to_jsonable_python
 
+from airflow_handoff._results import corrections
 from airflow_handoff.compat import comms, secrets
 from airflow_handoff.hitl.fields.tables import fits_control
 from airflow_handoff.hitl.markdown import MAX_CHARS
 from airflow_handoff.hitl.question import field_name
 from airflow_handoff.hitl.result import ENGLISH, rendered
 from airflow_handoff.hitl.state import ShownResult, ShownTable
-from airflow_handoff.operators import corrections
 
 #: Subclasses come before their base classes.
 _FORMATS = {Decimal: "decimal", datetime: "date-time", date: "date", time: "time", timedelta: "duration"}

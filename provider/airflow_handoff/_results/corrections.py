@@ -23,13 +23,13 @@ from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
 from typing_extensions import NotRequired, Required, is_typeddict
 
+from airflow_handoff._results import modelform
+from airflow_handoff._results.modelform import to_json_value
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields.alignment import aligned
 from airflow_handoff.hitl.fields.base import Path, to_json
 from airflow_handoff.hitl.question import field_name
 from airflow_handoff.hitl.text import titled
-from airflow_handoff.operators import modelform
-from airflow_handoff.operators.modelform import to_json_value
 
 #: The name of the single field that edits a result as a whole.
 VALUE_FIELD = "value"

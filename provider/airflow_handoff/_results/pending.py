@@ -6,12 +6,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from airflow_handoff._results import corrections
+from airflow_handoff._results.table import Store, Table
 from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.review import Patch, Review, authors
 from airflow_handoff.hitl.state import RequestState, ShownTable
 from airflow_handoff.hitl.verdict import MAX_REASONS
-from airflow_handoff.operators import corrections
-from airflow_handoff.operators.table import Store, Table
 
 
 @dataclass(frozen=True)

@@ -15,6 +15,7 @@ from typing import Any
 
 from airflow.sdk import Param
 
+from airflow_handoff._results import corrections, display
 from airflow_handoff.compat import secrets
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields import tables
@@ -25,7 +26,6 @@ from airflow_handoff.hitl.result import ENGLISH
 from airflow_handoff.hitl.review import CHANGES, EXCLUDED, Patch, Review, Row, keyed
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.text import cut, titled
-from airflow_handoff.operators import corrections, results
 
 MAX_ROWS, MAX_COLUMNS, MAX_BYTES = 2_000, 30, 2 * MB
 #: How much of a table the request's state has, for the channels that do not show all of it.
@@ -133,7 +133,7 @@ class Table:
                     f'Row {number} of "before" is not a valid {type(self.rows[0]).__name__}, so excluding '
                     "its change would release a row of another type."
                 )
-        columns = results.schema([*self.rows, *self.old_rows]).get("properties", {})
+        columns = display.schema([*self.rows, *self.old_rows]).get("properties", {})
         if len(columns) > MAX_COLUMNS:
             raise InvalidQuestion(f"The table has {len(columns)} columns. The limit is {MAX_COLUMNS}.")
         columns |= {name: self._inputs[name] for name in editable}
@@ -161,7 +161,7 @@ class Table:
 
     def _plain(self, rows: Sequence[Any], columns: Mapping[str, Any], what: str) -> list[Row]:
         """Return rows as JSON values, after checking them against the limits."""
-        plain, seen = results.to_json(rows), dict[str, int]()
+        plain, seen = display.to_json(rows), dict[str, int]()
         if (size := len(_dumps(plain))) > MAX_BYTES:
             raise InvalidQuestion(
                 f"{what} has {size / MB:.1f} MB of rows. The limit is {MAX_BYTES // MB} MB."
@@ -200,7 +200,7 @@ class Table:
         return masked
 
     def _by_key(self, rows: Sequence[Any]) -> dict[str, Any]:
-        return dict(zip(keyed(results.to_json(rows), self.key_columns), rows, strict=True))
+        return dict(zip(keyed(display.to_json(rows), self.key_columns), rows, strict=True))
 
     def patched(self, review: Review, patch: Patch) -> list[Any]:
         """Return the rows that a valid patch releases.
@@ -224,7 +224,7 @@ class Table:
         table, rows = review.table, list(review.proposed.values())
         files = {"released": table.proposed.model_copy(update={"name": "released.json"}), "patch": None}
         if patch != Patch():
-            rows = self._masked_like(review, patch, results.to_json(Table(final, self.field, self.key).rows))
+            rows = self._masked_like(review, patch, display.to_json(Table(final, self.field, self.key).rows))
             files["released"] = store("released.json", _dumps(rows))
             files["patch"] = store("changes.json", _dumps(patch.values()))
         found = replace(
@@ -234,7 +234,7 @@ class Table:
 
     def _masked_like(self, review: Review, patch: Patch, rows: list[Row]) -> list[Row]:
         """Show unchanged cells as before. This process does not know the secrets that the function read."""
-        new, old = (keyed(results.to_json(one), self.key_columns) for one in (self.rows, self.old_rows))
+        new, old = (keyed(display.to_json(one), self.key_columns) for one in (self.rows, self.old_rows))
         found: list[Row] = []
         for (key, row), masked in zip(
             keyed(rows, self.key_columns).items(), _masked(rows, review.columns), strict=True
@@ -249,7 +249,7 @@ class Table:
     def difference(self, final: Any, patch: Patch) -> dict[str, Any]:
         """Return the corrected fields and, by row key, the corrected cells of the released rows."""
         old, new = (
-            keyed(results.to_json(one.rows), self.key_columns) for one in (self, replace(self, result=final))
+            keyed(display.to_json(one.rows), self.key_columns) for one in (self, replace(self, result=final))
         )
         cells = {
             key: {name: {"before": old[key].get(name), "after": new[key].get(name)} for name in names}
@@ -267,7 +267,7 @@ class Table:
         proposed = self._by_key(self.rows)
         for key, row in {**proposed, **self._by_key(self.old_rows), **proposed}.items():
             if key in patch.excluded:
-                plain = row if isinstance(row, Mapping) else results.to_json(row)
+                plain = row if isinstance(row, Mapping) else display.to_json(row)
                 found.append(
                     {"key": plain[self.key], "row": plain, "reason": patch.excluded[key], "by": author(key)}
                 )
