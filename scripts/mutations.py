@@ -54,7 +54,10 @@ MUTATIONS = {
         "if False:\n            return _D",
     ),
     # Order and deadline
-    "tickets-ignored": ('if facts.get("released") or facts["expires"] <= float(now):', "if True:"),
+    "tickets-ignored": (
+        "if stored.released or stored.arrived_at is None or stored.expires <= float(now):",
+        "if True:",
+    ),
     "late-answer-accepted": ("deadline is not None and given.arrived_at > deadline", "False"),
     "timeout-ignores-tickets": ("if not plugin_calls.has_delayed_answers(ti):", "if True:"),
     # Skipping

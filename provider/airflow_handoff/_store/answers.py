@@ -15,7 +15,7 @@ from airflow.triggers.base import TriggerEvent
 from airflow.utils.session import create_session
 from sqlalchemy import JSON, Text, cast, func, or_, select, type_coerce, update
 
-from airflow_handoff._store import audit_log, tickets
+from airflow_handoff._store import audit_log, entries, tickets
 from airflow_handoff._store.records import (
     SUSPENDED_STATES,
     RequestRecord,
@@ -91,9 +91,7 @@ def lock_open(session: Any, record: RequestRecord) -> Any:
     return None if detail is None or detail.responded_at is not None else detail
 
 
-def note_progress(
-    record: RequestRecord, changed: Any, body: str | None, event: str, facts: Mapping[str, Any]
-) -> bool:
+def note_progress(record: RequestRecord, changed: Any, body: str | None, details: entries.Callback) -> bool:
     """Store a callback's progress update and its audit log entry. Return false if the request changed."""
     with create_session(scoped=False) as session:
         detail = lock_open(session, record)
@@ -101,7 +99,7 @@ def note_progress(
             return False
         detail.body = body
         _store_kwargs(session, native(TI.id, record.ti_id), changed)
-        session.add(audit_log.entry(event, record, "callback", facts))
+        session.add(audit_log.entry(details, record, "callback"))
         return True
 
 
@@ -109,9 +107,8 @@ def reassign(
     record: RequestRecord,
     kwargs: Any,
     users: Sequence[Mapping[str, Any]],
-    event: str,
     who: str,
-    facts: Mapping[str, Any],
+    details: entries.Reassigned | entries.Delegation,
 ) -> bool:
     """Store new resume kwargs and assignees with an audit log entry. Return false if the request changed."""
     with create_session(scoped=False) as session:
@@ -120,7 +117,7 @@ def reassign(
             return False
         detail.assignees = [dict(user) for user in users]
         _store_kwargs(session, native(TI.id, record.ti_id), kwargs)
-        session.add(audit_log.entry(event, record, who, facts))
+        session.add(audit_log.entry(details, record, who))
         return True
 
 
@@ -158,7 +155,7 @@ class ValidAnswer:
     :param record: The request that it was validated against.
     :param kwargs: The serialized kwargs with which the task resumes.
     :param person: The respondent's ``id`` and ``name``.
-    :param audit: The details of each audit log entry, by event.
+    :param audit: The details of its audit log entries.
     :param ticket: The key of its ticket, if it was delayed.
     """
 
@@ -168,7 +165,7 @@ class ValidAnswer:
     params_input: Mapping[str, Any]
     person: Mapping[str, str]
     username: str
-    audit: Mapping[str, Mapping[str, Any]]
+    audit: Sequence[entries.Answer | entries.AirflowAnswer]
     display_name: str | None = None
     ticket: str | None = None
 
@@ -224,9 +221,9 @@ def _write(
     detail.responded_at = answered_at
     detail.chosen_options = list(answer.chosen_options)
     detail.params_input = dict(answer.params_input)
-    for event, facts in answer.audit.items():
-        timed = {**facts, "responded_at": answered_at.isoformat()}
-        session.add(audit_log.entry(event, answer.record, answer.username, timed, answer.display_name))
+    for details in answer.audit:
+        timed = details.model_copy(update={"responded_at": answered_at})
+        session.add(audit_log.entry(timed, answer.record, answer.username, answer.display_name))
     if HAS_AWAITING_INPUT or _resumes_at_once(session, task, trigger_classes):
         _submit(session, task, detail)
     return answered_at

@@ -5,12 +5,11 @@ from __future__ import annotations
 import functools
 import json
 import operator
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
-from typing import Any
+from typing import Any, Generic, TypeVar, cast
 
-from airflow import settings
 from airflow.models.crypto import get_fernet
 from airflow.models.log import Log
 from airflow.models.taskinstance import TaskInstance as TI
@@ -18,22 +17,24 @@ from airflow.utils.session import create_session
 from cryptography.fernet import InvalidToken
 from sqlalchemy import and_, func, null, or_, select
 
-from airflow_handoff._store.formats import AUDIT_ENTRY
+from airflow_handoff._store import entries
+from airflow_handoff._store.entries import Details, Unreadable
+from airflow_handoff._store.formats import FormatTooNew
 from airflow_handoff._store.records import (
     RequestRecord,
     TaskKey,
     iteration_column,
     native,
 )
-from airflow_handoff._store.sql import MYSQL_MAX_BYTES, equals, fetch, reading, within
+from airflow_handoff._store.sql import MYSQL_MAX_BYTES, dialect, equals, fetch, reading, within
 from airflow_handoff.compat.versions import HAS_REGIONS
 
-#: The fields that are dropped from an oversized entry, in this order. They are listed in ``omitted``.
-_OPTIONAL = ("question", "params_input", "encrypted", "value", "votes", "changed", "note", "comment")
+D_co = TypeVar("D_co", bound=Details, covariant=True)
+D = TypeVar("D", bound=Details)
 
 
 @dataclass(frozen=True)
-class LogEntry:
+class LogEntry(Generic[D_co]):
     """An entry of Airflow's audit log."""
 
     when: datetime
@@ -55,37 +56,37 @@ class LogEntry:
         return TaskKey(self.dag_id or "", self.run_id or "", self.task_id or "", index)
 
     @functools.cached_property
-    def facts(self) -> Mapping[str, Any]:
-        """The JSON object in ``extra``, or an empty one.
-
-        :raises FormatTooNew: If a later release wrote it.
-        """
-        try:
-            found = json.loads(self.extra or "")
-        except ValueError:
-            return {}
-        AUDIT_ENTRY.check(found)
-        return found if isinstance(found, dict) else {}
+    def details(self) -> D_co:
+        """The content of ``extra``. Without a more specific type, it can be :class:`Unreadable`."""
+        return cast("D_co", entries.parse(self.event, self.extra))
 
 
-def encode(facts: Mapping[str, Any]) -> str:
+#: An entry of any kind.
+Line = LogEntry[Details]
+
+
+def only(lines: Iterable[Line], kind: type[D]) -> list[LogEntry[D]]:
+    """Return the entries of one kind. Unreadable entries have a kind of their own."""
+    return [cast("LogEntry[D]", line) for line in lines if isinstance(line.details, kind)]
+
+
+def require_supported(lines: Iterable[Line]) -> None:
+    """Check entries on which a decision depends.
+
+    :raises FormatTooNew: If a later release wrote one of them.
+    """
+    for line in only(lines, Unreadable):
+        if line.details.is_too_new:
+            raise FormatTooNew(line.details.problem)
+
+
+def encode(details: Details) -> str:
     """Serialize the details of an entry so that they fit the column."""
-    stored = {"version": AUDIT_ENTRY.version, **facts}
-    if settings.engine is None or settings.engine.dialect.name != "mysql":
-        return json.dumps(stored)
-    for name in _OPTIONAL:
-        if name in stored and len(json.dumps(stored, ensure_ascii=False).encode()) > MYSQL_MAX_BYTES:
-            del stored[name]
-            stored["omitted"] = [*stored.get("omitted", ()), name]
-    return json.dumps(stored, ensure_ascii=False)
+    return entries.encode(details, MYSQL_MAX_BYTES if dialect() == "mysql" else None)
 
 
 def entry(
-    event: str,
-    about: RequestRecord | TaskKey | None,
-    who: str,
-    facts: Mapping[str, Any],
-    display_name: str | None = None,
+    details: Details, about: RequestRecord | TaskKey | None, who: str, display_name: str | None = None
 ) -> Any:
     """Build an entry for the caller's transaction.
 
@@ -93,24 +94,28 @@ def entry(
     """
     columns: dict[str, Any] = {}
     if isinstance(about, RequestRecord):
-        facts, columns["try_number"] = {"ti_id": about.ti_id, **facts}, about.try_number
+        details = details.model_copy()
+        details.ti_id = about.ti_id
+        columns["try_number"] = about.try_number
         if HAS_REGIONS:
             columns["task_instance_id"] = native(TI.id, about.ti_id)
         about = about.coordinates
     columns.update(zip(("dag_id", "run_id", "task_id", "map_index"), about or (), strict=False))
-    return Log(event=event, owner=who, owner_display_name=display_name or who, extra=encode(facts), **columns)
+    return Log(
+        event=details.event,
+        owner=who,
+        owner_display_name=display_name or who,
+        extra=encode(details),
+        **columns,
+    )
 
 
 def append(
-    event: str,
-    about: RequestRecord | TaskKey | None,
-    who: str,
-    facts: Mapping[str, Any],
-    display_name: str | None = None,
+    details: Details, about: RequestRecord | TaskKey | None, who: str, display_name: str | None = None
 ) -> None:
     """Add an :func:`entry` in a separate transaction."""
     with create_session(scoped=False) as session:
-        session.add(entry(event, about, who, facts, display_name))
+        session.add(entry(details, about, who, display_name))
 
 
 def reaches_back_to(at: datetime) -> bool:
@@ -158,7 +163,7 @@ def read_audit(
     where: Sequence[Any] = (),
     limit: int,
     offset: int = 0,
-) -> list[LogEntry]:
+) -> list[Line]:
     """Read the entries of *events* for the given Dags (``None`` for all), oldest first.
 
     :param own: A username, and further Dags for which only that user's entries are read.
@@ -187,10 +192,10 @@ def read_audit(
     return read_where(*conditions, limit=limit, offset=offset)
 
 
-def read_of_same_tasks(entries: Sequence[LogEntry], events: Sequence[str]) -> list[LogEntry]:
-    """Read all entries of *events* for the task instances of *entries*, oldest first."""
-    tasks = list({(one.dag_id, one.run_id, one.task_id, one.map_index) for one in entries})
-    columns, found = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index), list[LogEntry]()
+def read_of_same_tasks(lines: Sequence[Line], events: Sequence[str]) -> list[Line]:
+    """Read all entries of *events* for the task instances of *lines*, oldest first."""
+    tasks = list({(one.dag_id, one.run_id, one.task_id, one.map_index) for one in lines})
+    columns, found = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index), list[Line]()
     # SQLite uses no index for a list of tuples, and limits the depth of an expression.
     for start in range(0, len(tasks), 200):
         same = (and_(*map(operator.eq, columns, task)) for task in tasks[start : start + 200])
@@ -199,14 +204,14 @@ def read_of_same_tasks(entries: Sequence[LogEntry], events: Sequence[str]) -> li
     return sorted(found, key=lambda entry: (entry.when, entry.id))
 
 
-def read_where(*conditions: Any, limit: int | None = None, offset: int = 0) -> list[LogEntry]:
+def read_where(*conditions: Any, limit: int | None = None, offset: int = 0) -> list[Line]:
     """Read the entries that match SQL conditions, oldest first."""
     page = select(Log.id).where(*conditions).order_by(Log.dttm, Log.id).limit(limit).offset(offset).subquery()
     task = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number)
     query = select(Log.dttm, Log.event, Log.owner, *task, Log.extra, _audited_iteration(), Log.id)
     rows = fetch(query.join(page, page.c.id == Log.id).execution_options(include_all_attempts=True))
-    entries = (LogEntry(when or datetime.now(timezone.utc), *rest) for when, *rest in rows)
-    return sorted(entries, key=lambda entry: (entry.when, entry.id))
+    lines = (LogEntry[Details](when or datetime.now(timezone.utc), *rest) for when, *rest in rows)
+    return sorted(lines, key=lambda entry: (entry.when, entry.id))
 
 
 def _audited_iteration() -> Any:

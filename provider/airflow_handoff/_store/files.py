@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from airflow.models.log import Log
 from airflow.utils.session import create_session
 
-from airflow_handoff._store import audit_log, formats, keys, xcoms
+from airflow_handoff._store import audit_log, entries, formats, keys, xcoms
 from airflow_handoff._store.records import RequestRecord, TaskKey
 
 #: The Base64 characters in one entry, which must fit MySQL's ``TEXT`` column.
@@ -26,7 +26,7 @@ def from_xcom(record: RequestRecord, sha256: str) -> str:
 
 def from_audit_log(task_key: TaskKey, sha256: str) -> str:
     """Return the lasting copy of a task's file, or an empty string."""
-    entries = audit_log.read_audit(
+    lines = audit_log.read_audit(
         [keys.Event.FILE],
         dag_ids=[task_key.dag_id],
         run_id=task_key.run_id,
@@ -35,7 +35,7 @@ def from_audit_log(task_key: TaskKey, sha256: str) -> str:
         where=[Log.extra.contains(f'"sha256": "{sha256}"', autoescape=True)],
         limit=5_000,
     )
-    parts = {int(one.facts.get("part", 0)): str(one.facts.get("data")) for one in entries}
+    parts = {one.details.part: one.details.data for one in audit_log.only(lines, entries.FilePart)}
     return "".join(parts[number] for number in sorted(parts))
 
 
@@ -43,5 +43,5 @@ def copy_to_audit_log(record: RequestRecord, sha256: str, data: str) -> None:
     """Add a file in as many entries as it needs."""
     with create_session(scoped=False) as session:
         for number, start in enumerate(range(0, len(data), _PART_CHARS)):
-            facts = {"sha256": sha256, "part": number, "data": data[start : start + _PART_CHARS]}
-            session.add(audit_log.entry(keys.Event.FILE, record, "handoff", facts))
+            part = entries.FilePart(sha256=sha256, part=number, data=data[start : start + _PART_CHARS])
+            session.add(audit_log.entry(part, record, "handoff"))

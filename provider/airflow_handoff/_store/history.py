@@ -88,7 +88,7 @@ def oldest_entry() -> datetime | None:
     return next((at for (at,) in fetch(select(Log.dttm).order_by(Log.dttm).limit(1))), None)
 
 
-def entries(attempts: Sequence[Key]) -> list[audit_log.LogEntry]:
+def entries(attempts: Sequence[Key]) -> list[audit_log.Line]:
     """Read the audit log entries of the given attempts, oldest first."""
     tasks = tuple_(Log.dag_id, Log.run_id, Log.task_id).in_({key[1:4] for key in attempts})
     ids = _attempt(Log).in_([str(key.ti_id) for key in attempts])

@@ -7,7 +7,6 @@ request that fails.
 from __future__ import annotations
 
 import contextlib
-import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
@@ -19,7 +18,7 @@ from airflow.models.log import Log
 from sqlalchemy import event, select, update
 from sqlalchemy.orm import Session
 
-from airflow_handoff._store import audit_log
+from airflow_handoff._store import audit_log, entries
 from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff._store.sql import borrowing, reading
@@ -99,7 +98,7 @@ def _append(connection: Any, run: Any, name: str | None, account: Mapping[str, s
                 run_id=run.run_id,
                 owner=account["username"],
                 owner_display_name=name,
-                extra=audit_log.encode({"account": account}),
+                extra=audit_log.encode(entries.RunTriggered(account=dict(account))),
             )
         )
 
@@ -118,12 +117,15 @@ def recorded_for(records: Sequence[RequestRecord]) -> dict[str, Mapping[str, str
     with reading() as session:
         rows = sorted(session.execute(query.filter_by(task_id=None, event=Event.RUN_TRIGGERED)))
     latest = {(row.dag_id, row.run_id): row for row in rows}
-    # An entry with another name belongs to a deleted run with the same ID.
-    return {
-        one.ti_id: json.loads(row.extra)["account"]
-        for one in records
-        if (row := latest.get((one.dag_id, one.run_id))) and row.owner_display_name == one.started_by
-    }
+    found: dict[str, Mapping[str, str]] = {}
+    for one in records:
+        row = latest.get((one.dag_id, one.run_id))
+        # An entry with another name belongs to a deleted run with the same ID.
+        if row and row.owner_display_name == one.started_by:
+            details = entries.parse(Event.RUN_TRIGGERED, row.extra)
+            if isinstance(details, entries.RunTriggered):
+                found[one.ti_id] = details.account
+    return found
 
 
 def usernames_once_called(name: str) -> set[str]:

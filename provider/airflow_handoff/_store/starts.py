@@ -15,6 +15,7 @@ from airflow.utils.session import create_session
 from sqlalchemy import Text, and_, case, cast, func, or_, select
 
 from airflow_handoff._store import audit_log
+from airflow_handoff._store.entries import Details, StartDenied, parse
 from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff._store.keys import Event, XCom
 from airflow_handoff._store.records import RequestRecord, iteration_column, map_index_column, native
@@ -94,17 +95,17 @@ class Instances:
         rows = fetch(query.where(key.in_((*_EXCLUSIONS, *_OUTCOMES, "return_value"))))
         return [(task_id, index, key, _parsed(text)) for task_id, index, key, text in rows]
 
-    def entries(self) -> list[tuple[str, int, str, Any]]:
+    def entries(self) -> list[tuple[str, int, str, Details]]:
         """Return the task, map index, event and details of the audit log entries that ended an attempt."""
         own = and_(Log.dag_id == TI.dag_id, Log.task_id == TI.task_id, Log.run_id == TI.run_id)
         query = self._select(TI.id, Log.event, Log.extra).join(Log, own & (Log.try_number == TI.try_number))
         is_own_index = or_(Log.map_index == map_index_column(), Log.map_index.is_(None))
         return [
-            (task_id, index, event, facts)
+            (task_id, index, event, details)
             for task_id, index, ti_id, event, extra in fetch(
                 query.where(Log.event.in_(_EVENTS), is_own_index)
             )
-            if (facts := parse_json(extra)).get("ti_id") == str(ti_id)
+            if (details := parse(event, extra)).ti_id == str(ti_id)
         ]
 
     def _select(self, *columns: Any) -> Any:
@@ -157,9 +158,7 @@ def stop(record: RequestRecord, state: str, reason: str, approval: str, task: Ma
         ti.set_state(state, session=session)
         earlier = [line for line in (ti.note or "").split("\n\n") if line and line != reason]
         ti.note = "\n\n".join([*earlier, reason])[-1000:]
-        session.add(
-            audit_log.entry(Event.START_DENIED, record, "handoff", {"detail": reason, "approval": approval})
-        )
+        session.add(audit_log.entry(StartDenied(detail=reason, approval=approval), record, "handoff"))
         if state == "failed":
             session.add_all(_failure_requests(ti, record.map_index, reason, task))
 

@@ -7,7 +7,6 @@ API servers share.
 
 from __future__ import annotations
 
-import json
 from collections import defaultdict
 from collections.abc import Sequence
 from datetime import datetime
@@ -17,7 +16,7 @@ from airflow.models.log import Log
 from airflow.utils.session import create_session
 from sqlalchemy import literal_column, select
 
-from airflow_handoff._store import audit_log
+from airflow_handoff._store import audit_log, entries
 from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff._store.sql import dialect, reading
@@ -56,12 +55,14 @@ def read_all(session: Any, records: Sequence[RequestRecord]) -> dict[str, list[T
     query = select(Log.extra, _clock()).where(Log.event == Event.TICKET, *same_tasks).order_by(Log.id)
     latest: dict[str, dict[str, Ticket]] = defaultdict(dict)
     for extra, now in session.execute(query):
-        facts = json.loads(extra)
-        of_attempt, key = latest[facts["ti_id"]], facts["key"]
-        if facts.get("released") or facts["expires"] <= float(now):
-            of_attempt.pop(key, None)
+        stored = entries.parse(Event.TICKET, extra)
+        if not isinstance(stored, entries.Ticket):
+            continue
+        of_attempt = latest[stored.ti_id or ""]
+        if stored.released or stored.arrived_at is None or stored.expires <= float(now):
+            of_attempt.pop(stored.key, None)
         else:
-            of_attempt[key] = Ticket(facts["place"], key, datetime.fromisoformat(facts["arrived_at"]))
+            of_attempt[stored.key] = Ticket(stored.place, stored.key, stored.arrived_at)
     return {one.ti_id: sorted(latest[one.ti_id].values()) for one in records}
 
 
@@ -73,8 +74,8 @@ def now() -> float:
 
 def write(record: RequestRecord, who: str, ticket: Ticket, expires: float) -> None:
     """Take or renew a ticket."""
-    facts = {**ticket._asdict(), "arrived_at": ticket.arrived_at.isoformat(), "expires": expires}
-    audit_log.append(Event.TICKET, record, who, facts)
+    stored = entries.Ticket(place=ticket.place, key=ticket.key, arrived_at=ticket.arrived_at, expires=expires)
+    audit_log.append(stored, record, who)
 
 
 def release(record: RequestRecord, who: str, key: str) -> None:
@@ -85,7 +86,7 @@ def release(record: RequestRecord, who: str, key: str) -> None:
 
 def release_entry(record: RequestRecord, who: str, key: str) -> Any:
     """Build the entry that releases a ticket, for the caller's transaction."""
-    return audit_log.entry(Event.TICKET, record, who, {"key": key, "released": True})
+    return audit_log.entry(entries.Ticket(key=key, released=True), record, who)
 
 
 def _clock() -> Any:

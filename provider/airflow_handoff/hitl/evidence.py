@@ -6,9 +6,10 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from airflow_handoff._store.entries import Details, Outcome
 from airflow_handoff._store.keys import Event, XCom
-from airflow_handoff.hitl import text
-from airflow_handoff.hitl.graph import Graph, Node, withholds
+from airflow_handoff.hitl import earlier_formats
+from airflow_handoff.hitl.graph import Graph, Node, over_results, withholds
 from airflow_handoff.hitl.policy import BRANCH, CONTINUE
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.routing import Items, Routing
@@ -41,13 +42,29 @@ class Records:
     has_request: bool = False
     chosen: Collection[str] = ()
     xcoms: dict[str, Any] = field(default_factory=dict)
-    entries: dict[str, Any] = field(default_factory=dict)
+    entries: dict[str, Details] = field(default_factory=dict)
 
     @property
     def outcomes(self) -> list[Any]:
         """The records of how its request ended."""
         found = [self.xcoms[key] for key in OUTCOME_KEYS if key in self.xcoms]
-        return found + [facts for event, facts in self.entries.items() if event == Event.OUTCOME]
+        entry = self.entries.get(Event.OUTCOME)
+        if isinstance(entry, Outcome):
+            found.append({"outcome": entry.outcome, "code": entry.code})
+        return found
+
+    @property
+    def routing(self) -> Mapping[str, Any] | None:
+        """Handoff's record of the excluded tasks, unless it excludes nothing and Airflow's does.
+
+        Only Airflow's is written by 0.2.0, by programs, and by subclasses that override ``skip``.
+        """
+        stored = [
+            one for key in (XCom.ROUTING, XCom.SKIPPED) if isinstance(one := self.xcoms.get(key), Mapping)
+        ]
+        return max(
+            stored, key=lambda one: bool(one.get("skipped")) or one.get("followed") is not None, default=None
+        )
 
 
 class Decision(NamedTuple):
@@ -79,12 +96,15 @@ def decision_of(graph: Graph, node: Node, found: Records) -> Decision:
     """Interpret the records of an instance. Marking it as failed does not undo its decision."""
     if found.state not in ("success", "skipped", "failed"):
         return Decision(found.state)
-    state, stored = _state_of(node, found), _stored_routing(found)
+    state = _state_of(node, found)
+    stored = found.routing
     if found.state == "skipped" and Event.MARKED_SKIPPED in found.entries:
         can_exclude = node.kind in ("decision", "summary") and node.policy_field("on_reject") != CONTINUE
         return Decision(state, assumed_rejection(graph, node) if can_exclude else None)
     if stored is not None:
-        return Decision(state, Routing.parse({"absent": _absent(graph, node, found), **stored}))
+        return Decision(
+            state, Routing.parse({"absent": earlier_formats.absent(graph, node, found), **stored})
+        )
     if found.outcomes:
         # A rejection with a code fails the task, which is then successful only if an Op has overridden it.
         outcomes = [one for one in found.outcomes if isinstance(one, Mapping)]
@@ -92,17 +112,6 @@ def decision_of(graph: Graph, node: Node, found: Records) -> Decision:
     else:
         is_rejected = node.kind == "decision" and state == "success" and REJECT in found.chosen
     return Decision(state, assumed_rejection(graph, node) if is_rejected else None)
-
-
-def _stored_routing(found: Records) -> Mapping[str, Any] | None:
-    """Return Handoff's record, unless it excludes nothing and Airflow's does.
-
-    Only Airflow's is written by 0.2.0, by programs, and by subclasses that override ``skip``.
-    """
-    stored = [one for key in (XCom.ROUTING, XCom.SKIPPED) if isinstance(one := found.xcoms.get(key), Mapping)]
-    return max(
-        stored, key=lambda one: bool(one.get("skipped")) or one.get("followed") is not None, default=None
-    )
 
 
 def _state_of(node: Node, found: Records) -> str | None:
@@ -140,59 +149,5 @@ def assumed_rejection(graph: Graph, approval: Node) -> Routing:
         followed=frozenset(followed),
         all_levels=bool(approval.arguments.get("ignore_downstream_trigger_rules")) and not is_branch,
         reject_policy=approval.arguments.get("reject_policy") or "any",
-        absent=_over_results(graph, approval, {approval.task_id} if withholds(approval.arguments) else set()),
+        absent=over_results(graph, approval, {approval.task_id} if withholds(approval.arguments) else set()),
     )
-
-
-def _over_results(graph: Graph, decider: Node, producers: set[str]) -> frozenset[str]:
-    """Return the tasks that expand over results of *producers*, and not also over the input of *decider*."""
-    nodes = (node for node in graph.nodes.values() if node.producers & producers)
-    return frozenset(
-        node.task_id for node in nodes if decider.is_mapped and not node.producers & decider.producers
-    )
-
-
-# -- Runs that began before tasks recorded their items
-
-
-def _absent(graph: Graph, decider: Node, found: Records) -> frozenset[str]:
-    """Derive ``absent`` for a record that lacks it."""
-    stored = _stored_routing(found) or {}
-    if "absent" in stored:
-        return frozenset()
-    empty = {
-        name for name in stored.get("skipped") or () if name in graph.nodes and graph.nodes[name].is_mapped
-    }
-    empty |= {decider.task_id} if stored.get("withholds", withholds(decider.arguments)) else set()
-    return frozenset(name for name in _over_results(graph, decider, empty) if not _is_reported(name, found))
-
-
-def _is_reported(name: str, found: Records) -> bool:
-    """Return whether the instance wrote in the run's note that it could not match a task."""
-    listed = (
-        str(found.xcoms.get(XCom.RUN_NOTE)).partition("skipped all items of ")[2].partition(", because")[0]
-    )
-    return text.escaped(name) in listed.split(", ")
-
-
-def earlier_items(graph: Graph, decider: Node, instances: Collection[Records]) -> Items:
-    """Return the matches that an earlier release applied, for a task that has no record of its items.
-
-    A task with as many instances matches if it expands over the same input, or if a decision skipped it by
-    index. Nothing matches if the XComs were deleted instead.
-    """
-    stored = [routing for one in instances if (routing := _stored_routing(one)) is not None]
-    results = _over_results(graph, decider, {decider.task_id} if withholds(decider.arguments) else set())
-    if any("absent" in one for one in stored) or not any(one.xcoms for one in instances):
-        return Items(results=results)
-    skipped = {name for one in stored for name in one.get("skipped") or ()}
-
-    def matches(node: Node) -> bool:
-        if not node.is_mapped or any(_is_reported(node.task_id, one) for one in instances):
-            return False
-        if node.task_id in decider.children:
-            return node.task_id in skipped or (node.source is not None and node.source == decider.source)
-        return node.producers == decider.producers or bool(node.producers & decider.producers)
-
-    below = graph.relatives(decider.task_id, upstream=False)
-    return Items({name: frozenset({name}) for name in below if matches(graph.nodes[name])}, results)

@@ -241,3 +241,11 @@ def _xcoms(value: Any) -> Iterator[tuple[str, str]]:
         pending += [reference["arg"]] if "arg" in reference else reference.get("args", ())
         if "task_id" in reference:
             yield reference["task_id"], reference["key"]
+
+
+def over_results(graph: Graph, decider: Node, producers: set[str]) -> frozenset[str]:
+    """Return the tasks that expand over results of *producers*, and not also over the input of *decider*."""
+    nodes = (node for node in graph.nodes.values() if node.producers & producers)
+    return frozenset(
+        node.task_id for node in nodes if decider.is_mapped and not node.producers & decider.producers
+    )

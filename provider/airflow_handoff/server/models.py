@@ -16,6 +16,7 @@ from pydantic import (
     model_serializer,
 )
 
+from airflow_handoff._store.entries import ChangedValue
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import MAX_COMMENT_CHARS
 from airflow_handoff.hitl.state import Kind
@@ -374,18 +375,10 @@ class AuditEntry(_InLoop):
         return self.channel
 
 
-class AuditChange(BaseModel):
+class AuditChange(ChangedValue):
     """A value that an answer changed. An added, removed or excluded row has one for each column."""
 
-    action: str = Field("changed", description="changed, added, removed, excluded or restored.")
-    field: str
-    row: int | str | None = Field(None, description="The row's key, or else its number.")
-    row_label: str | None = Field(None, description="What the timeline calls a row that has no key.")
-    column: str | None = None
-    before: Any = None
-    after: Any = None
-    reason: str | None = Field(None, description="Why the row was excluded.")
-    format: Any = Field(None, description="The JSON Schema format of the values, such as decimal or date.")
+    model_config = ConfigDict(from_attributes=True)
 
 
 class AuditTable(BaseModel):

@@ -5,8 +5,10 @@ from __future__ import annotations
 import pytest
 from tests.unit.guards.dags import ONE, ask, ask_each, each, graph_of, review_each, step
 
+from airflow_handoff._store.entries import Outcome
 from airflow_handoff.hitl import text
-from airflow_handoff.hitl.evidence import NOT_ASKED, UNRECORDED, Records, decision_of, earlier_items
+from airflow_handoff.hitl.earlier_formats import earlier_items
+from airflow_handoff.hitl.evidence import NOT_ASKED, UNRECORDED, Records, decision_of
 from airflow_handoff.hitl.routing import Routing
 from airflow_handoff.operators.hitl import HITLOperator
 
@@ -45,7 +47,11 @@ RECORDS = {
         "success",
         True,
     ),
-    "audit log": (asked(entries={"handoff_outcome": REJECTED}, chosen=["Approve"]), "success", True),
+    "audit log": (
+        asked(entries={"handoff_outcome": Outcome(**REJECTED)}, chosen=["Approve"]),
+        "success",
+        True,
+    ),
     "Reject in the row": (asked(chosen=["Reject"]), "success", True),
     "Approve in the row": (asked(chosen=["Approve"]), "success", False),
     "nothing after a timeout": (asked(), UNRECORDED, False),

@@ -7,7 +7,7 @@ from datetime import datetime, timezone
 
 import pytest
 
-from airflow_handoff._store.audit_log import LogEntry
+from airflow_handoff._store.audit_log import LogEntry, require_supported
 from airflow_handoff._store.formats import FormatTooNew
 from airflow_handoff.hitl import callback, delegation, revocations, token
 from airflow_handoff.hitl.state import RequestState
@@ -21,7 +21,9 @@ KEY, NOW = "a-key-for-tests-only", datetime.now(timezone.utc)
         delegation.read,
         revocations.read,
         callback.queued,
-        lambda text: LogEntry(NOW, "handoff_answer", "ada", "dag", "run", "ask", -1, 1, text).facts,
+        lambda text: require_supported(
+            [LogEntry(NOW, "handoff_answer", "ada", "dag", "run", "ask", -1, 1, text)]
+        ),
         lambda text: token.LinkKeys.parse(KEY).read(token._signed(KEY, token.encoded(json.loads(text))), NOW),
     ],
 )

@@ -180,7 +180,7 @@ def test_audit_lines(rows: Rows) -> None:
         }
         line = LogEntry(when=_time(row["dttm"]), who=row["owner"], **named)
         stored = json.loads(row["extra"])
-        for read in (_from_entry(line), dumped(AuditEntry(**audit.fields_of(line)))):
+        for read in (_from_entry(line, line.details), dumped(AuditEntry(**audit.fields_of(line)))):
             assert read is not None
             known = {name: value for name, value in stored.items() if name in read}
             assert {"chosen_options", "params_input", "digest"} <= known.keys()

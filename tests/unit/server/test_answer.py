@@ -10,14 +10,15 @@ from datetime import timedelta
 from types import SimpleNamespace
 
 import pytest
+from airflow.utils.session import create_session
 from dev import rows
 from tests.unit.server.conftest import Api
 
-from airflow_handoff._store import audit_log, records
+from airflow_handoff._store import audit_log, entries, records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS, installed_airflow
 from airflow_handoff.hitl.question import FormField
 from airflow_handoff.server.middleware.dispatch import VALIDATED
-from airflow_handoff.server.services import answer, audit, shown_question
+from airflow_handoff.server.services import answer, shown_question
 
 pytestmark = pytest.mark.asyncio
 
@@ -600,7 +601,10 @@ async def test_an_audit_line_of_an_earlier_version_keeps_its_channel(api, dag_id
     """It was written under another name."""
     rows.add_task(dag_id, "run", "gate")
     line = records.read_request(dag_id, "run", "gate", -1)
-    audit_log.append(audit.ANSWER, line, "admin", {"door": "approve"})
+    entry = audit_log.entry(entries.Answer(), line, "admin")
+    entry.extra = '{"door": "approve"}'
+    with create_session() as session:
+        session.add(entry)
     response = await api.call("GET", f"/handoff/v1/audit?dag_id={dag_id}")
     assert [entry["channel"] for entry in response.json()["entries"]] == ["approve"]
 

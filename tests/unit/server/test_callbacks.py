@@ -27,7 +27,7 @@ from airflow_handoff.hitl.state import CallbackSettings, RequestState
 from airflow_handoff.hitl.token import LinkKeys
 from airflow_handoff.server import plugin
 from airflow_handoff.server.pages.html import markdown
-from airflow_handoff.server.services import audit, callbacks
+from airflow_handoff.server.services import callbacks, recording
 
 pytestmark = pytest.mark.asyncio
 KEY = "a key for callbacks that is long enough"
@@ -113,9 +113,9 @@ async def test_audit_snapshots_omit_sender_text(api: Api, dag_id: str) -> None:
     for task_id in ("paid", "fatal"):
         record = records.read_request(dag_id, "run", task_id, -1)
         assert "private" in record.row.body
-        audit.record_request(record)
+        recording.record_request(record)
     entries = audit_log.read_audit((keys.Event.REQUESTED,), dag_ids=[dag_id], limit=10)
-    bodies = {entry.facts["question"]["body"] for entry in entries}
+    bodies = {entry.details.question.body for entry in entries}
     assert bodies == {"A machine.", f"{callback.FATAL_PREFIX} (payload omitted)"}
 
 

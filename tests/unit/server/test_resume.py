@@ -34,7 +34,7 @@ def test_answer_resumes_a_deferred_task_only_if_that_is_safe(
     rows.change_task(dag_id, "run", "gate", trigger_id=waiting.id)
     record = records.read_request(dag_id, "run", "gate", -1)
     answer = answers.ValidAnswer(
-        record, record.next_kwargs, ["Approve"], {}, {"id": "1", "name": "ada"}, "ada", {}
+        record, record.next_kwargs, ["Approve"], {}, {"id": "1", "name": "ada"}, "ada", ()
     )
     monkeypatch.setitem(tickets._CLOCKS, dialect, tickets._CLOCKS["sqlite"])
     monkeypatch.setattr(settings.engine.dialect, "name", dialect)

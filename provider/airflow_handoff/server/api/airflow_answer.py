@@ -14,7 +14,7 @@ from starlette.concurrency import run_in_threadpool
 from starlette.types import ASGIApp
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import audit_log, keys, records
+from airflow_handoff._store import audit_log, entries, records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.server.api.rest import create_app
 from airflow_handoff.server.caller import Client, User
@@ -85,12 +85,10 @@ def _record_refusal(request: Request, user: Any, body: bytes) -> None:
         region = records.Region.of(request.query_params)
         record = records.read_request(dag_id, run_id, task_id, int(index), region)
         about = record or TaskKey(dag_id, run_id, task_id, int(index))
-        facts = audit.masked({name: sent[name] for name in names}) | {
-            "map_index": int(index),
-            "refused": True,
-        }
+        values = audit.masked({name: sent[name] for name in names})
+        details = entries.AirflowAnswer(**values, map_index=int(index), refused=True)
         who = str(user.get_name())
-        audit_log.append(keys.Event.AIRFLOW_ANSWER, about, who, facts, apiserver.display_name(user))
+        audit_log.append(details, about, who, apiserver.display_name(user))
     except Exception:
         log.exception("Could not write the audit log entry for a refused answer to %s", task_id)
 

@@ -19,7 +19,7 @@ from urllib.parse import unquote, urlsplit
 import itsdangerous
 from starlette.requests import Request
 
-from airflow_handoff._store import audit_log, keys, records
+from airflow_handoff._store import audit_log, entries, records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.exceptions import HandoffError
@@ -140,9 +140,9 @@ def _last_error(request: Request) -> str:
 
 def record_answer_error(task_key: TaskKey, who: str, error: ApiError) -> None:
     """Write the error to the task's audit log. Blocks on the database."""
-    facts = {"channel": "airflow", "code": error.code, "reason": error.detail}
+    details = entries.InvalidAnswer(channel="airflow", code=error.code, reason=error.detail)
     try:
-        audit_log.append(keys.Event.INVALID_ANSWER, task_key, who, facts)
+        audit_log.append(details, task_key, who)
     except Exception:
         log.warning(
             "Could not write the audit log entry for an invalid answer to %s", task_key.task_id, exc_info=True

@@ -21,7 +21,7 @@ from starlette.requests import Request
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import audit_log, changes, dags, keys, records
+from airflow_handoff._store import audit_log, changes, dags, entries, keys, records
 from airflow_handoff.hitl import clearing
 from airflow_handoff.hitl.graph import Graph, UnreadableDag
 from airflow_handoff.server.exchanges import BufferedResponse, hold
@@ -141,12 +141,12 @@ class _Guard:
         if ti.state == "skipped":
             record = records.read_attempt(str(ti.id)) if self._kind_of(ti) else None
             who = str(self.user.get_name()) if record and self.user else ""
-            return record and audit_log.entry(keys.Event.MARKED_SKIPPED, record, who, {})
+            return record and audit_log.entry(entries.MarkedSkipped(), record, who)
         if not approval_keys.is_handoff_task(ti):
             return None
-        from airflow_handoff.server.services import audit
+        from airflow_handoff.server.services import recording
 
-        return audit.mark_entry(str(ti.id), self.user)
+        return recording.mark_entry(str(ti.id), self.user)
 
     def run_denial(self, dag_id: str, run_id: str) -> str | None:
         """Return why the user may not mark a run. Airflow itself reports a missing permission."""

@@ -10,12 +10,12 @@ import json
 import logging
 from typing import Any
 
-from airflow_handoff._store import answers, audit_log, keys, records
+from airflow_handoff._store import answers, audit_log, entries, records
 from airflow_handoff.compat import settings
 from airflow_handoff.compat.versions import HAS_REPLACED_QUESTIONS
 from airflow_handoff.hitl.question import RESUMES, Respondent
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
-from airflow_handoff.server.services import audit
+from airflow_handoff.server.services import audit, recording
 from airflow_handoff.server.services.request import is_managed
 from airflow_handoff.server.services.respondents import unknown_users, unknown_warning
 
@@ -31,7 +31,7 @@ def refresh(exchange: Exchange) -> BufferedResponse:
     reply = exchange.reply if HAS_REPLACED_QUESTIONS else _refreshed(exchange, ti_id, question)
     try:
         if (record := record if HAS_REPLACED_QUESTIONS else records.read_attempt(ti_id)) is not None:
-            audit.record_request(record)
+            recording.record_request(record)
             _note_unknown(record, question)
     except Exception:
         log.exception("Could not record the request of task instance %s", ti_id)
@@ -57,8 +57,8 @@ def _note_unknown(record: records.RequestRecord, upsert: dict[str, Any]) -> None
     if not unknown:
         return
     detail = " ".join(map(unknown_warning, unknown))
-    noted = audit.read_entries(record.coordinates, keys.Event.UNKNOWN_ASSIGNEE, limit=1000)
-    if any((one.facts.get("ti_id"), one.facts.get("detail")) == (record.ti_id, detail) for one in noted):
+    noted = audit.read_kind(record.coordinates, entries.UnknownAssignee, limit=1000)
+    if any((one.details.ti_id, one.details.detail) == (record.ti_id, detail) for one in noted):
         return
     log.warning("%s of %s, run %s: %s", record.task_id, record.dag_id, record.run_id, detail)
-    audit_log.append(keys.Event.UNKNOWN_ASSIGNEE, record, "handoff", {"detail": detail})
+    audit_log.append(entries.UnknownAssignee(detail=detail), record, "handoff")

@@ -16,8 +16,8 @@ import jwt
 from airflow_handoff._airflow import accounts
 from airflow_handoff._airflow.plugin_calls import RequesterInfo
 from airflow_handoff._airflow.supervisor import limits
-from airflow_handoff._store import audit_log, dags, notes, records, tickets
-from airflow_handoff._store.keys import Call, Event, XCom
+from airflow_handoff._store import audit_log, dags, entries, notes, records, tickets
+from airflow_handoff._store.keys import Call, XCom
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.question import Respondent
@@ -25,7 +25,14 @@ from airflow_handoff.hitl.revocations import users_of
 from airflow_handoff.hitl.token import decoded
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.pages import stages
-from airflow_handoff.server.services import audit, files, identity, recovery, respondents, superseding
+from airflow_handoff.server.services import (
+    files,
+    identity,
+    recording,
+    recovery,
+    respondents,
+    superseding,
+)
 from airflow_handoff.server.services.request import is_managed
 
 log = logging.getLogger(__name__)
@@ -106,12 +113,12 @@ def _call(record: RequestRecord, key: str) -> Any:
 
 def _store(record: RequestRecord, key: str, value: Any) -> None:
     if key == XCom.ONCE:
-        facts = {"name": value["name"], "encrypted": audit_log.encrypt(value["value"])}
-        audit_log.append(Event.ONCE, record, record.task_id, facts)
+        details = entries.Once(name=value["name"], encrypted=audit_log.encrypt(value["value"]))
+        audit_log.append(details, record, record.task_id)
     elif key.startswith(XCom.FILE):
         files.keep_pushed(record, key.removeprefix(XCom.FILE), value)
     elif key != XCom.RUN_NOTE:
-        audit.record_outcome(record, value)
+        recording.record_outcome(record, value)
     # Airflow 3.4 lets a task replace the note but not read it, which would lose what users wrote.
     elif is_managed(record) and not notes.add_to_note(record.dag_id, record.run_id, str(value)):
         log.warning("The note of Dag %s, run %s is too long to add %r", record.dag_id, record.run_id, value)

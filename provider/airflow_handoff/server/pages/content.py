@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from airflow_handoff._store import keys
+from airflow_handoff._store import entries
 from airflow_handoff.hitl import result
 from airflow_handoff.hitl.fields import Formats, display, tables, type_of
 from airflow_handoff.hitl.fields.containers import ListOf, Record
@@ -40,9 +40,11 @@ def stored(request: OpenRequest) -> Stored:
     """Return the files of a pending request from its state, and those of a closed one from the audit log."""
     state, row = request.state, request.record.row
     if state is None:
-        snapshot = _outcome_snapshot(request) if request.status is RequestStatus.OVER else {}
-        table = ShownTable.model_validate(snapshot["table"]) if snapshot.get("table") else None
-        return Stored(table, [File.model_validate(one) for one in snapshot.get("attachments") or ()])
+        snapshot = _outcome_snapshot(request) if request.status is RequestStatus.OVER else None
+        if snapshot is None:
+            return Stored(None, [])
+        table = snapshots.shown_table(snapshot.table) if snapshot.table else None
+        return Stored(table, [snapshots.as_file(one) for one in snapshot.attachments])
     approved = row.params_input if row and row.responded_at and APPROVE in row.chosen_options else {}
     return Stored(
         state.table, state.attachments, Patch.of(display.defaults(state.question.form) | dict(approved))
@@ -78,8 +80,9 @@ def of(request: OpenRequest, status: Status, formats: Formats, *, has_table: boo
             "is_current": True,
         }
     is_over = request.status is RequestStatus.OVER
-    snapshot = snapshots.complete(request.record, _outcome_snapshot(request)) if is_over else {}
-    if "types" in snapshot and not snapshot.get("truncated"):
+    snapshot = _outcome_snapshot(request) if is_over else None
+    snapshot = snapshot and snapshots.complete(request.record, snapshot)
+    if snapshot and snapshot.types is not None and not snapshot.truncated:
         submitted = markdown(snapshots.values_as_markdown(snapshot, formats))
         return {"body": markdown(snapshots.description(snapshot)), "submitted": submitted, "is_current": True}
     # For a callback, the row's body includes the latest progress update.
@@ -123,8 +126,8 @@ def _calculated_columns(
     return found
 
 
-def _outcome_snapshot(request: OpenRequest) -> Mapping[str, Any]:
+def _outcome_snapshot(request: OpenRequest) -> entries.Snapshot | None:
     """Return the snapshot of a finished task's request, which includes the last correction."""
-    entries = audit.read_entries(request.task_key, keys.Event.OUTCOME, limit=1000)
-    own = (one.facts for one in reversed(entries) if one.facts.get("ti_id") == request.record.ti_id)
-    return next(own, {}).get("question") or {}
+    lines = audit.read_kind(request.task_key, entries.Outcome, limit=1000)
+    own = (one.details.question for one in reversed(lines) if one.details.ti_id == request.record.ti_id)
+    return next(own, None)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 from urllib.parse import quote, urlencode
@@ -10,9 +10,7 @@ from urllib.parse import quote, urlencode
 from fastapi import Request, Response
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import records
-from airflow_handoff._store.audit_log import LogEntry
-from airflow_handoff._store.keys import Event
+from airflow_handoff._store import entries, records
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.approvers import listed
 from airflow_handoff.hitl.fields import Formats
@@ -30,10 +28,11 @@ from airflow_handoff.server.pages.status import (
     verb,
     why_closed,
 )
-from airflow_handoff.server.pages.timeline import action, logged
-from airflow_handoff.server.services import changes, decisions, files, history, snapshots
+from airflow_handoff.server.pages.timeline import Entry, action, logged
+from airflow_handoff.server.services import audit, changes, decisions, files, history, snapshots
 from airflow_handoff.server.services.history import Attempt
 from airflow_handoff.server.services.runs import outcomes_of
+from airflow_handoff.server.services.snapshots import as_file
 
 
 def rows(request: Request, attempts: Sequence[Attempt], names: users.Names) -> Iterator[dict[str, Any]]:
@@ -83,123 +82,140 @@ def record_page(request: Request, task_key: TaskKey, user: Any) -> Response:
 
 
 def _summary(attempt: Attempt, names: users.Names) -> dict[str, Any]:
-    started = attempt.fact("requester") or {}
-    name = started.get("username") or started.get("name")
+    started = attempt.requester
     return {
-        "subject": (attempt.fact("question") or {}).get("subject") or attempt.task_key.task_id,
+        "subject": (attempt.question and attempt.question.subject) or attempt.task_key.task_id,
         "task_key": attempt.task_key,
-        "requester": names[starter(name, started.get("run_type"))] if started else "",
+        "requester": names[starter(started.username or started.name, started.run_type)] if started else "",
         "status": _status(attempt, names),
         "answered_at": attempt.at,
     }
 
 
 def _status(attempt: Attempt, names: users.Names) -> Status:
-    if withdrawals := attempt.events(Event.WITHDRAWN):
+    if withdrawals := attempt.of_kind(entries.Withdrawn):
         return Status("closed", f"Withdrawn by {names[withdrawals[-1].who or '']}")
-    if marks := attempt.events(Event.MARKED):
+    if marks := attempt.of_kind(entries.Marked):
         return Status("closed", f"Marked as successful by {names[marks[-1].who or '']}")
     if attempt.outcome:
-        return _outcome_status(attempt, names)
+        return _outcome_status(attempt, attempt.outcome, names)
     if not (attempt.request and (row := attempt.request.record.row)):
+        if attempt.of_kind(entries.Unreadable):
+            return Status("closed", "Closed, but its record cannot be read")
         return Status("closed", "Closed without a recorded outcome")
     if row.responded_at is None:
         return Status("closed", why_closed(attempt.request))
     return answer_status(row.chosen_options, names[row.responded_by["name"]] if row.responded_by else None)
 
 
-def _outcome_status(attempt: Attempt, names: users.Names) -> Status:
+def _outcome_status(attempt: Attempt, details: entries.Outcome, names: users.Names) -> Status:
     """Credit only the votes that were counted and agree with the outcome."""
-    facts = attempt.outcome
-    outcome, voters = str(facts.get("outcome")), facts.get("voters") or ()
-    delegators = {
-        _name(one, "respondent"): _name(one, "on_behalf_of") for one in attempt.events(Event.ANSWER)
-    }
-    voters = [{**one, "name": names.acting(one["name"], delegators.get(one["name"]))} for one in voters]
+    outcome = str(details.outcome)
     text = outcome.replace("_", " ").capitalize()
     kind = next((kind for kind in ("approved", "rejected") if kind in outcome), "closed")
-    if facts.get("timedout"):
+    if details.timedout:
         return Status(kind, text if outcome == "timed_out" else f"{text} on timeout")
-    if kind == "closed" and voters and facts.get("kind") != "callback":
-        return answer_status(voters[-1]["options"], voters[-1]["name"])
-    agreed = [voter["name"] for voter in voters if verb(voter["options"]) == kind]
+    delegators = _delegators(attempt)
+    voters = [(one.options, names.acting(one.name, delegators.get(one.name))) for one in details.voters or ()]
+    if kind == "closed" and voters and details.kind != "callback":
+        return answer_status(*voters[-1])
+    agreed = [name for options, name in voters if verb(options) == kind]
     return Status(kind, f"{text} by {listed(agreed)}" if agreed else text)
 
 
-def _name(entry: LogEntry, role: str) -> str | None:
-    return (entry.facts.get(role) or {}).get("name")
+def _delegators(attempt: Attempt) -> dict[str, str | None]:
+    """Return for whom each user gave their last answer."""
+    answers = (line.details for line in attempt.of_kind(entries.Answer))
+    return {
+        one.respondent.name: one.on_behalf_of.name if one.on_behalf_of else None
+        for one in answers
+        if one.respondent
+    }
 
 
 def _notes(attempt: Attempt, names: users.Names) -> Iterator[str]:
-    """Yield the answers and reassignments that the status line does not mention."""
-    answers, status = attempt.events(Event.ANSWER), _status(attempt, names)
-    effects = decisions.effects_within(attempt.entries)
-    void = {entry_id for entry_id, effect in effects.items() if effect.counted is False}
-    is_decided = status.kind != "closed" and not attempt.outcome.get("timedout")
-    options = {tuple(entry.facts.get("chosen_options") or ()) for entry in answers}
+    """Yield the answers, reassignments and unreadable entries that the status line does not mention."""
+    answers = attempt.of_kind(entries.Answer)
+    void = _not_counted(attempt)
+    is_timed_out = attempt.outcome is not None and attempt.outcome.timedout
+    is_decided = _status(attempt, names).kind != "closed" and not is_timed_out
+    options = {tuple(entry.details.chosen_options or ()) for entry in answers}
     if answers and (void or len(options) > 1 or not is_decided):
         yield "Answers: " + ", ".join(
             f"{names[entry.who or '']} {logged(entry).described(names)}"
-            + " (not counted)" * (entry.id in void)
+            + (" (not counted)" if entry.id in void else "")
             for entry in answers
         )
-    for entry in attempt.events(Event.REASSIGNED):
-        yield f"Reassigned to {names[str(entry.facts.get('to'))]} by {names[entry.who or '']}"
+    for line in attempt.of_kind(entries.Reassigned):
+        yield f"Reassigned to {names[str(line.details.receiver)]} by {names[line.who or '']}"
+    yield from map(audit.unreadable, attempt.of_kind(entries.Unreadable))
+
+
+def _not_counted(attempt: Attempt) -> set[int]:
+    """Return the IDs of the answers that are known not to have counted."""
+    effects = decisions.effects_within(attempt.entries)
+    return {entry_id for entry_id, effect in effects.items() if effect.counted is False}
 
 
 def _details(
     attempt: Attempt, only: str | None, formats: Formats, record: RequestRecord | None
 ) -> dict[str, Any]:
     """Return the question and timeline. With *only*, others' comments, changes and channels are omitted."""
-    question, timeline = attempt.fact("question") or {}, []
-    if received := [one for one in attempt.events(Event.ANSWER) if "body_sha256" in one.facts]:
-        question = snapshots.in_entry(received[-1].facts) or {}
-    question, effects = (
-        snapshots.complete(attempt.task_key, question),
-        decisions.effects_within(attempt.entries),
-    )
-    for line in filter(action, attempt.entries):
-        entry = logged(line)
-        if line.event == Event.ANSWER and only not in (None, line.who):
-            entry = replace(entry, comment=None, notes=())
-        else:
-            entry = replace(entry, changes=list(changes.shown(line, formats)))
-        subject = (line.facts.get("question") or question).get("subject")
-        notes = [f"in answer to: {subject}"] if subject != question.get("subject") else []
-        notes += ["not counted"] if line.id in effects and effects[line.id].counted is False else []
-        timeline.append(replace(entry, notes=[*entry.notes, *notes]))
+    received = [line.details for line in attempt.of_kind(entries.Answer) if line.details.is_callback]
+    stored = snapshots.in_entry(received[-1]) if received else attempt.question
+    question = snapshots.complete(attempt.task_key, stored or entries.Snapshot(subject=""))
     return {
         "id": attempt.ti_id,
         "try_number": attempt.entries[0].try_number,
         "body": markdown(snapshots.description(question)),
         "form": markdown(snapshots.values_as_markdown(question, formats)),
-        "truncated": question.get("truncated"),
-        "timeline": timeline,
+        "truncated": question.truncated or snapshots.is_truncated(question),
+        "timeline": list(_timeline(attempt, question.subject, only, formats)),
         "files": list(_files(attempt, question, record or attempt.task_key)),
     }
 
 
+def _timeline(attempt: Attempt, subject: str, only: str | None, formats: Formats) -> Iterator[Entry]:
+    void = _not_counted(attempt)
+    answers = {line.id: line for line in attempt.of_kind(entries.Answer)}
+    for line in filter(action, attempt.entries):
+        entry = logged(line)
+        if line.id in answers and only not in (None, line.who):
+            entry = replace(entry, comment=None, notes=())
+        elif line.id in answers:
+            entry = replace(entry, changes=list(changes.shown(answers[line.id], formats)))
+        notes = list(entry.notes)
+        asked = line.details.question if isinstance(line.details, entries.AboutRequest) else None
+        if asked and asked.subject != subject:
+            notes.append(f"in answer to: {asked.subject}")
+        if line.id in void:
+            notes.append("not counted")
+        yield replace(entry, notes=notes)
+
+
 def _files(
-    attempt: Attempt, question: Mapping[str, Any], source: RequestRecord | TaskKey
+    attempt: Attempt, question: entries.Snapshot, source: RequestRecord | TaskKey
 ) -> Iterator[dict[str, Any]]:
     """Yield each table and attachment, with the URL of its download if it is still stored."""
     found: list[tuple[str, File, str | None]] = []
-    table, state = question.get("table") or {}, "Released" if attempt.is_released else "Last"
-    labels = {"proposed": "Proposed rows", "before": "Rows before", "released": "Released rows"}
-    counts = {"proposed": table.get("rows"), "released": table.get("released_rows")}
-    for name, file in snapshots.row_files(question).items():
-        if name != "released" or attempt.is_released:
-            count = f" ({counts[name]:,})" if name in counts else ""
-            found.append((labels[name] + count, file, table["field"] or "result"))
-    for one in snapshots.tables_in(question) if "file" in question else ():
-        found.append(
-            (f"{state} rows of {one.field} ({len(one.rows):,})", File(**question["file"]), one.field)
-        )
-    found += [(visible(one["name"]), File(**one), None) for one in question.get("attachments", ())]
+    if table := question.table:
+        field = table.field or "result"
+        found.append((f"Proposed rows ({table.rows:,})", as_file(table.proposed), field))
+        if table.before:
+            found.append(("Rows before", as_file(table.before), field))
+        if attempt.is_released:
+            found.append((f"Released rows ({table.released_rows:,})", as_file(table.released), field))
+    if question.file:
+        state = "Released" if attempt.is_released else "Last"
+        for one in snapshots.tables_in(question):
+            found.append(
+                (f"{state} rows of {one.field} ({len(one.rows):,})", as_file(question.file), one.field)
+            )
+    found += [(visible(one.name), as_file(one), None) for one in question.attachments]
     path = "v1/dags/{}/runs/{}/requests/{}/files".format(
         *(quote(one, safe="") for one in attempt.task_key[:3])
     )
-    for label, file, field in found:
-        query = urlencode({"map_index": attempt.task_key.map_index, **({"csv": field} if field else {})})
+    for label, file, name in found:
+        query = urlencode({"map_index": attempt.task_key.map_index, **({"csv": name} if name else {})})
         url = files.read(source, file) is not None and f"{path}/{file.sha256}?{query}"
-        yield {"label": label, "file": file, "is_table": bool(field), "url": url}
+        yield {"label": label, "file": file, "is_table": bool(name), "url": url}

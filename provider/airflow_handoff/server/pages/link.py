@@ -18,7 +18,7 @@ from fastapi.routing import APIRouter
 from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import QueryParams
 
-from airflow_handoff._store import records
+from airflow_handoff._store import entries, records
 from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.token import InvalidLink, LinkClaim
@@ -201,9 +201,8 @@ def _was_answered(record: records.RequestRecord, claim: LinkClaim) -> bool:
     if record.row is None:
         return False
     task_key = record.coordinates
-    lines = audit.read_entries(task_key, audit.ANSWER, limit=MAX_VOTE_ATTEMPTS, since=record.row.created_at)
-    facts = (line.facts for line in lines)
-    return any((one.get("ti_id"), one.get("digest")) == (claim.ti_id, claim.digest) for one in facts)
+    lines = audit.read_kind(task_key, entries.Answer, limit=MAX_VOTE_ATTEMPTS, since=record.row.created_at)
+    return any((one.details.ti_id, one.details.digest) == (claim.ti_id, claim.digest) for one in lines)
 
 
 @router.api_route("/link", methods=["GET", "HEAD"])

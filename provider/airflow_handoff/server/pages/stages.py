@@ -8,7 +8,7 @@ from datetime import datetime, timezone
 from typing import Any, NamedTuple
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import inbox, stages, xcoms
+from airflow_handoff._store import entries, inbox, stages, xcoms
 from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.fields import Formats
@@ -94,8 +94,10 @@ def in_words(record: RequestRecord, recipient: Respondent) -> list[str]:
 def _is_in_messages(task_key: TaskKey) -> bool:
     """Return whether a closed request is known to have no result that its own messages withheld."""
     last = audit.read_entries(task_key, Event.OUTCOME, limit=1_000)[-1:]
-    snapshot = last[0].facts.get("question") if last else None
-    return bool(snapshot and snapshot.get("body_is_result", not snapshot.get("truncated")))
+    outcome = last[0].details if last else None
+    if not isinstance(outcome, entries.Outcome) or (snapshot := outcome.question) is None:
+        return False
+    return not snapshot.truncated if snapshot.body_is_result is None else snapshot.body_is_result
 
 
 def _same_item(record: RequestRecord) -> dict[str, int]:

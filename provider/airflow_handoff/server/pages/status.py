@@ -94,7 +94,7 @@ def final_status(request: OpenRequest, last_answer: Status, names: Names | None 
     """
     names = Names() if names is None else names
     for line in audit.read_entries(request.task_key, Event.MARKED, limit=100):
-        if line.facts.get("ti_id") == request.record.ti_id:
+        if line.details.ti_id == request.record.ti_id:
             return Status("closed", f"Marked as successful by {names[line.who or '']}")
     outcome = outcomes_of([request]).get(request.record.ti_id) if last_answer.kind == "approved" else None
     return decided_status(outcome, last_answer, names)

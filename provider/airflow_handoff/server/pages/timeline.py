@@ -9,8 +9,9 @@ from datetime import datetime, timedelta, timezone
 from typing import Any
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import attempts
-from airflow_handoff._store.audit_log import LogEntry
+from airflow_handoff._store import attempts, audit_log
+from airflow_handoff._store import entries as kinds
+from airflow_handoff._store.audit_log import Line, LogEntry
 from airflow_handoff._store.keys import Event
 from airflow_handoff.hitl import channels
 from airflow_handoff.hitl.fields import Formats, display
@@ -18,7 +19,7 @@ from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Vote, comment_in
 from airflow_handoff.hitl.review import Patch
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.server.pages.status import requester, verb
-from airflow_handoff.server.services import audit, changes, decisions, files
+from airflow_handoff.server.services import audit, changes, decisions, files, snapshots
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.runs import Outcome, outcomes_of
 
@@ -49,6 +50,8 @@ class Entry:
     others: Sequence[tuple[str, str]] = ()
     #: When an answer was sent, if it was saved noticeably later.
     sent_at: datetime | None = None
+    #: The chosen options, if it is a valid answer.
+    options: Sequence[str] | None = None
 
     @property
     def is_void(self) -> bool:
@@ -59,14 +62,15 @@ class Entry:
         """Return the action, with the page's name for each user."""
         return " ".join([self.action, *(f"{phrase} {names[name]}" for phrase, name in self.others)])
 
-    def is_logged_as(self, line: LogEntry) -> bool:
+    def is_logged_as(self, line: LogEntry[kinds.Answer]) -> bool:
         """Return whether *line* can be the audit log's record of this answer."""
+        answer = line.details
         # A request may refer to the user by email address, but the audit log has the username.
-        names = (line.who, (line.facts.get("respondent") or {}).get("name"))
-        if self.user not in names or not action(line).startswith(self.action):
+        names = (line.who, audit.respondent_of(line).name)
+        if self.user not in names or self.options is None or list(self.options) != answer.chosen_options:
             return False
-        if self.at and "responded_at" in line.facts:
-            return abs(decisions.answered_at(line) - self.at) < _CLOCK_SLACK
+        if self.at and answer.responded_at:
+            return abs(answer.responded_at - self.at) < _CLOCK_SLACK
         return self.at is None or line.when >= self.at - _CLOCK_SLACK
 
 
@@ -97,74 +101,129 @@ def answers(request: OpenRequest, formats: Formats, user: Any = None) -> tuple[l
     outcome = {} if request.status is RequestStatus.OPEN else outcomes_of([request]).get(record.ti_id, {})
     # Users can edit the outcome XCom, so it only annotates entries of the audit log.
     compare = _comparison(request, lines, outcome, formats)
-    visible, recorded = _visible_answers(request, compare), list(_stored_votes(outcome, compare))
-    effects = decisions.effects_within(lines)
-    current = {one.id for one in attempts.read(record).current} if record.try_number > 1 else {record.ti_id}
+    visible = _visible_answers(request, compare)
+    recorded = list(_stored_votes(outcome, compare))
+    remarks = _Remarks(request, lines)
     is_auditor = user is not None and apiserver.may_access(user, "GET", "AUDIT_LOG", record.dag_id)
-    asked_again = request.state is not None or any(one.try_number == record.try_number for one in lines)
-    entries, withheld = list(_other_events(lines, user)), None
-    for line in (line for line in lines if line.event == Event.ANSWER):
+    entries = list(_other_events(lines, user))
+    withheld = None
+    for line in audit_log.only(lines, kinds.Answer):
         shown = _pop_match(visible, line)
         match = _pop_match(recorded, line) or shown
-        is_vote = "changed" in line.facts and line.facts.get("ti_id") in current
-        if not (match or is_vote or is_auditor or (user is not None and line.who == user.get_name())):
+        is_own = user is not None and line.who == user.get_name()
+        if not (match or remarks.is_current_vote(line) or is_auditor or is_own):
             withheld = _WITHHELD
             continue
-        if line.id in effects:
-            is_void = effects[line.id].counted is False
-        else:  # A pending request has dropped a vote that was replaced or invalid.
-            is_void = request.status is RequestStatus.OPEN and is_vote and not match
-        notes = list(match.notes if match and match.notes else ["not counted"] if is_void else ())
-        if line.try_number and line.try_number < record.try_number:
-            counted = match or (line.id in effects and line.facts.get("ti_id") in current)
-            again = [f"{'counted' if counted else 'asked again'} in attempt {record.try_number}"]
-            notes += [
-                f"attempt {line.try_number}",
-                *(again if not notes and (counted or asked_again) else ()),
-            ]
-        found = (match and match.changes) or (shown and shown.changes)
         entry = logged(line)
-        found = found or compare(line.facts.get("changed") or {}) or list(changes.shown(line, formats))
-        entries.append(replace(entry, changes=found, notes=[*entry.notes, *notes]))
+        found = _changes_of(line, (match, shown), compare, formats)
+        entries.append(replace(entry, changes=found, notes=[*entry.notes, *remarks.about(line, match)]))
     return _sorted([*entries, *visible]), withheld if user is not None else None
 
 
-def action(line: LogEntry) -> str:
+def _changes_of(
+    line: LogEntry[kinds.Answer], matches: Sequence[Entry | None], compare: Compare, formats: Formats
+) -> Sequence[display.Change]:
+    """Describe an answer's corrections, preferably from its vote, with which the form's labels are known."""
+    of_vote = next((match.changes for match in matches if match and match.changes), None)
+    return of_vote or compare(line.details.changed or {}) or list(changes.shown(line, formats))
+
+
+class _Remarks:
+    """Says whether the answers in the audit log still count for a request."""
+
+    def __init__(self, request: OpenRequest, lines: Sequence[Line]) -> None:
+        record = request.record
+        self._request = request
+        self._effects = decisions.effects_within(lines)
+        self._current = {record.ti_id}
+        if record.try_number > 1:
+            self._current = {one.id for one in attempts.read(record).current}
+        self._has_asked = request.state is not None or any(
+            one.try_number == record.try_number for one in lines
+        )
+
+    def is_current_vote(self, line: LogEntry[kinds.Answer]) -> bool:
+        """Return whether an entry is a vote that was cast since the last clear."""
+        return line.details.is_vote and line.details.ti_id in self._current
+
+    def about(self, line: LogEntry[kinds.Answer], match: Entry | None) -> list[str]:
+        """Return the notes for an answer.
+
+        :param match: The same answer in the request's state or outcome.
+        """
+        if line.id in self._effects:
+            is_void = self._effects[line.id].counted is False
+        else:  # A pending request has dropped a vote that was replaced or invalid.
+            is_void = self._request.status is RequestStatus.OPEN and self.is_current_vote(line) and not match
+        notes = list(match.notes) if match else []
+        if is_void and not notes:
+            notes.append("not counted")
+        attempt = self._request.record.try_number
+        if not line.try_number or line.try_number >= attempt:
+            return notes
+        if notes:
+            return [*notes, f"attempt {line.try_number}"]
+        notes.append(f"attempt {line.try_number}")
+        if match or (line.id in self._effects and line.details.ti_id in self._current):
+            notes.append(f"counted in attempt {attempt}")
+        elif self._has_asked:
+            notes.append(f"asked again in attempt {attempt}")
+        return notes
+
+
+def action(line: Line) -> str:
     """Describe what the user of an audit log entry did."""
-    if line.event == Event.ANSWER:
-        return verb(line.facts.get("chosen_options") or ())
-    return {
-        Event.WITHDRAWN: "withdrew the request",
-        Event.MARKED: "marked the task as successful",
-        Event.REASSIGNED: "reassigned",
-    }.get(line.event, "")
+    match line.details:
+        case kinds.Answer(chosen_options=options):
+            return verb(options or ())
+        case kinds.Withdrawn():
+            return "withdrew the request"
+        case kinds.Marked():
+            return "marked the task as successful"
+        case kinds.Reassigned():
+            return "reassigned"
+        case kinds.Unreadable():
+            return "left an entry that cannot be read"
+    return ""
 
 
-def logged(line: LogEntry) -> Entry:
+def logged(line: Line) -> Entry:
     """Convert an audit log entry."""
-    facts = line.facts
-    channel = facts.get("channel", facts.get("door")) if line.event == Event.ANSWER else None
-    notes = [f"via {channels.label(channel)}"] if channel else []
-    comment = facts.get("comment") or facts.get("note")
-    others = [(side, str(facts.get(side))) for side in ("from", "to") if line.event == Event.REASSIGNED]
-    others += [("on behalf of", facts["on_behalf_of"]["name"])] if facts.get("on_behalf_of") else []
-    at = decisions.answered_at(line)
-    arrived_at = datetime.fromisoformat(facts["arrived_at"]) if "arrived_at" in facts else at
-    sent_at = arrived_at if at - arrived_at > _NOTICEABLE else None
-    return Entry(at, line.who or "", action(line), comment, (), notes, others, sent_at)
+    entry = Entry(line.when, line.who or "", action(line))
+    match line.details:
+        case kinds.Answer() as answer:
+            at = answer.responded_at or line.when
+            was_delayed = answer.arrived_at is not None and at - answer.arrived_at > _NOTICEABLE
+            return replace(
+                entry,
+                at=at,
+                comment=answer.comment or None,
+                notes=[f"via {channels.label(answer.channel)}"] if answer.channel else [],
+                others=[("on behalf of", answer.on_behalf_of.name)] if answer.on_behalf_of else [],
+                sent_at=answer.arrived_at if was_delayed else None,
+            )
+        case kinds.Withdrawn(note=note):
+            return replace(entry, comment=note)
+        case kinds.Reassigned(note=note, delegator=delegator, receiver=receiver):
+            return replace(entry, comment=note, others=[("from", str(delegator)), ("to", str(receiver))])
+        case kinds.Unreadable(problem=problem):
+            return replace(entry, notes=[f"audit log entry {line.id}", problem])
+    return entry
 
 
-def _other_events(lines: Sequence[LogEntry], user: Any) -> Iterator[Entry]:
-    """Yield withdrawals, marks and, for logged-in users, reassignments."""
-    events = (Event.WITHDRAWN, Event.MARKED, *([Event.REASSIGNED] if user is not None else ()))
-    return (logged(line) for line in lines if line.event in events)
+def _other_events(lines: Sequence[Line], user: Any) -> Iterator[Entry]:
+    """Yield withdrawals, marks and, for logged-in users, reassignments and unreadable entries."""
+    for line in lines:
+        is_public = isinstance(line.details, kinds.Withdrawn | kinds.Marked)
+        if is_public or (user is not None and isinstance(line.details, kinds.Reassigned | kinds.Unreadable)):
+            yield logged(line)
 
 
 def _sorted(entries: list[Entry]) -> list[Entry]:
     return sorted(entries, key=lambda entry: entry.at or datetime.now(timezone.utc))
 
 
-def _pop_match(entries: list[Entry], line: LogEntry) -> Entry | None:
+def _pop_match(entries: list[Entry], line: LogEntry[kinds.Answer]) -> Entry | None:
     index = next((index for index, entry in enumerate(entries) if entry.is_logged_as(line)), None)
     return None if index is None else entries.pop(index)
 
@@ -182,7 +241,11 @@ def _visible_answers(request: OpenRequest, compare: Compare) -> list[Entry]:
         changed = {name: (before[name], value) for name, value in row.params_input.items() if name in before}
         found = [] if REJECT in row.chosen_options else compare(changed)
         name = (row.responded_by or {}).get("name") or "The timeout default"
-        entries.append(Entry(row.responded_at, name, verb(row.chosen_options), comment, found))
+        entries.append(
+            Entry(
+                row.responded_at, name, verb(row.chosen_options), comment, found, options=row.chosen_options
+            )
+        )
     return entries
 
 
@@ -198,16 +261,23 @@ def _stored_votes(stored: Outcome, compare: Compare) -> Iterator[Entry]:
                 compare(vote.changed),
                 notes,
                 [("on behalf of", vote.on_behalf_of.name)] if vote.on_behalf_of else (),
+                options=vote.chosen_options,
             )
 
 
-def _comparison(
-    request: OpenRequest, lines: Sequence[LogEntry], outcome: Outcome, formats: Formats
-) -> Compare:
+def _table_of(request: OpenRequest, lines: Sequence[Line], outcome: Outcome) -> ShownTable | None:
+    if request.state:
+        return request.state.table
+    for details in (line.details for line in audit_log.only(lines, kinds.AboutRequest)):
+        if details.ti_id == request.record.ti_id and details.question and details.question.table:
+            return snapshots.shown_table(details.question.table)
+    stored = (outcome.get("result") or {}).get("table")
+    return ShownTable.model_validate(stored) if stored else None
+
+
+def _comparison(request: OpenRequest, lines: Sequence[Line], outcome: Outcome, formats: Formats) -> Compare:
     """Return a function that describes corrections. It reads the request's table once, if it needs it."""
-    own = (one.facts.get("question") for one in lines if one.facts.get("ti_id") == request.record.ti_id)
-    stored = next((one["table"] for one in (*own, outcome.get("result")) if one and one.get("table")), None)
-    table = request.state.table if request.state else stored and ShownTable.model_validate(stored)
+    table = _table_of(request, lines, outcome)
     read = functools.cache(lambda: files.read_table(request.record, table) if table else None)
     form = request.question.form if request.record.row else {}
 

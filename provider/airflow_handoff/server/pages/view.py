@@ -13,7 +13,7 @@ from pydantic_core import to_jsonable_python
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.assignees import have_left
-from airflow_handoff._store import records
+from airflow_handoff._store import entries, records
 from airflow_handoff.hitl import deadlines, links
 from airflow_handoff.hitl.approvers import listed, open_to
 from airflow_handoff.hitl.comments import comment_box
@@ -176,14 +176,11 @@ def _after_refusal(request: OpenRequest, user: Any, entered: Entered) -> dict[st
     ]
     if state is None or not own or state.vote_of(me):
         return {}
-    entries = audit.read_entries(request.task_key, audit.ANSWER, limit=1000)
-    answers = [
-        one.facts for one in entries if me.is_same_as(Respondent.of(one.facts.get("respondent") or ""))
-    ]
-    last = answers[-1] if answers else {}
-    if last.get("digest") != request.digest:  # The question has changed since.
+    logged = audit.read_kind(request.task_key, entries.Answer, limit=1000)
+    last = next((one.details for one in reversed(logged) if me.is_same_as(audit.respondent_of(one))), None)
+    if last is None or last.digest != request.digest:  # The question has changed since.
         return {}
-    form, values = entered.form, display.defaults(request.question.form) | (last.get("params_input") or {})
+    form, values = entered.form, display.defaults(request.question.form) | (last.params_input or {})
     if entered.review:
         entered.draft = Draft.between(entered.review, entered.current, Patch.of(values), form.formats)
     for name, value in values.items():
@@ -191,7 +188,7 @@ def _after_refusal(request: OpenRequest, user: Any, entered: Entered) -> dict[st
             form.controls[name].fill(value)
     lines = [(sentence(reason), "") for reason in own[-1].reasons]
     notice = {"kind": "bad", "title": "Your answer was not accepted.", "text": "Your input is kept below."}
-    return {"notice": {**notice, "lines": lines}, "comment": last.get("comment") or ""}
+    return {"notice": {**notice, "lines": lines}, "comment": last.comment or ""}
 
 
 def _pending(request: OpenRequest, user: Any, only: Sequence[str] | None) -> dict[str, Any]:

@@ -23,7 +23,7 @@ from sqlalchemy.exc import OperationalError
 from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import answers, keys, records
+from airflow_handoff._store import answers, entries, records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.compat.suspension import resume_delay
@@ -35,7 +35,7 @@ from airflow_handoff.hitl.votes import progress, tally
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import WriteLimiter
-from airflow_handoff.server.services import audit, other_providers, telemetry
+from airflow_handoff.server.services import audit, other_providers, recording, telemetry
 from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.identity import SignedUser
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
@@ -390,14 +390,10 @@ def _valid_answer(
     request: OpenRequest, given: Submission, decided: Decision | None, ticket: str | None
 ) -> answers.ValidAnswer:
     user, kwargs, state = given.respondent_of(request), request.record.next_kwargs, request.state
-    # The time of a delayed answer can be after the deadline, so an auditor also needs its arrival.
-    arrival = {"arrived_at": given.arrived_at.isoformat()} if ticket else {}
-    entries = {keys.Event.ANSWER: {**arrival, **audit.answer_facts(request, given, decided)}}
+    details = recording.answer_details(request, given, decided, is_delayed=ticket is not None)
+    logged: list[entries.Answer | entries.AirflowAnswer] = [details]
     if not isinstance(given.user, SignedUser):
-        entries[keys.Event.AIRFLOW_ANSWER] = {
-            **audit.masked(given.values),
-            "map_index": request.record.map_index,
-        }
+        logged.append(entries.AirflowAnswer(**audit.masked(given.values), map_index=request.record.map_index))
     if state is not None:
         # The task cannot ask the auth manager, and delegations may change before it resumes.
         admitted = () if was_admitted(state, user) else (user.id,)
@@ -411,7 +407,7 @@ def _valid_answer(
         **given.values,
         person=user.model_dump(),
         username=str(given.user.get_name()),
-        audit=entries,
+        audit=logged,
         display_name=None if isinstance(given.user, SignedUser) else apiserver.display_name(given.user),
         ticket=ticket,
     )

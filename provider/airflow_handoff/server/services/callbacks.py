@@ -11,7 +11,6 @@ import asyncio
 import hashlib
 import json
 import time
-from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta, timezone
 from typing import Any
@@ -21,7 +20,7 @@ from pydantic import ValidationError
 from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import answers, attempts, audit_log, dags, keys, records, variables
+from airflow_handoff._store import answers, attempts, audit_log, dags, entries, keys, records, variables
 from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl import callback
@@ -74,36 +73,36 @@ class Posted:
     #: Whether the signature serves as the idempotency key.
     keyed_by_signature: bool = False
 
-    def facts(self, *, held: bool = False) -> dict[str, Any]:
-        """Return the audit log fields, from which the response can be repeated."""
-        return {
-            "channel": "callback",
-            "idempotency": self.idempotency,
-            "body_sha256": self.digest,
-            "content_sha256": callback.content_digest(self.post.status, self.post.payload),
-            "status": self.post.status,
-            "received_at": self.received_at.isoformat(),
-            "held": held,
-            "respondent": {"id": callback.SYSTEM.id, "name": self.who},
-        }
+    def receipt(self, *, held: bool = False) -> entries.Callback:
+        """Return what the audit log records, from which the response can be repeated."""
+        return entries.Callback(
+            channel="callback",
+            idempotency=self.idempotency,
+            body_sha256=self.digest,
+            content_sha256=callback.content_digest(self.post.status, self.post.payload),
+            status=self.post.status,
+            received_at=self.received_at,
+            held=held,
+            respondent=entries.User(id=callback.SYSTEM.id, name=self.who),
+        )
 
     def as_answer(self) -> Submission:
         """Return the answer that a result gives. A progress update needs one only for its ticket."""
         values = {callback.STATUS: self.post.status, callback.PAYLOAD: self.post.payload}
         system = SignedUser(Respondent(id=callback.SYSTEM.id, name=self.who))
         return Submission(
-            system, (callback.RECEIVED,), values, "callback", facts=self.facts(), arrived_at=self.received_at
+            system,
+            (callback.RECEIVED,),
+            values,
+            "callback",
+            receipt=self.receipt(),
+            arrived_at=self.received_at,
         )
 
-    def accepted(self, facts: Mapping[str, Any]) -> CallbackTaken:
+    def accepted(self, receipt: entries.Receipt) -> CallbackTaken:
         """Build the response from an audit log entry."""
-        return CallbackTaken(
-            **self.task_key._asdict(),
-            callback_key=self.address.key,
-            status=facts["status"],
-            received_at=facts["received_at"],
-            held=bool(facts.get("held")),
-        )
+        fields = receipt.model_dump(include={"status", "received_at", "held"})
+        return CallbackTaken(**self.task_key._asdict(), callback_key=self.address.key, **fields)
 
 
 async def take(request: Request, address: Address) -> CallbackTaken:
@@ -197,7 +196,7 @@ async def _act(service: AnswerService, posted: Posted, terms: CallbackSettings) 
             asked = await _asked(service, posted.task_key, place)
             if asked is None:
                 if await _keep_early(service, posted, terms):
-                    return posted.accepted(posted.facts(held=True))
+                    return posted.accepted(posted.receipt(held=True))
             elif asked.state is not None and asked.state.callback is None:
                 text = f"Request {posted.address.key} is now waiting for a user, not for a callback."
                 raise ApiError(409, text, code="closed")
@@ -205,7 +204,7 @@ async def _act(service: AnswerService, posted: Posted, terms: CallbackSettings) 
                 require_in_time(asked, place.given)
                 async with service.turn:
                     if await run_in_threadpool(_progress, asked, posted):
-                        return posted.accepted(posted.facts())
+                        return posted.accepted(posted.receipt())
             else:
                 place.ticket = None  # The answer service finds and releases it.
                 return await _end(service, posted, place.given)
@@ -246,7 +245,7 @@ async def _end(service: AnswerService, posted: Posted, given: Submission) -> Cal
         if (known := await run_in_threadpool(_known, posted)) is None:
             raise
         return known
-    return posted.accepted(given.facts)
+    return posted.accepted(posted.receipt())
 
 
 def _progress(asked: OpenRequest, posted: Posted) -> bool:
@@ -262,7 +261,7 @@ def _progress(asked: OpenRequest, posted: Posted) -> bool:
     message = escaped(" ".join((post.message or "no message").split()))
     line = f"{callback.PROGRESS_PREFIX}{at.strftime('%H:%M:%S')} UTC: {message}"
     body = "\n\n".join(filter(None, (state.question.body, line)))
-    return answers.note_progress(record, changed, body, keys.Event.CALLBACK, posted.facts())
+    return answers.note_progress(record, changed, body, posted.receipt())
 
 
 async def _keep_early(service: AnswerService, posted: Posted, terms: CallbackSettings) -> bool:
@@ -286,7 +285,7 @@ def _write_early(posted: Posted) -> None:
     record = records.read_request(*posted.task_key)
 
     def appended(stored: str | None) -> str:
-        valid = {entry.facts["idempotency"] for entry in recovery.early_callbacks(posted.task_key, record)}
+        valid = {entry.details.idempotency for entry in recovery.early_callbacks(posted.task_key, record)}
         queue = [one for one in callback.queued(stored) if one["idempotency"] in valid - {posted.idempotency}]
         results = [(one["status"], one["payload"]) for one in queue if one["status"] != "progress"]
         if (
@@ -300,22 +299,23 @@ def _write_early(posted: Posted) -> None:
             raise ApiError(429, text, retry_after=60)
         return json.dumps([*queue, callback.queue_entry(posted.post, posted.received_at, posted.idempotency)])
 
-    facts = {**posted.facts(held=True), "iteration": posted.address.iteration}
-    entry = audit_log.entry(keys.Event.CALLBACK, record or posted.task_key, posted.who, facts)
+    receipt = posted.receipt(held=True)
+    receipt.iteration = posted.address.iteration
+    entry = audit_log.entry(receipt, record or posted.task_key, posted.who)
     variables.change(posted.address.variable, appended, entry, dag_id=posted.task_key.dag_id)
 
 
-def _was_missed(posted: Posted, entry: audit_log.LogEntry) -> bool:
+def _was_missed(posted: Posted, entry: audit_log.LogEntry[entries.Receipt]) -> bool:
     """Return whether an accepted result must be delivered again, because its task is waiting without it."""
     if posted.post.status == "progress":
         return False
     record = records.read_request(*posted.task_key)
     if record is None or not _awaits_callback(OpenRequest.of(record)):
         return False
-    if entry.facts.get("held"):
+    if entry.details.held:
         return entry in recovery.early_callbacks(posted.task_key, record)
     # A retry cannot always recover the result of an earlier attempt.
-    return entry.facts.get("ti_id") in {attempt.id for attempt in attempts.read(record).current[:-1]}
+    return entry.details.ti_id in {attempt.id for attempt in attempts.read(record).current[:-1]}
 
 
 # -- Lookups
@@ -330,14 +330,14 @@ def _known(posted: Posted) -> CallbackTaken | None:
     if lines and not posted.keyed_by_signature:
         since = recovery.last_started_over(posted.task_key, records.read_request(*posted.task_key))
         lines = [entry for entry in lines if entry.when >= since]
-    for entry in reversed(lines):
-        facts = entry.facts
-        if facts.get("idempotency") != posted.idempotency:
+    audit_log.require_supported(lines)
+    for entry in reversed(audit_log.only(lines, entries.Receipt)):
+        if entry.details.idempotency != posted.idempotency:
             continue
-        if facts.get("body_sha256") != posted.digest:
+        if entry.details.body_sha256 != posted.digest:
             text = "This Idempotency-Key was already used with a different body. Use a unique key."
             raise ApiError(409, text, code="reused")
-        return None if _was_missed(posted, entry) else posted.accepted(facts)
+        return None if _was_missed(posted, entry) else posted.accepted(entry.details)
     if posted.post.status == "progress" and len(lines) >= MAX_POSTS:
         raise ApiError(429, f"This callback has reached the limit of {MAX_POSTS} progress updates.")
     return None

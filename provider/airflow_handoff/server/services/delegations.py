@@ -13,7 +13,7 @@ from datetime import datetime, timedelta, timezone
 from typing import Any
 
 from airflow_handoff._airflow import accounts, apiserver
-from airflow_handoff._store import answers, audit_log, keys, variables
+from airflow_handoff._store import answers, audit_log, entries, variables
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl import delegation, revocations
 from airflow_handoff.hitl.approvers import open_to, turns
@@ -98,8 +98,8 @@ def delegate(
             )
         return [*retained, made]
 
-    facts = made.model_dump(mode="json", by_alias=True, exclude=None if made.start else {"start"})
-    updated = _change(approver, add, facts)
+    fields = made.model_dump(mode="json", by_alias=True, exclude=None if made.start else {"start"})
+    updated = _change(approver, add, entries.Delegation.model_validate(fields))
     if made.start is None:
         _notify_delegate(made, updated)
     return made, len(updated)
@@ -149,7 +149,7 @@ def end(user: Any, delegator: str | None, receiver: str, until: datetime | None 
             raise ApiError(404, f"There is no delegation from {delegator} to {receiver}.")
         return retained
 
-    ended = {"from": delegator, "to": receiver, "ended": datetime.now(timezone.utc).isoformat()}
+    ended = entries.Delegation(delegator=delegator, receiver=receiver, ended=datetime.now(timezone.utc))
     return len(_change(respondent(user), remove, ended))
 
 
@@ -200,10 +200,8 @@ def reassign(request: OpenRequest, user: Any, delegator: str | None, receiver: s
     users = open_to(state.model_copy(update={"reassignments": reassignments}), datetime.now(timezone.utc))
     kwargs = RequestState.amended(record.next_kwargs, reassignments=reassignments)
     detail = f"{new.name} for {assignee.name}, reassigned by {caller.name}"
-    facts = {"detail": detail, "note": note, "from": assignee.id, "to": receiver}
-    if not answers.reassign(
-        record, kwargs, [one.model_dump() for one in users], delegation.REASSIGNED, caller.name, facts
-    ):
+    details = entries.Reassigned(detail=detail, note=note, delegator=assignee.id, receiver=receiver)
+    if not answers.reassign(record, kwargs, [one.model_dump() for one in users], caller.name, details):
         raise ApiError(409, "This request has changed. Reload it and try again.")
     _notify_assignees(state, record.ti_id, note)
     return given
@@ -273,9 +271,7 @@ def revoke_links(user: Any, approver: str) -> tuple[datetime, int]:
     """
     caller, now = respondent(user), datetime.now(timezone.utc)
     _check_variables(user, approver, revocations.VARIABLE, f"revoke the links of {approver}")
-    entry = audit_log.entry(
-        keys.Event.LINKS_REVOKED, None, caller.name, {"person": approver, "ended": now.isoformat()}
-    )
+    entry = audit_log.entry(entries.LinksRevoked(person=approver, ended=now), None, caller.name)
     variables.change(
         revocations.VARIABLE, lambda stored: revocations.add_revocation(stored, approver, now), entry
     )
@@ -284,7 +280,7 @@ def revoke_links(user: Any, approver: str) -> tuple[datetime, int]:
 
 
 def _change(
-    who: Respondent, changed: Callable[[list[Delegated]], list[Delegated]], facts: dict[str, Any]
+    who: Respondent, changed: Callable[[list[Delegated]], list[Delegated]], details: entries.Delegation
 ) -> list[RequestRecord]:
     """Change the delegations, and return the pending requests that were updated."""
     affected: set[Delegated] = set()
@@ -294,9 +290,7 @@ def _change(
         affected.update(set(before) ^ set(after))
         return delegation.written(after)
 
-    variables.change(
-        delegation.VARIABLE, update, audit_log.entry(keys.Event.DELEGATION, None, who.name, facts)
-    )
+    variables.change(delegation.VARIABLE, update, audit_log.entry(details, None, who.name))
     names = {name for one in affected for name in one.delegator_names}
     # A running task may have read the Variable just before the change, so let it suspend first.
     changed_at = datetime.now(timezone.utc)
@@ -324,9 +318,7 @@ def _update_request(record: RequestRecord, active: list[Delegated], who: str) ->
         return False
     try:
         kwargs = RequestState.amended(record.next_kwargs, delegations=current)
-        return answers.reassign(
-            record, kwargs, users, keys.Event.DELEGATION, who, {"detail": _sentence(current)}
-        )
+        return answers.reassign(record, kwargs, users, who, entries.Delegation(detail=_sentence(current)))
     except Exception:
         log.exception("Could not update the delegations of %s, run %s", record.task_id, record.run_id)
         return False

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from typing import Any
 
 from starlette.responses import Response
@@ -24,7 +23,7 @@ def listed(user: Any, task_key: TaskKey, try_number: int | None) -> list[File]:
         return list(state.files)
     for attempt in attempts:
         if try_number in (None, attempt.entries[0].try_number):
-            return snapshots.files_in(attempt.fact("question") or {}, is_released=attempt.is_released)
+            return snapshots.files_in(attempt.question, is_released=attempt.is_released)
     raise ApiError(404, f"There is no record of {task_key}{f' in attempt {try_number}' * bool(try_number)}.")
 
 
@@ -36,20 +35,16 @@ def serve(user: Any, task_key: TaskKey, sha256: str, table: str | None) -> Respo
     record, attempts = _read(user, task_key)
     state = OpenRequest.of(record).state if record else None
     known = [snapshots.of_files(state.table, state.attachments)] if state else []
-    known += [entry.facts.get("question") or {} for one in attempts for entry in reversed(one.entries)]
-    found = ((one, file) for one in known for file in snapshots.files_in(one) if file.sha256 == sha256)
-    snapshot, file = next(found, ({}, None))
-    if file is None:
+    known += [snapshot for attempt in attempts for snapshot in attempt.snapshots]
+    found = [(one, file) for one in known for file in snapshots.files_in(one) if file.sha256 == sha256]
+    if not found:
         raise ApiError(404, f"The request {task_key} has no file with this SHA-256.")
+    snapshot, file = found[0]
     if (content := files.read(record or task_key, file)) is None:
         raise ApiError(404, f"{file.name!r} is no longer stored. Only its name, size and hash are left.")
     if table is None:
         return files.download(file.name, content)
-    if file in snapshots.row_files(snapshot).values():
-        tables = [snapshots.as_table(snapshot["table"], json.loads(content))]
-    else:
-        is_values = file.model_dump() == snapshot.get("file")
-        tables = snapshots.tables_in(json.loads(content)) if is_values else []
+    tables = snapshots.tables_of_file(snapshot, file, content)
     for one in tables:
         if one.field == table:
             return files.download(f"{table}-{file.name[:-5]}.csv", workbook.as_csv(one.columns, one.rows))

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple, cast
 
 from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store import audit_log, history, inbox
-from airflow_handoff._store.audit_log import LogEntry
+from airflow_handoff._store.audit_log import D, Line, LogEntry
+from airflow_handoff._store.entries import AboutRequest, Outcome, Requester, Snapshot
 from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.question import APPROVED
@@ -35,7 +36,7 @@ class Attempt:
 
     ti_id: str
     at: datetime
-    entries: Sequence[LogEntry]
+    entries: Sequence[Line]
     request: OpenRequest | None = None
 
     @property
@@ -44,25 +45,41 @@ class Attempt:
         if self.request:
             return self.request.task_key
         entry = self.entries[-1]
-        return entry.task_key._replace(iteration=entry.iteration or self.fact("iteration"))
+        recorded = next((one.iteration for one in self._described if one.iteration), None)
+        return entry.task_key._replace(iteration=entry.iteration or recorded)
 
     @property
-    def outcome(self) -> Mapping[str, Any]:
-        """The outcome that the task reported, or an empty mapping."""
-        return next((entry.facts for entry in reversed(self.events(Event.OUTCOME))), {})
+    def outcome(self) -> Outcome | None:
+        """The outcome that the task reported."""
+        return next((entry.details for entry in reversed(self.of_kind(Outcome))), None)
 
     @property
     def is_released(self) -> bool:
         """Whether its result was approved."""
-        return self.outcome.get("outcome") in APPROVED
+        return self.outcome is not None and self.outcome.outcome in APPROVED
 
-    def events(self, event: str) -> list[LogEntry]:
-        """Return the entries of one event type."""
-        return [entry for entry in self.entries if entry.event == event]
+    @property
+    def snapshots(self) -> list[Snapshot]:
+        """The recorded copies of its question, latest first."""
+        return [one.question for one in self._described if one.question]
 
-    def fact(self, name: str) -> Any:
-        """Return the latest recorded value of a field, such as ``question`` or ``requester``."""
-        return next((entry.facts[name] for entry in reversed(self.entries) if entry.facts.get(name)), None)
+    @property
+    def question(self) -> Snapshot | None:
+        """The latest of them."""
+        return next(iter(self.snapshots), None)
+
+    @property
+    def requester(self) -> Requester | None:
+        """Who triggered the run, if that was recorded."""
+        return next((one.requester for one in self._described if one.requester), None)
+
+    @property
+    def _described(self) -> list[AboutRequest]:
+        return [entry.details for entry in reversed(self.of_kind(AboutRequest))]
+
+    def of_kind(self, kind: type[D]) -> list[LogEntry[D]]:
+        """Return the entries of one kind."""
+        return audit_log.only(self.entries, kind)
 
 
 class Page(NamedTuple):
@@ -94,7 +111,7 @@ def listed(user: Any, filters: inbox.Filters, order: inbox.Order, limit: int, of
     return Page(attempts, min(len(keys), cap), len(keys) > cap)
 
 
-def exported(user: Any, filters: inbox.Filters) -> Iterator[list[tuple[str, list[LogEntry]]]]:
+def exported(user: Any, filters: inbox.Filters) -> Iterator[list[tuple[str, list[Line]]]]:
     """Yield the Dag ID and the entries of each request that :func:`listed` lists, in batches."""
     seen = set[Any]()
     while keys := [key for key in _closed(filters, "oldest", _BATCH + len(seen)) if key[:4] not in seen]:
@@ -111,18 +128,19 @@ def exported(user: Any, filters: inbox.Filters) -> Iterator[list[tuple[str, list
         filters = replace(filters, since=last)
 
 
-def _task(one: history.Key | LogEntry) -> tuple[Any, ...]:
+def _task(one: history.Key | Line) -> tuple[Any, ...]:
     return one.dag_id, one.run_id, one.task_id, one.map_index
 
 
-def _entries_of(key: history.Key, of_task: Sequence[LogEntry]) -> list[LogEntry]:
+def _entries_of(key: history.Key, of_task: Sequence[Line]) -> list[Line]:
     by_attempt = _by_attempt(of_task)
     own = by_attempt[str(key.ti_id)]
-    if not key.has_row or any(one.event == Event.ANSWER or one.facts.get("iteration") for one in own):
+    is_in_loop = any(one.details.iteration for one in audit_log.only(own, AboutRequest))
+    if not key.has_row or is_in_loop or any(one.event == Event.ANSWER for one in own):
         return own
     # Before Airflow 3.4, a cleared task keeps its row under a new ID. Entries of version 1 have no ID.
     later = _by_attempt(one for one in of_task if one.when >= key.at - _CLOCK_SLACK)
-    return [one for one in of_task if one in own or (one.facts.get("ti_id") or "") in later]
+    return [one for one in of_task if one in own or (one.details.ti_id or "") in later]
 
 
 def recorded(user: Any, task_key: TaskKey) -> list[Attempt]:
@@ -151,8 +169,8 @@ def _closed(filters: inbox.Filters, order: inbox.Order, limit: int) -> list[hist
         wanted *= 2
 
 
-def _by_attempt(entries: Iterable[LogEntry]) -> defaultdict[str, list[LogEntry]]:
+def _by_attempt(entries: Iterable[Line]) -> defaultdict[str, list[Line]]:
     grouped = defaultdict(list)
     for entry in entries:
-        grouped[entry.facts.get("ti_id") or ""].append(entry)
+        grouped[entry.details.ti_id or ""].append(entry)
     return grouped

@@ -4,21 +4,23 @@ from __future__ import annotations
 
 import json
 import logging
+from datetime import datetime
 from typing import Any
 
+from pydantic import AwareDatetime, TypeAdapter
 from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._store import answers, audit_log
-from airflow_handoff._store.keys import Event
 from airflow_handoff.compat.versions import HAS_ASYNC_AUDIT, HAS_REPLACED_QUESTIONS
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse
-from airflow_handoff.server.services import audit
+from airflow_handoff.server.services import recording
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.validation import Submission, row_values
 
 log = logging.getLogger(__name__)
+_TIME: TypeAdapter[datetime | None] = TypeAdapter(AwareDatetime | None)
 
 
 async def forward(request: OpenRequest, given: Submission, airflow: AirflowClient) -> dict[str, Any]:
@@ -41,9 +43,9 @@ async def forward(request: OpenRequest, given: Submission, airflow: AirflowClien
         raise _error(reply)
     response: dict[str, Any] = reply.json()
     try:
-        facts = await run_in_threadpool(audit.answer_facts, request, given, None)
-        facts["responded_at"] = response.get("responded_at")
-        await run_in_threadpool(audit_log.append, Event.ANSWER, record, str(given.user.get_name()), facts)
+        details = await run_in_threadpool(recording.answer_details, request, given, None)
+        details.responded_at = _TIME.validate_python(response.get("responded_at"))
+        await run_in_threadpool(audit_log.append, details, record, str(given.user.get_name()))
     except Exception:
         log.exception("Could not write the audit log entry for the answer to %s", record.task_id)
     return response

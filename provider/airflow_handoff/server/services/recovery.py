@@ -8,9 +8,9 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from airflow_handoff._airflow.plugin_calls import AttemptsInfo
-from airflow_handoff._store import attempts, audit_log, keys
+from airflow_handoff._store import attempts, audit_log, entries, keys
 from airflow_handoff._store.attempts import Attempt
-from airflow_handoff._store.audit_log import LogEntry
+from airflow_handoff._store.audit_log import Line, LogEntry
 from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import RequestRecord, RequestRow, TaskKey
 from airflow_handoff.hitl.question import COMMENT, SEEN, Respondent
@@ -22,18 +22,23 @@ MAX_ENTRIES = 5_000
 _CLOCK_SLACK = timedelta(seconds=1)
 
 
-def entries_of(record: RequestRecord, *events: str, of: Sequence[Attempt] | None = None) -> list[LogEntry]:
-    """Read the audit log entries of some attempts, by default all of this task instance."""
+def entries_of(record: RequestRecord, *events: str, of: Sequence[Attempt] | None = None) -> list[Line]:
+    """Read the audit log entries of some attempts, by default all of this task instance.
+
+    :raises FormatTooNew: If a later release wrote one of them.
+    """
     of = attempts.read(record).all if of is None else of
     ids, tries = {one.id for one in of}, {one.try_number for one in of}
     since = keys.created_at(ids)
 
-    def belongs(entry: LogEntry) -> bool:
-        if "ti_id" in entry.facts:
-            return entry.facts["ti_id"] in ids
+    def belongs(entry: Line) -> bool:
+        if entry.details.ti_id is not None:
+            return entry.details.ti_id in ids
         return entry.try_number in tries and entry.when >= since  # Format version 1
 
-    return list(filter(belongs, audit.read_entries(record.coordinates, *events, limit=MAX_ENTRIES)))
+    lines = audit.read_entries(record.coordinates, *events, limit=MAX_ENTRIES)
+    audit_log.require_supported(lines)
+    return list(filter(belongs, lines))
 
 
 def describe_attempts(record: RequestRecord) -> AttemptsInfo:
@@ -43,22 +48,23 @@ def describe_attempts(record: RequestRecord) -> AttemptsInfo:
     return AttemptsInfo(
         ids=ids,
         log_complete=audit_log.reaches_back_to(keys.created_at(ids) + _CLOCK_SLACK),
-        callbacks={entry.facts["idempotency"]: entry.facts.get("content_sha256") for entry in queued},
+        callbacks={entry.details.idempotency or "": entry.details.content_sha256 for entry in queued},
     )
 
 
-def early_callbacks(task_key: TaskKey, record: RequestRecord | None) -> list[LogEntry]:
+def early_callbacks(task_key: TaskKey, record: RequestRecord | None) -> list[LogEntry[entries.Callback]]:
     """Read the early callbacks of this run that no attempt before the last clear has used."""
-    entries = audit.read_entries(task_key._replace(iteration=None), Event.CALLBACK, limit=MAX_ENTRIES)
-    entries = [
+    lines = audit.read_entries(task_key._replace(iteration=None), Event.CALLBACK, limit=MAX_ENTRIES)
+    audit_log.require_supported(lines)
+    queued = [
         one
-        for one in entries
-        if one.facts.get("held") and one.facts.get("iteration") in (None, task_key.iteration)
+        for one in audit_log.only(lines, entries.Callback)
+        if one.details.held and one.details.iteration in (None, task_key.iteration)
     ]
-    if not entries:
+    if not queued:
         return []
     since = last_started_over(task_key, record)
-    return [entry for entry in entries if entry.when >= since]
+    return [entry for entry in queued if entry.when >= since]
 
 
 def last_started_over(task_key: TaskKey, record: RequestRecord | None) -> datetime:
@@ -79,20 +85,21 @@ def threads(record: RequestRecord) -> list[Any]:
 
 def reassignments(record: RequestRecord) -> list[Any]:
     """Return the reassignments as ``[from, to]``, oldest first. They survive a clear."""
-    return [
-        [one.facts["from"], one.facts["to"]]
-        for one in entries_of(record, Event.REASSIGNED)
-        if "to" in one.facts
-    ]
+    lines = audit_log.only(entries_of(record, Event.REASSIGNED), entries.Reassigned)
+    return [[one.details.delegator, one.details.receiver] for one in lines if one.details.receiver]
 
 
 def once_results(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
     """Return the ``name`` of each ``once()`` call that ran, with its ``value`` if that is available."""
     results = []
-    for entry in entries_of(record, Event.ONCE, of=_current(record, after_try)):
-        result = {name: entry.facts[name] for name in ("name", "value") if name in entry.facts}
-        with contextlib.suppress(KeyError, ValueError):
-            result["value"] = audit_log.decrypt(entry.facts["encrypted"])
+    lines = entries_of(record, Event.ONCE, of=_current(record, after_try))
+    for once in (line.details for line in audit_log.only(lines, entries.Once)):
+        result: dict[str, Any] = {"name": once.name}
+        if once.has_plain_value:
+            result["value"] = once.value
+        if once.encrypted is not None:
+            with contextlib.suppress(ValueError):
+                result["value"] = audit_log.decrypt(once.encrypted)
         results.append(result)
     return results
 
@@ -101,13 +108,13 @@ def answers(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
     """Return the answers since the last clear, oldest first. The one in the HITL row has ``stands``."""
     current, found = _current(record, after_try), list[dict[str, Any]]()
     for entry in entries_of(record, Event.ANSWER, Event.OUTCOME, of=current):
-        if entry.event == Event.ANSWER and "chosen_options" in entry.facts:
-            found.append(_from_entry(entry))
-        elif entry.facts.get("kind") == "approval" and entry.facts.get("outcome") in (
-            "timed_out",
-            "withdrawn",
-        ):
-            found.clear()
+        match entry.details:
+            case entries.Answer(chosen_options=list()) as answer:
+                found.append(_from_entry(entry, answer))
+            case entries.Outcome(kind="approval", outcome="timed_out" | "withdrawn"):
+                found.clear()
+            case entries.Unreadable():  # It may have replaced or cancelled the earlier votes.
+                found.clear()
     row = attempts.latest_row(record, current) if current else None
     if row and row.responded_by and row.responded_at and row.responded_at >= keys.created_at([current[0].id]):
         latest = _from_row(row)
@@ -128,19 +135,18 @@ def _choice(answer: dict[str, Any]) -> tuple[str, list[str]]:
     return answer["respondent"]["id"], answer["chosen_options"]
 
 
-def _from_entry(entry: LogEntry) -> dict[str, Any]:
-    facts = entry.facts
+def _from_entry(entry: Line, answer: entries.Answer) -> dict[str, Any]:
+    respondent = answer.respondent.model_dump() if answer.respondent else entry.who
     return {
-        **{
-            name: facts.get(name)
-            for name in ("chosen_options", "comment", "channel", "digest", "on_behalf_of")
-        },
-        "params_input": None
-        if "params_input" in facts.get("omitted", ())
-        else facts.get("params_input") or {},
-        "respondent": Respondent.of(facts.get("respondent") or entry.who).model_dump(),
-        "responded_at": facts.get("responded_at") or entry.when.isoformat(),
-        "level": facts.get("level") or 0,
+        "chosen_options": answer.chosen_options,
+        "comment": answer.comment,
+        "channel": answer.channel,
+        "digest": answer.digest,
+        "on_behalf_of": answer.on_behalf_of and answer.on_behalf_of.model_dump(),
+        "params_input": None if "params_input" in answer.omitted else answer.params_input or {},
+        "respondent": Respondent.of(respondent).model_dump(),
+        "responded_at": (answer.responded_at or entry.when).isoformat(),
+        "level": answer.level or 0,
     }
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from airflow_handoff._store import dags
+from airflow_handoff._store.entries import AboutRequest, Answer, Snapshot, StoredFile, StoredTable
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import callback
@@ -33,54 +34,82 @@ def of(
     values: Mapping[str, Any],
     result: ShownResult | None,
     attachments: Sequence[File] = (),
-) -> dict[str, Any]:
+) -> Snapshot:
     """Return a snapshot with secrets masked. Values that are too large for it are kept as a file.
 
     :param values: The submitted form values.
     """
+    form, types = _values_of(record, question, values, result)
+    shown = secrets.redacted_on_server(
+        {"subject": question.subject, "body": _audited_body(record, question), "values": form}
+    )
+    snapshot = of_files(result.table if result else None, attachments)
+    snapshot.subject = shortened(shown["subject"], MAX_SUBJECT_CHARS)
+    snapshot.body = shortened(shown["body"], MAX_BODY_CHARS)
+    snapshot.values = _fitted(shown["values"])
+    if result is not None and result.value is None:
+        snapshot.truncated = True
+        return snapshot
+    if result is not None:
+        snapshot.body_is_result = not result.is_private
+    if isinstance(snapshot.values, str):
+        content = json.dumps({"values": shown["values"], "types": types}).encode()
+        snapshot.file = stored_file(files.keep(record, "values.json", content))
+        snapshot.values = _fitted(_counted(shown["values"]))
+        # Earlier releases ignore the file, and must still see that the entry is not complete.
+        snapshot.truncated = True
+    elif result is not None:
+        snapshot.types = types
+    if _lacks_text(snapshot):
+        snapshot.truncated = True
+    return snapshot
+
+
+def _values_of(
+    record: RequestRecord, question: Question, values: Mapping[str, Any], result: ShownResult | None
+) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Return the value and the schema of each field of the result and the form."""
     fields = {name: field for name, field in question.form.items() if name != COMMENT}
     form = {name: values.get(name, field.value) for name, field in fields.items()}
     if not values and callback.RECEIVED in question.options and _is_callback(record):
         form = {}  # The defaults are not what was sent.
-    about_result: dict[str, Any] = {}
-    types = {name: field.schema for name, field in fields.items()}
-    if result is not None:
-        released, types = by_field(
-            result, {name: form[name] for name in form if form[name] != fields[name].value}
-        )
-        editing = {field_name(key) for key in result.edited if key in released}
-        editing |= set(PATCH_FIELDS if result.table else ())
-        # A field of the request's own form must not replace a value of the result.
-        own = {f"form.{name}" if name in released else name: name for name in form if name not in editing}
-        form = released | {key: form[name] for key, name in own.items()}
-        types |= {key: fields[name].schema for key, name in own.items()}
-        about_result = {"types": types, "body_is_result": not result.is_private}
-    shown = secrets.redacted_on_server(
-        {"subject": question.subject, "body": _audited_body(record, question), "values": form}
+    if result is None:
+        return form, {name: field.schema for name, field in fields.items()}
+    released, types = by_field(
+        result, {name: form[name] for name in form if form[name] != fields[name].value}
     )
-    snapshot = {
-        "subject": shortened(shown["subject"], MAX_SUBJECT_CHARS),
-        "body": shortened(shown["body"], MAX_BODY_CHARS),
-        "values": _fitted(shown["values"]),
-        **of_files(result.table if result else None, attachments),
-    }
-    if result is not None and result.value is None:
-        return {**snapshot, "truncated": True}
-    if isinstance(snapshot["values"], str):
-        content = json.dumps({"values": shown["values"], "types": types}).encode()
-        snapshot["file"] = files.keep(record, "values.json", content).model_dump()
-        # Earlier releases ignore the file, and must still see that the entry is not complete.
-        snapshot |= {"values": _fitted(_counted(shown["values"])), "truncated": True}
-        about_result.pop("types", None)
-    snapshot |= about_result
-    return {**snapshot, "truncated": True} if _lacks_body(snapshot) else snapshot
+    editing = {field_name(key) for key in result.edited if key in released}
+    editing |= set(PATCH_FIELDS if result.table else ())
+    # A field of the request's own form must not replace a value of the result.
+    own = {f"form.{name}" if name in released else name: name for name in form if name not in editing}
+    released |= {key: form[name] for key, name in own.items()}
+    return released, types | {key: fields[name].schema for key, name in own.items()}
 
 
-def of_files(table: ShownTable | None, attachments: Sequence[File]) -> dict[str, Any]:
-    """Return the part of a snapshot that lists a request's files."""
-    found: dict[str, Any] = {"attachments": [one.model_dump() for one in attachments]} if attachments else {}
-    unlisted = {"preview", "preview_rows", "changes"}
-    return found | ({"table": table.model_dump(mode="json", exclude=unlisted)} if table else {})
+def of_files(table: ShownTable | None, attachments: Sequence[File]) -> Snapshot:
+    """Return a snapshot that only lists a request's files."""
+    snapshot = Snapshot(subject="")
+    if attachments:
+        snapshot.attachments = [stored_file(one) for one in attachments]
+    if table:
+        described = table.model_dump(mode="json", exclude={"preview", "preview_rows", "changes"})
+        snapshot.table = StoredTable.model_validate(described)
+    return snapshot
+
+
+def stored_file(file: File) -> StoredFile:
+    """Convert the description of a file for an entry."""
+    return StoredFile(name=file.name, size=file.size, sha256=file.sha256)
+
+
+def as_file(stored: StoredFile) -> File:
+    """Reverse :func:`stored_file`."""
+    return File(name=stored.name, size=stored.size, sha256=stored.sha256)
+
+
+def shown_table(table: StoredTable) -> ShownTable:
+    """Return a snapshot's table as its request described it, without the preview."""
+    return ShownTable.model_validate(table.model_dump())
 
 
 def _fitted(values: Mapping[str, Any]) -> Any:
@@ -99,87 +128,114 @@ def _is_rows(value: Any) -> bool:
     return bool(value) and isinstance(value, list) and all(isinstance(row, dict) for row in value)
 
 
-def _lacks_body(snapshot: Mapping[str, Any]) -> bool:
-    return len(description(snapshot)) > MAX_BODY_CHARS
+def _lacks_text(snapshot: Snapshot) -> bool:
+    """Return whether the subject or the body was shortened, which makes it longer than its limit."""
+    return len(snapshot.subject) > MAX_SUBJECT_CHARS or len(description(snapshot)) > MAX_BODY_CHARS
 
 
-def searchable(record: RequestRecord, snapshot: Mapping[str, Any]) -> dict[str, Any]:
+def searchable(record: RequestRecord, snapshot: Snapshot) -> Snapshot:
     """Add the first values of the rows that only a file has, column by column, for the history's search."""
-    if not snapshot.keys() & {"file", "table"}:
-        return dict(snapshot)
-    key, cells = (snapshot.get("table") or {}).get("key"), list[Any]()
+    if not (snapshot.file or snapshot.table):
+        return snapshot
+    keys = shown_table(snapshot.table).key_columns if snapshot.table else ()
+    cells = list[Any]()
     for table in released(record, snapshot) or ():
-        columns = sorted(table.columns, key=lambda name: name != key)
+        columns = sorted(table.columns, key=lambda name: name not in keys)
         cells += (row[name] for name in columns for row in table.rows if row.get(name) is not None)
     text = json.dumps(" ".join(dict.fromkeys(map(str, cells))))
-    room = max(0, _MAX_SNAPSHOT_BYTES - len(json.dumps(snapshot)))
-    return {
-        **snapshot,
-        "cells": json.loads(text if len(text) <= room else f'"{text[1:room].rpartition(" ")[0]}"'),
-    }
+    room = max(0, _MAX_SNAPSHOT_BYTES - len(json.dumps(as_json(snapshot))))
+    found = snapshot.model_copy()
+    found.cells = json.loads(text if len(text) <= room else f'"{text[1:room].rpartition(" ")[0]}"')
+    return found
 
 
-def in_entry(facts: Mapping[str, Any]) -> dict[str, Any] | None:
+def as_json(snapshot: Snapshot) -> dict[str, Any]:
+    """Return a snapshot as the API shows it."""
+    shown = snapshot.model_dump(exclude_unset=True, exclude={"cells"})
+    # Earlier releases did not mark a shortened subject.
+    return {**shown, "truncated": True} if _lacks_text(snapshot) else shown
+
+
+def in_entry(details: AboutRequest) -> Snapshot | None:
     """Return an entry's snapshot. For a callback, its values are what the audit log has of the request."""
-    if (snapshot := facts.get("question")) is None:
-        return None
-    snapshot = {name: value for name, value in snapshot.items() if name != "cells"}
-    if "body_sha256" not in facts:
-        return snapshot
-    received = {"status": facts.get("status"), "payload_recorded": False, "body_sha256": facts["body_sha256"]}
-    return {**snapshot, "values": received}
+    if details.question is None or not (isinstance(details, Answer) and details.is_callback):
+        return details.question
+    snapshot = details.question.model_copy()
+    snapshot.values = {
+        "status": details.status,
+        "payload_recorded": False,
+        "body_sha256": details.body_sha256,
+    }
+    return snapshot
 
 
-def is_truncated(snapshot: Mapping[str, Any]) -> bool:
+def is_truncated(snapshot: Snapshot) -> bool:
     """Return whether part of a request is in neither its snapshot nor a file."""
-    return _lacks_body(snapshot) if "file" in snapshot else bool(snapshot.get("truncated"))
+    return _lacks_text(snapshot) or (snapshot.truncated and snapshot.file is None)
 
 
-def complete(source: RequestRecord | TaskKey, snapshot: Mapping[str, Any]) -> Mapping[str, Any]:
+def complete(source: RequestRecord | TaskKey, snapshot: Snapshot) -> Snapshot:
     """Return a snapshot with the values that it keeps in a file, if that is still stored."""
-    if "file" not in snapshot or (content := files.read(source, File(**snapshot["file"]))) is None:
-        return snapshot
-    return {**snapshot, **json.loads(content), "truncated": is_truncated(snapshot)}
+    content = files.read(source, as_file(snapshot.file)) if snapshot.file else None
+    return snapshot if content is None else _with_values(snapshot, content)
 
 
-def row_files(snapshot: Mapping[str, Any]) -> dict[str, File]:
+def _with_values(snapshot: Snapshot, content: bytes) -> Snapshot:
+    kept = json.loads(content)
+    whole = snapshot.model_copy()
+    whole.values = kept["values"]
+    whole.types = kept["types"]
+    whole.truncated = is_truncated(snapshot)
+    return whole
+
+
+def row_files(snapshot: Snapshot) -> dict[str, File]:
     """Return the ``proposed``, ``before`` and ``released`` files of a snapshot's table."""
-    table = snapshot.get("table") or {}
-    return {name: File(**table[name]) for name in ("proposed", "before", "released") if table.get(name)}
+    if (table := snapshot.table) is None:
+        return {}
+    stored = {"proposed": table.proposed, "before": table.before, "released": table.released}
+    return {name: as_file(file) for name, file in stored.items() if file}
 
 
-def files_in(snapshot: Mapping[str, Any], *, is_released: bool = True) -> list[File]:
+def files_in(snapshot: Snapshot | None, *, is_released: bool = True) -> list[File]:
     """List the files of a snapshot.
 
     :param is_released: Whether to include the corrected rows and their patch.
     """
-    rows = [file for name, file in row_files(snapshot).items() if is_released or name != "released"]
-    others = ((snapshot.get("table") or {}).get("patch") if is_released else None, snapshot.get("file"))
-    return [
-        *(File(**one) for one in snapshot.get("attachments", ())),
-        *rows,
-        *(File(**one) for one in others if one),
-    ]
+    if snapshot is None:
+        return []
+    found: list[StoredFile | None] = list(snapshot.attachments)
+    if table := snapshot.table:
+        found += [table.proposed, table.before]
+        if is_released:
+            found += [table.released, table.patch]
+    return [as_file(one) for one in (*found, snapshot.file) if one]
 
 
-def released(source: RequestRecord | TaskKey, snapshot: Mapping[str, Any]) -> list[AuditTable] | None:
+def released(source: RequestRecord | TaskKey, snapshot: Snapshot) -> list[AuditTable] | None:
     """Return every list of rows in a snapshot and its files, or ``None`` if a file is missing."""
     whole = complete(source, snapshot)
-    if "file" in snapshot and whole is snapshot:
+    if snapshot.file and whole is snapshot:
         return None
-    if not (file := row_files(snapshot).get("released")):
+    if snapshot.table is None:
         return tables_in(whole)
-    content = files.read(source, file)
-    return None if content is None else [as_table(snapshot["table"], json.loads(content)), *tables_in(whole)]
+    content = files.read(source, as_file(snapshot.table.released))
+    return None if content is None else [_as_table(snapshot.table, content), *tables_in(whole)]
 
 
-def as_table(table: Mapping[str, Any], rows: list[dict[str, Any]]) -> AuditTable:
-    """Combine a snapshot's table with the content of one of its files."""
-    columns = {name: type_of(one).schema.get("format") for name, one in json.loads(table["columns"]).items()}
-    return AuditTable(field=table["field"] or "result", columns=columns, rows=rows)
+def tables_of_file(snapshot: Snapshot, file: File, content: bytes) -> list[AuditTable]:
+    """Return the lists of rows in one of a snapshot's files."""
+    if snapshot.table and file in row_files(snapshot).values():
+        return [_as_table(snapshot.table, content)]
+    return tables_in(_with_values(snapshot, content)) if snapshot.file == stored_file(file) else []
 
 
-def tables_in(snapshot: Mapping[str, Any]) -> list[AuditTable]:
+def _as_table(table: StoredTable, content: bytes) -> AuditTable:
+    columns = {name: type_of(one).schema.get("format") for name, one in json.loads(table.columns).items()}
+    return AuditTable(field=table.field or "result", columns=columns, rows=json.loads(content))
+
+
+def tables_in(snapshot: Snapshot) -> list[AuditTable]:
     """Return every list of rows in the values of a snapshot."""
 
     def find(value: Any, schema: Mapping[str, Any], *path: str) -> Iterator[AuditTable]:
@@ -193,17 +249,18 @@ def tables_in(snapshot: Mapping[str, Any]) -> list[AuditTable]:
             columns = {name: record.member(name).schema.get("format") for name in record.names(*value)}
             yield AuditTable(field=".".join(path), columns=columns, rows=value)
 
-    return list(find(snapshot.get("values"), {"properties": snapshot.get("types") or {}}))
+    return list(find(snapshot.values, {"properties": snapshot.types or {}}))
 
 
-def description(snapshot: Mapping[str, Any]) -> str:
+def description(snapshot: Snapshot) -> str:
     """Return a snapshot's body, unless the values repeat it."""
-    return "" if snapshot.get("body_is_result") else snapshot.get("body") or ""
+    return "" if snapshot.body_is_result else snapshot.body or ""
 
 
-def values_as_markdown(snapshot: Mapping[str, Any], formats: Formats) -> str:
+def values_as_markdown(snapshot: Snapshot, formats: Formats) -> str:
     """Format a snapshot's values. Truncated values are JSON text."""
-    values, types = snapshot.get("values") or {}, snapshot.get("types") or {}
+    values = snapshot.values or {}
+    types = snapshot.types or {}
     values = values if isinstance(values, Mapping) else {"beginning_of_the_values": values}
     return display.as_markdown(
         {name: FormField(name, schema) for name, schema in types.items()}, values, formats

@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 
 from airflow_handoff._store import records, starts
 from airflow_handoff._store.records import RequestRecord
-from airflow_handoff.hitl import evidence
+from airflow_handoff.hitl import earlier_formats, evidence
 from airflow_handoff.hitl.evidence import Evidence, Records
 from airflow_handoff.hitl.graph import Graph, Node
 from airflow_handoff.hitl.routing import Items
@@ -43,7 +43,7 @@ def _evidence(check: StartCheck, record: RequestRecord) -> dict[str, Evidence]:
     own = [one.task_id for one in mapped if check.needs_only_own_index(one, items.get(one.task_id, Items()))]
     stored = _records(_select(graph, record, [one.task_id for one in check.deciders], own))
     earlier = {
-        one.task_id: evidence.earlier_items(graph, one, stored.get(one.task_id, {}).values())
+        one.task_id: earlier_formats.earlier_items(graph, one, stored.get(one.task_id, {}).values())
         for one in mapped
         if one.task_id not in (*items, *own)
     }
@@ -67,8 +67,8 @@ def _records(instances: starts.Instances) -> dict[str, dict[int, Records]]:
         one.state == "skipped" or (one.state in ("success", "failed") and not one.outcomes)
         for one in found.values()
     ):
-        for name, index, event, facts in instances.entries():
-            found.get((name, index), Records(None)).entries[event] = facts
+        for name, index, event, details in instances.entries():
+            found.get((name, index), Records(None)).entries[event] = details
     by_task: dict[str, dict[int, Records]] = {}
     for (name, index), one in found.items():
         by_task.setdefault(name, {})[index] = one

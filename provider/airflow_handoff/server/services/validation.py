@@ -9,7 +9,7 @@ from itertools import islice
 from typing import Any
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import audit_log, keys
+from airflow_handoff._store import audit_log, entries, keys
 from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.links import required_actions_url
 from airflow_handoff.hitl.question import PATCH_FIELDS, Answer, FormField, Respondent
@@ -47,7 +47,7 @@ class Submission:
     :param channel: ``airflow`` for the Airflow UI and API, or the name of a Handoff endpoint.
     :param expected: Identifies the question that the user saw: any of ``digest``, ``try_number``, ``ti_id``,
         ``created_at``, ``blanks`` (see ``shown_question.py``) and ``asked_at`` (sent by Airflow 3.4 clients).
-    :param facts: Extra fields for the audit log entry. If set, the form values are not logged.
+    :param receipt: For a callback, what the audit log records instead of the form values.
     :param arrived_at: When it reached the API server. This is compared with the deadline.
     """
 
@@ -56,7 +56,7 @@ class Submission:
     params_input: Mapping[str, Any]
     channel: str
     expected: Mapping[str, Any] = field(default_factory=dict)
-    facts: Mapping[str, Any] = field(default_factory=dict)
+    receipt: entries.Callback | None = None
     arrived_at: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
 
     def respondent_of(self, request: OpenRequest) -> Respondent:
@@ -145,7 +145,10 @@ def _has_timed_out(request: OpenRequest) -> bool:
     outcomes = audit_log.read_audit(
         [keys.Event.OUTCOME], dag_ids=[record.dag_id], since=record.row.created_at, limit=100, **task
     )
-    return any(one.facts.get("ti_id") == record.ti_id and one.facts.get("timedout") for one in outcomes)
+    return any(
+        one.details.ti_id == record.ti_id and one.details.timedout
+        for one in audit_log.only(outcomes, entries.Outcome)
+    )
 
 
 def _forbidden(denial: Denial) -> ApiError:
@@ -276,7 +279,8 @@ def _was_open_at(request: OpenRequest, asked_at: datetime) -> bool:
     answers = audit_log.read_audit(
         [keys.Event.ANSWER], dag_ids=[record.dag_id], since=asked_at, limit=5_000, **task
     )
-    return {one.facts.get("digest") for one in answers} == {request.digest}
+    digests = {one.details.digest if isinstance(one.details, entries.Answer) else None for one in answers}
+    return digests == {request.digest}
 
 
 @dataclass(frozen=True)

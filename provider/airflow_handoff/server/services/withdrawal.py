@@ -7,11 +7,11 @@ from typing import Any
 from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import audit_log, keys
+from airflow_handoff._store import audit_log, entries
 from airflow_handoff.hitl.state import WITHDRAWN
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.services import audit, identity
+from airflow_handoff.server.services import audit, identity, recording
 from airflow_handoff.server.services.answer import wake
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.validation import asked_again, require_pending
@@ -48,7 +48,7 @@ async def withdraw(request: OpenRequest, ti_id: str, note: str, user: Any, airfl
         raise ApiError(403, f"Only the user who triggered this run ({who}) can withdraw its requests.")
     name = str(user.get_name())
     event = {"error": f"{name} has withdrawn it.", "error_type": WITHDRAWN, "by": name, "note": note}
-    facts = {"note": note, "channel": "page", **await run_in_threadpool(audit.closing_facts, request)}
+    details = await run_in_threadpool(recording.closed, entries.Withdrawn(note=note, channel="page"), request)
     notified = request.state is not None and bool(request.state.notified)
     if not (notified and await run_in_threadpool(wake, ti_id, event)):
         reply = await airflow.call(
@@ -59,14 +59,13 @@ async def withdraw(request: OpenRequest, ti_id: str, note: str, user: Any, airfl
         )
         if reply.status != 200:
             raise ApiError(502, "Airflow could not stop the task. Check the API server log.")
-    await run_in_threadpool(audit_log.append, keys.Event.WITHDRAWN, record, name, facts)
+    await run_in_threadpool(audit_log.append, details, record, name)
 
 
 def withdrawn(request: OpenRequest) -> str | None:
     """Describe who withdrew a request and why, if it was withdrawn. Blocks on the database."""
-    for line in audit.read_entries(request.task_key, keys.Event.WITHDRAWN, limit=100):
-        facts = audit.facts_of(line)
-        if facts.get("ti_id") == request.record.ti_id:
-            note = f" Note: {facts['note']}" if facts.get("note") else ""
+    for line in audit.read_kind(request.task_key, entries.Withdrawn, limit=100):
+        if line.details.ti_id == request.record.ti_id:
+            note = f" Note: {line.details.note}" if line.details.note else ""
             return f"{line.who} withdrew this request.{note}"
     return None

@@ -25,7 +25,7 @@ from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.token import LinkClaim
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.view import confirmation
-from airflow_handoff.server.services import recovery
+from airflow_handoff.server.services import audit, recovery
 from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.identity import SignedUser
@@ -239,9 +239,7 @@ def _authorize(interaction: Interaction) -> tuple[OpenRequest, SignedUser]:
     require_answerable(request)
     # A signature stays valid for five minutes, during which a replay could undo the user's later answer.
     for entry in recovery.entries_of(record, keys.Event.ANSWER):
-        if entry.when.timestamp() >= click.at and user.person.is_same_as(
-            Respondent.of(entry.facts.get("respondent") or entry.who)
-        ):
+        if entry.when.timestamp() >= click.at and user.person.is_same_as(audit.respondent_of(entry)):
             raise ApiError(409, "You have already answered since this click.", code="voted")
     return request, user
 

@@ -1,0 +1,473 @@
+"""The details of each kind of audit log entry, and the only code that knows their stored form.
+
+Every field has a default, because earlier releases wrote fewer of them. Only the fields that were set are
+stored. Unknown fields are ignored, so adding one needs no new format version.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Annotated, Any, ClassVar
+
+from pydantic import AliasChoices, AwareDatetime, BaseModel, ConfigDict, Field, ValidationError
+from pydantic_core import from_json
+
+from airflow_handoff._store.formats import AUDIT_ENTRY, FormatTooNew
+from airflow_handoff._store.keys import Event
+
+#: The fields that are dropped from an oversized entry, in this order. They are listed in ``omitted``.
+_OPTIONAL = ("question", "params_input", "encrypted", "value", "votes", "changed", "note", "comment")
+
+
+@dataclass(frozen=True)
+class Exported:
+    """Marks a field that the export for auditors copies to a column of the same name."""
+
+    heading: str
+    width: int
+    description: str
+
+
+class _Model(BaseModel):
+    model_config = ConfigDict(defer_build=True, populate_by_name=True, coerce_numbers_to_str=True)
+
+
+# -- Parts of entries
+
+
+class User(_Model):
+    """A user, as a request refers to them."""
+
+    id: str
+    name: str
+
+
+class Requester(_Model):
+    """Who triggered the Dag run.
+
+    :param name: What Airflow recorded, which may be a display name.
+    """
+
+    id: str | None = None
+    name: str | None = None
+    username: str | None = None
+    run_type: str | None = None
+
+
+class Voter(_Model):
+    """An answer that counted. Before 0.3 it has no time."""
+
+    name: str
+    options: list[str]
+    at: AwareDatetime | None = None
+
+
+class StoredFile(_Model):
+    """The description of a file whose content is in other entries, or in an XCom."""
+
+    name: str
+    size: int
+    sha256: str
+
+
+class StoredTable(_Model, extra="allow"):
+    """The table of a result. It also has the other fields of ``hitl.state.ShownTable``."""
+
+    field: str | None = None
+    columns: str
+    proposed: StoredFile
+    before: StoredFile | None = None
+    released: StoredFile
+    patch: StoredFile | None = None
+    rows: int
+    released_rows: int = 0
+
+
+class Snapshot(_Model, extra="allow"):
+    """A copy of a question with its values, in which secrets are masked.
+
+    :param values: The result and the form values, or the beginning of their JSON if that is too long.
+    :param file: Has all *values* and *types* if they are too large for the entry.
+    :param types: The JSON Schema of each value.
+    :param body_is_result: Whether the body only repeats the result. ``None`` if there is no result.
+    :param cells: Values of the rows that only files have, for the history's search.
+    """
+
+    subject: str
+    body: str | None = None
+    values: dict[str, Any] | str | None = None
+    attachments: list[StoredFile] = Field(default_factory=list)
+    table: StoredTable | None = None
+    file: StoredFile | None = None
+    truncated: bool = False
+    types: dict[str, Any] | None = None
+    body_is_result: bool | None = None
+    cells: str | None = None
+
+    @property
+    def has_result(self) -> bool:
+        """Whether it is known to be about the result of ``@task.approval``."""
+        return self.body_is_result is not None or self.table is not None
+
+
+class ChangedValue(_Model):
+    """A value that an answer changed. An added, removed or excluded row has one for each column."""
+
+    action: str = Field(
+        default="changed", description="changed, added, removed, excluded, restored or calculated."
+    )
+    field: str
+    row: int | str | None = Field(default=None, description="The row's key, or else its number.")
+    row_label: str | None = Field(default=None, description="What the timeline calls a row that has no key.")
+    column: str | None = None
+    before: Any = None
+    after: Any = None
+    reason: str | None = Field(default=None, description="Why the row was excluded.")
+    format: Any = Field(
+        default=None, description="The JSON Schema format of the values, such as decimal or date."
+    )
+
+
+# -- Entries
+
+
+class Details(_Model):
+    """What every entry may have.
+
+    :param ti_id: The ID of the attempt. Some entries of version 1 lack it.
+    :param omitted: The fields that did not fit into the column on MySQL.
+    """
+
+    event: ClassVar[str] = ""
+
+    ti_id: str | None = None
+    omitted: list[str] = Field(default_factory=list)
+
+
+class Unreadable(Details):
+    """Stands for an entry that is damaged, or that a later release wrote."""
+
+    problem: str
+    is_too_new: bool = False
+
+
+class AboutRequest(Details):
+    """An entry that describes its request, so that it stays readable after the run is deleted.
+
+    :param attempts: After a retry, the IDs of all attempts since the last clear.
+    """
+
+    approval_key: str | None = None
+    requester: Requester | None = None
+    iteration: int | None = None
+    attempts: list[str] = Field(default_factory=list)
+    dag_version: Annotated[int | None, Exported("Dag version", 14, "The version of the Dag that asked.")] = (
+        None
+    )
+    bundle_version: Annotated[
+        str | None, Exported("Bundle version", 20, "The version of a versioned bundle, such as a Git commit.")
+    ] = None
+    question: Snapshot | None = None
+
+
+class Requested(AboutRequest):
+    """A task has opened a request."""
+
+    event = Event.REQUESTED
+
+
+class Decision(AboutRequest):
+    """An answer, or the end of a request."""
+
+    # 0.1 wrote "door".
+    channel: str | None = Field(default=None, validation_alias=AliasChoices("channel", "door"))
+    digest: str | None = None
+    chosen_options: list[str] | None = None
+
+
+class Receipt(Details):
+    """What is recorded of a callback, from which its response can be repeated. It has no payload.
+
+    :param held: Whether it was queued, because its task was not waiting yet.
+    """
+
+    respondent: User | None = None
+    idempotency: str | None = None
+    body_sha256: str | None = None
+    content_sha256: str | None = None
+    status: str | None = None
+    received_at: AwareDatetime | None = None
+    held: bool = False
+
+
+class Answer(Decision, Receipt):
+    """A user or a callback has answered. The entry has enough to recover a vote after a retry.
+
+    :param changed: For a vote, the old and new value of each corrected form field.
+    :param changes: The corrections, cell by cell. If there are many, they are in *changes_file*.
+    :param expects_outcome: Whether the task records how the request ends.
+    :param responded_at: The time that the answer has in its vote. The entry itself is slightly later.
+    """
+
+    event = Event.ANSWER
+
+    params_input: dict[str, Any] | None = None
+    comment: str | None = None
+    level: int | None = None
+    on_behalf_of: User | None = None
+    changed: dict[str, Any] | None = None
+    changes: list[ChangedValue] = Field(default_factory=list)
+    changes_file: StoredFile | None = None
+    expects_outcome: bool = False
+    arrived_at: Annotated[
+        AwareDatetime | None,
+        Exported("Sent (UTC)", 20, "When a delayed answer was sent. The deadline applies to this time."),
+    ] = None
+    responded_at: AwareDatetime | None = None
+
+    @property
+    def is_vote(self) -> bool:
+        """Whether it is known to count toward a quorum. Releases before 0.3 did not record that."""
+        return self.changed is not None
+
+    @property
+    def is_callback(self) -> bool:
+        """Whether an external system sent it."""
+        return self.body_sha256 is not None
+
+    @property
+    def awaits_outcome(self) -> bool:
+        """Whether an outcome follows if the task reads this answer. Earlier releases imply it at best."""
+        return self.expects_outcome or self.is_vote or bool(self.question and self.question.has_result)
+
+
+class Closing(Decision):
+    """The end of a request.
+
+    :param voters: The answers that counted, or ``None`` if they are unknown.
+    """
+
+    voters: list[Voter] | None = None
+
+
+class Outcome(Closing):
+    """A task has reported how its request ended.
+
+    :param code: The name of the error that fails the task.
+    """
+
+    event = Event.OUTCOME
+
+    outcome: str | None = None
+    code: str | None = None
+    timedout: bool | None = None
+    kind: str | None = None
+
+
+class Withdrawn(Closing):
+    """The requester has withdrawn a request."""
+
+    event = Event.WITHDRAWN
+
+    note: str | None = None
+
+
+class Marked(Closing):
+    """A user has marked a request's task as successful."""
+
+    event = Event.MARKED
+
+
+class MarkedSkipped(Details):
+    """A user has marked a deciding task as skipped."""
+
+    event = Event.MARKED_SKIPPED
+
+
+class Callback(Receipt):
+    """A progress update or an early callback has arrived."""
+
+    event = Event.CALLBACK
+
+    channel: str | None = None
+    iteration: int | None = None
+
+
+class Reassigned(Details):
+    """An assignee was replaced in one request."""
+
+    event = Event.REASSIGNED
+
+    detail: str | None = None
+    note: str | None = None
+    delegator: str | None = Field(default=None, validation_alias="from", serialization_alias="from")
+    receiver: str | None = Field(default=None, validation_alias="to", serialization_alias="to")
+
+
+class Delegation(Details, extra="allow"):
+    """A delegation was created or ended. A new one has the fields of ``hitl.delegation.Delegated``.
+
+    :param detail: In the entry of an affected request, the delegations that now apply to it.
+    """
+
+    event = Event.DELEGATION
+
+    detail: str | None = None
+    delegator: str | None = Field(default=None, validation_alias="from", serialization_alias="from")
+    receiver: str | None = Field(default=None, validation_alias="to", serialization_alias="to")
+    ended: AwareDatetime | None = None
+
+
+class LinksRevoked(Details):
+    """The signed links of a user were revoked."""
+
+    event = Event.LINKS_REVOKED
+
+    person: str
+    ended: AwareDatetime
+
+
+class AirflowAnswer(Details):
+    """A call of Airflow's answer endpoint that Handoff has served. The values are not validated."""
+
+    event = Event.AIRFLOW_ANSWER
+
+    chosen_options: Any = None
+    params_input: Any = None
+    map_index: int | None = None
+    refused: bool = False
+    responded_at: AwareDatetime | None = None
+
+
+class InvalidAnswer(Details):
+    """An answer through the Airflow UI was not accepted."""
+
+    event = Event.INVALID_ANSWER
+
+    channel: str | None = None
+    code: str | None = None
+    reason: Any = None
+
+
+class UnknownAssignee(Details):
+    """An assignee matches no user."""
+
+    event = Event.UNKNOWN_ASSIGNEE
+
+    detail: str | None = None
+
+
+class StartDenied(Details):
+    """The start check has stopped a task because of the task *approval*."""
+
+    event = Event.START_DENIED
+
+    detail: str
+    approval: str
+
+
+class RunTriggered(Details):
+    """A user has created or reconfigured a Dag run."""
+
+    event = Event.RUN_TRIGGERED
+
+    account: dict[str, Any]
+
+
+class Once(Details):
+    """A ``once()`` call has run. Version 1 has its *value*, and later ones have it *encrypted*."""
+
+    event = Event.ONCE
+
+    name: str
+    encrypted: str | None = None
+    value: Any = None
+
+    @property
+    def has_plain_value(self) -> bool:
+        """Whether *value* is the result, which may be ``None``."""
+        return "value" in self.model_fields_set
+
+
+class FilePart(Details):
+    """A part of a compressed file in Base64."""
+
+    event = Event.FILE
+
+    sha256: str
+    part: int = 0
+    data: str
+
+
+class Ticket(Details):
+    """Takes, renews or releases the place of a delayed answer. Times are those of ``tickets.Ticket``."""
+
+    event = Event.TICKET
+
+    key: str
+    place: float = 0
+    arrived_at: AwareDatetime | None = None
+    expires: float = 0
+    released: bool = False
+
+
+def _subclasses(kind: type[Details]) -> Iterable[type[Details]]:
+    for subclass in kind.__subclasses__():
+        yield subclass
+        yield from _subclasses(subclass)
+
+
+#: The model of each event.
+KINDS = {kind.event: kind for kind in _subclasses(Details) if kind.event}
+
+
+def parse(event: str, text: str | None) -> Details:
+    """Read the column ``extra`` of an entry, as any release wrote it. Never raises."""
+    try:
+        stored = _loaded(text or "")
+    except (ValueError, RecursionError):
+        return Unreadable(problem="Its details are not valid JSON.")
+    if not isinstance(stored, dict):
+        return Unreadable(problem="Its details are not a JSON object.")
+    ti_id = stored.get("ti_id") if isinstance(stored.get("ti_id"), str) else None
+    try:
+        AUDIT_ENTRY.check(stored)
+        return KINDS[event].model_validate(stored)
+    except FormatTooNew as error:
+        return Unreadable(ti_id=ti_id, problem=str(error), is_too_new=True)
+    except ValidationError as error:
+        names = ", ".join(dict.fromkeys(str(one["loc"][0]) for one in error.errors() if one["loc"]))
+        return Unreadable(ti_id=ti_id, problem=f"It has an invalid value for {names}.")
+
+
+def _loaded(text: str) -> Any:
+    try:
+        return from_json(text)
+    except (TypeError, ValueError):  # Only the slower parser accepts lone surrogates and deep nesting.
+        return json.loads(text)
+
+
+def encode(details: Details, max_bytes: int | None = None) -> str:
+    """Serialize the details of an entry.
+
+    :param max_bytes: The size of the column, if it is limited.
+    """
+    stored = {"version": AUDIT_ENTRY.version, **details.model_dump(by_alias=True, exclude_unset=True)}
+    # The history searches the text from the question to the time of the answer.
+    for name in ("question", "responded_at"):
+        if name in stored:
+            stored[name] = stored.pop(name)
+    if max_bytes is None:
+        return json.dumps(stored, default=datetime.isoformat)
+    for name in _OPTIONAL:
+        if name in stored and len(_as_unicode(stored).encode()) > max_bytes:
+            del stored[name]
+            stored["omitted"] = [*stored.get("omitted", ()), name]
+    return _as_unicode(stored)
+
+
+def _as_unicode(stored: dict[str, Any]) -> str:
+    return json.dumps(stored, ensure_ascii=False, default=datetime.isoformat)
