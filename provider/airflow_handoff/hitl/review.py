@@ -9,11 +9,12 @@ import functools
 import json
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal
 
+from airflow_handoff.hitl.correction import Action, Change, Correction
 from airflow_handoff.hitl.fields import FieldType, Formats, tables, type_of
 from airflow_handoff.hitl.fields.base import to_text
-from airflow_handoff.hitl.fields.display import Change, defaults
+from airflow_handoff.hitl.fields.display import defaults
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Answer, FormField, Vote
 from airflow_handoff.hitl.state import ShownTable
@@ -46,15 +47,6 @@ class Patch:
         """Return the values of those fields that *form* has."""
         values = {CHANGES: dict(self.changes), EXCLUDED: dict(self.excluded)}
         return {name: value for name, value in values.items() if name in form}
-
-
-class RowChange(NamedTuple):
-    """A corrected cell. Without a column, *before* and *after* are reasons for exclusion, or ``None``."""
-
-    key: str
-    column: str | None
-    before: Any
-    after: Any
 
 
 def keyed(rows: Sequence[Row], columns: Sequence[str]) -> dict[str, Row]:
@@ -207,16 +199,48 @@ class Review:
             return f"the reason must have at most {MAX_REASON_CHARS} characters"
         return None
 
-    def changes(self, old: Patch, new: Patch) -> Iterator[RowChange]:
+    def changes(self, old: Patch, new: Patch) -> Iterator[Correction]:
         """Yield what has changed between two patches, in the order of the table."""
         touched = {*old.changes, *new.changes, *old.excluded, *new.excluded}
         for key in (key for key in self.keys if key in touched):
             was, now = ({**self.proposed.get(key, {}), **one.changes.get(key, {})} for one in (old, new))
             for column in self.table.editable:
                 if not self.columns[column].same(was.get(column), now.get(column)):
-                    yield RowChange(key, column, was.get(column), now.get(column))
+                    yield self._correction("changed", key, column, was.get(column), now.get(column))
             if old.excluded.get(key) != new.excluded.get(key):
-                yield RowChange(key, None, old.excluded.get(key), new.excluded.get(key))
+                action: Action = "excluded" if key in new.excluded else "restored"
+                yield self._correction(action, key, None, old.excluded.get(key), new.excluded.get(key))
+
+    def calculated(self) -> Iterator[Correction]:
+        """Yield the released cells that differ from the proposal with the patch. The model has set them."""
+        before = self.before or {}
+        # A calculated key can change, so rows are paired by their position.
+        for key, row in zip(self.released_keys(self.patch), self.released.values(), strict=False):
+            if key in self.patch.excluded:
+                expected = before[key]
+            else:
+                expected = {**self.proposed[key], **self.patch.changes.get(key, {})}
+            for column, kind in self.columns.items() if row != expected else ():
+                if not kind.same(expected.get(column), row.get(column)):
+                    yield self._correction("calculated", key, column, expected.get(column), row.get(column))
+
+    def _correction(
+        self, action: Action, key: str, column: str | None, before: Any, after: Any
+    ) -> Correction:
+        found = Correction(
+            action,
+            field=self.table.field or "result",
+            row=key if self.table.key else int(key),
+            before=before,
+            after=after,
+            label=self.name(key),
+            is_cell=True,
+            path=(key,),
+        )
+        if column is None:
+            return found
+        label = f"{found.label}, {self.labels[column]}"
+        return replace(found, column=column, label=label, kind=self.columns[column])
 
     def text(self, column: str, value: Any, formats: Formats) -> str:
         """Format a cell for reading."""
@@ -226,18 +250,9 @@ class Review:
         """Return how messages refer to a row."""
         return visible(key) if self.table.key else f"Row {key}"
 
-    def described(self, change: RowChange, formats: Formats) -> Change:
+    def described(self, change: Correction, formats: Formats) -> Change:
         """Format a change for reading."""
-        key, column, before, after = change
-        if column is None:
-            action = (
-                f"included again, after an exclusion: {visible(str(before))}"
-                if after is None
-                else f"excluded: {visible(str(after))}"
-            )
-            return Change(self.name(key), "", action, (key,))
-        old, new = (self.text(column, value, formats) for value in (before, after))
-        return Change(f"{self.name(key)}, {self.labels[column]}", old, new, (key,))
+        return change.shown(formats)
 
 
 def authors(votes: Sequence[Vote]) -> dict[tuple[str, str | None], str]:

@@ -57,7 +57,9 @@ def with_exclusions(state: RequestState, excluded: Sequence[Excluded]) -> Reques
         for vote in state.votes
         if not any(map(rules.excludes, filter(None, (vote.respondent, vote.on_behalf_of))))
     )
-    return state.model_copy(update={"policy": rules, "votes": votes})
+    # A correction outlives its vote, which is the only record of its author.
+    earlier = (*state.earlier, *(vote for vote in state.votes if vote.changed and vote not in votes))
+    return state.model_copy(update={"policy": rules, "votes": votes, "earlier": earlier})
 
 
 def notified(

@@ -209,6 +209,10 @@ def after(state: RequestState, decided: Decision, now: datetime) -> RequestState
                 changed = {"votes": (), "earlier": (*state.earlier, *decided.votes), "round": state.round + 1}
                 changed |= {"level": 0, "reminders": 0, "asked_at": None}
                 state = state.asking(decided.question)
+            else:
+                # A correction outlives its vote, which is the only record of its author.
+                replaced = (vote for vote in state.votes if vote.changed and vote not in decided.votes)
+                changed["earlier"] = (*state.earlier, *replaced)
         case Escalate():
             changed = {"level": decided.level, "reminders": decided.reminders}
             happened = ("escalated", decided.level, now)

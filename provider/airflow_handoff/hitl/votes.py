@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Sequence
 from datetime import datetime
 from itertools import chain
 from typing import Any
@@ -12,12 +12,12 @@ from typing import Any
 from pydantic import BaseModel, ConfigDict, Field
 
 from airflow_handoff.hitl.approvers import at_level, level_at, listed
-from airflow_handoff.hitl.fields import CANONICAL, Formats, display, field_type
+from airflow_handoff.hitl.correction import in_patch
+from airflow_handoff.hitl.fields import field_type
 from airflow_handoff.hitl.policy import Rules, needed_approvals, unfilled
 from airflow_handoff.hitl.question import APPROVE, PATCH_FIELDS, Respondent, Vote
 from airflow_handoff.hitl.result import editing_fields, is_withheld
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.text import visible
 
 #: The maximum number of corrected fields listed individually.
 _MAX_CHANGES = 5
@@ -136,52 +136,12 @@ def is_exhausted(rules: Rules, votes: Sequence[Vote], level: int) -> bool:
 
 def current_votes(state: RequestState) -> tuple[Vote, ...]:
     """Return the votes of this round, including those that a correction superseded."""
-    # Earlier votes do not record their round, so they can be used only in the first one.
-    return (*(state.earlier if state.round == 1 else ()), *state.votes)
-
-
-def corrections(
-    state: RequestState,
-    formats: Formats = CANONICAL,
-    redact: display.Redact = dict,
-    hidden: Collection[str] = (),
-) -> tuple[str, ...]:
-    """Describe this round's corrections, with the last user who changed each field.
-
-    :param hidden: The fields whose values must not be shown.
-    """
-    votes, form = current_votes(state), state.question.form
-    original = display.original_values(form, votes)
-    latest = {name: (vote, new) for vote in votes for name, (_, new) in vote.changed.items()}
-    # The table's summary lists all its changes, so only those of the last correction are attributed here.
-    last = [vote for vote in votes if vote.changed][-1:] if state.table and not hidden else []
-    lines = [
-        f"{_by(vote)} {verb} {visible(key)}{detail}"
-        for vote in last
-        for verb, key, detail in _row_steps(vote)
-    ]
-    lines += [
-        f"{_by(vote)} changed {change}"
-        for name, (vote, new) in latest.items()
-        if name in hidden or not (state.table and name in PATCH_FIELDS)
-        for change in (
-            ["the result."]
-            if name in hidden
-            else display.changes(form, original, {name: new}, formats, redact)
-        )
-    ]
-    return tuple(dict.fromkeys(lines))
-
-
-def _row_steps(vote: Vote) -> Iterator[tuple[str, str, str]]:
-    """Yield the verb, the key and the columns of each row that a vote has changed in a table's patch."""
-    (old, new), (was, now) = (vote.changed.get(name, ({}, {})) for name in PATCH_FIELDS)
-    yield from (("restored", key, "") for key in was if key not in now)
-    yield from (("excluded", key, "") for key in now if now[key] != was.get(key))
-    for key in {**old, **new}:
-        before, after = (cells if isinstance(cells := one.get(key), dict) else {} for one in (old, new))
-        if columns := [name for name in {**before, **after} if before.get(name, ...) != after.get(name, ...)]:
-            yield "corrected", key, f" ({visible(', '.join(columns))})"
+    if state.round == 1:
+        return (*state.earlier, *state.votes)
+    # Votes do not record their round.
+    start = state.asked_at
+    superseded = (vote for vote in state.earlier if start and vote.responded_at and vote.responded_at > start)
+    return (*superseded, *state.votes)
 
 
 def _by(vote: Vote) -> str:
@@ -202,8 +162,10 @@ def _changes(state: RequestState, vote: Vote) -> str:
         for name, (was, now) in vote.changed.items()
         if not (state.table and name in PATCH_FIELDS)
     ]
-    rows = Counter(verb for verb, _, _ in (_row_steps(vote) if state.table else ()))
-    changes += [f"{number:,} row{'s' * (number > 1)} {verb}" for verb, number in rows.items()]
+    steps = dict.fromkeys((one.action, one.row) for one in (in_patch(vote) if state.table else ()))
+    for action, number in Counter(action for action, _ in steps).items():
+        verb = "corrected" if action == "changed" else action
+        changes.append(f"1 row {verb}" if number == 1 else f"{number:,} rows {verb}")
     return f" with {listed(_first(changes, '{} more fields'))}" if changes else ""
 
 

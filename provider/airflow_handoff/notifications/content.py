@@ -7,13 +7,13 @@ from datetime import datetime, time
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.compat import secrets
-from airflow_handoff.hitl import result
+from airflow_handoff.hitl import authors, result
 from airflow_handoff.hitl.approvers import at_level, listed
 from airflow_handoff.hitl.fields import display, field_type
 from airflow_handoff.hitl.question import APPROVED, PATCH_FIELDS, Respondent, without_comment
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.text import cut, escaped
-from airflow_handoff.hitl.votes import corrections, current_votes, progress
+from airflow_handoff.hitl.votes import current_votes, progress
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -134,7 +134,7 @@ def describe(
         why = "open the request to see why." if result.is_withheld(state) else " ".join(invalid.reasons)
         return "Still open", (f"Your answer was not accepted: {why}",)
     hidden = result.editing_fields(state) if result.is_withheld(state) else ()
-    if (changed := corrections(state, _FORMATS, secrets.redacted, hidden)) or state.round > 1:
+    if (changed := authors.described(state, _FORMATS, secrets.redacted, hidden)) or state.round > 1:
         return "Changed", (*_first(changed), *_change_request(state), *so_far)
     return "", so_far
 

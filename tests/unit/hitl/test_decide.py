@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from airflow_handoff.hitl.approvers import open_to
+from airflow_handoff.hitl.authors import described as corrections
 from airflow_handoff.hitl.policy import Excluded, GroupRule, Level, Rules, rule_problems
 from airflow_handoff.hitl.question import Answer, Question, Respondent, Vote
 from airflow_handoff.hitl.state import Delegation, RequestState
@@ -22,7 +23,6 @@ from airflow_handoff.hitl.verdict import (
     decide,
 )
 from airflow_handoff.hitl.verdict import after as becomes
-from airflow_handoff.hitl.votes import corrections
 
 T0 = datetime(2026, 3, 2, 10, tzinfo=timezone.utc)
 ADA, BOB, CLEO, DAN = (Respondent(id=name[0], name=name) for name in ("ada", "bob", "cleo", "dan"))

@@ -71,7 +71,8 @@ class Draft:
     def between(cls, review: Review, current: Patch, wanted: Patch, formats: Formats) -> Draft:
         """Return the draft that turns one patch into another."""
         draft = cls()
-        for key, column, _, after in review.changes(current, wanted):
+        for change in review.changes(current, wanted):
+            key, column, after = change.key, change.column, change.after
             if column is None:
                 draft._exclude(key, was=after is None, now=after is not None, reason=after or "")
             elif key in review.proposed:

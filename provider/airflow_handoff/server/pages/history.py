@@ -183,7 +183,8 @@ def _timeline(attempt: Attempt, subject: str, only: str | None, formats: Formats
         if line.id in answers and only not in (None, line.who):
             entry = replace(entry, comment=None, notes=())
         elif line.id in answers:
-            entry = replace(entry, changes=list(changes.shown(answers[line.id], formats)))
+            made = changes.corrections(answers[line.id])
+            entry = replace(entry, changes=[one.shown(formats) for one in made])
         notes = list(entry.notes)
         asked = line.details.question if isinstance(line.details, entries.AboutRequest) else None
         if asked and asked.subject != subject:

@@ -19,11 +19,11 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.assignees import have_left
 from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store.inbox import Filters, Order
+from airflow_handoff.hitl import authors
 from airflow_handoff.hitl.fields import Formats, field_type
 from airflow_handoff.hitl.markdown import preview
 from airflow_handoff.hitl.result import counts, description, editing_fields, rendered
 from airflow_handoff.hitl.values import shortened
-from airflow_handoff.hitl.votes import corrections
 from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import batch, forms, users
@@ -260,7 +260,7 @@ def _preview(request: OpenRequest, formats: Formats) -> str:
     question = request.question
     state, result = request.state, request.state.result if request.state else None
     # After a correction, a body still has the original values.
-    is_outdated = state is not None and result is None and corrections(state)
+    is_outdated = state is not None and result is None and authors.described(state)
     if state is not None and state.files:
         parts, number = [counts(state.table)] if state.table else [], len(state.attachments)
         parts += [f"{number} attachment{'s' * (number > 1)}"] if number else []

@@ -5,54 +5,27 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from airflow_handoff.hitl import authors
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.fields.display import Change
-from airflow_handoff.hitl.question import PATCH_FIELDS, Respondent
-from airflow_handoff.hitl.review import Patch, Review, RowChange, authors
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.review import Patch, Review
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.text import cut
-from airflow_handoff.hitl.votes import current_votes
 from airflow_handoff.server.pages.entered import Entered
 from airflow_handoff.server.services import audit
 
 
 def field_corrections(state: RequestState, formats: Formats) -> Iterator[tuple[str, Change]]:
     """Yield how the form's values differ from the requested ones, each with who changed it last."""
-    votes = [vote for vote in current_votes(state) if vote.changed]
-    form = {
-        name: one for name, one in state.question.form.items() if not (state.table and name in PATCH_FIELDS)
-    }
-    by: dict[tuple[str, str], str] = {}
-    for vote in votes:
-        before, after = (
-            {name: one[side] for name, one in vote.changed.items() if name in form} for side in (0, 1)
-        )
-        who = (vote.respondent or vote.counts_for).name
-        by |= {
-            (one.label.rpartition(", ")[2], one.after): who
-            for one in display.changes(form, before, after, formats, audit.masked)
-        }
-    original = display.original_values(form, votes)
-    for change in (
-        display.changes(form, original, display.defaults(form), formats, audit.masked) if votes else ()
-    ):
-        yield by.get((change.label.rpartition(", ")[2], change.after), votes[-1].counts_for.name), change
+    for one in authors.in_form(state, audit.masked):
+        yield one.by or "", one.shown(formats)
 
 
 def row_corrections(state: RequestState, review: Review, formats: Formats) -> Iterator[tuple[str, Change]]:
     """Like :func:`field_corrections`, for the rows of a table. Changes that were reverted come first."""
-    by, reverted = authors((*state.earlier, *state.votes)), dict[tuple[Any, ...], tuple[str, RowChange]]()
-    for vote in current_votes(state):
-        old, new = (Patch.of({name: pair[side] for name, pair in vote.changed.items()}) for side in (0, 1))
-        reverted |= {
-            one[:2]: ((vote.respondent or vote.counts_for).name, one) for one in review.changes(old, new)
-        }
-    net = {
-        one[:2]: (by.get(one[:2], ""), one)
-        for one in review.changes(Patch(), Patch.of(display.defaults(state.question.form)))
-    }
-    for who, change in (*(one for place, one in reverted.items() if place not in net), *net.values()):
-        yield who, review.described(change, formats)
+    for one in (*authors.reverted_in_table(state, review), *authors.in_table(state, review)):
+        yield one.by or "", one.shown(formats)
 
 
 def of(entered: Entered, user: Respondent) -> dict[str, Any]:
@@ -91,9 +64,7 @@ def _changed_rows(entered: Entered, review: Review) -> dict[str, dict[str, Any]]
         )
         row["about"] = _about(review, key, formats)
         if change.column is not None:
-            row["cells"].append(
-                review.described(change, formats)._replace(label=review.labels[change.column], path=())
-            )
+            row["cells"].append(change.shown(formats)._replace(label=review.labels[change.column], path=()))
         elif change.after is None:
             row["is_included"] = True
         elif not entered.rejects:

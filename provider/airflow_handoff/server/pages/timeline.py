@@ -125,7 +125,11 @@ def _changes_of(
 ) -> Sequence[display.Change]:
     """Describe an answer's corrections, preferably from its vote, with which the form's labels are known."""
     of_vote = next((match.changes for match in matches if match and match.changes), None)
-    return of_vote or compare(line.details.changed or {}) or list(changes.shown(line, formats))
+    return (
+        of_vote
+        or compare(line.details.changed or {})
+        or [one.shown(formats) for one in changes.corrections(line)]
+    )
 
 
 class _Remarks:
@@ -251,18 +255,26 @@ def _visible_answers(request: OpenRequest, compare: Compare) -> list[Entry]:
 
 def _stored_votes(stored: Outcome, compare: Compare) -> Iterator[Entry]:
     counted = stored.get("votes") or ([stored["answer"]] if stored.get("answer") else ())
-    for votes, notes in ((stored.get("earlier") or (), [_ASKED_AGAIN]), (counted, [])):
-        for vote in map(Vote.model_validate, votes):
-            yield Entry(
-                vote.responded_at,
-                vote.respondent.name if vote.respondent else "",
-                verb(vote.chosen_options),
-                vote.comment,
-                compare(vote.changed),
-                notes,
-                [("on behalf of", vote.on_behalf_of.name)] if vote.on_behalf_of else (),
-                options=vote.chosen_options,
-            )
+    votes = [Vote.model_validate(one) for one in counted]
+    rejecting = [vote.respondent for vote in votes if not vote.approved]
+    for vote in map(Vote.model_validate, stored.get("earlier") or ()):
+        is_replaced = vote.changed and vote.respondent in rejecting
+        yield _of_vote(vote, compare, ["not counted" if is_replaced else _ASKED_AGAIN])
+    for vote in votes:
+        yield _of_vote(vote, compare, [])
+
+
+def _of_vote(vote: Vote, compare: Compare, notes: Sequence[str]) -> Entry:
+    return Entry(
+        vote.responded_at,
+        vote.respondent.name if vote.respondent else "",
+        verb(vote.chosen_options),
+        vote.comment,
+        compare(vote.changed),
+        notes,
+        [("on behalf of", vote.on_behalf_of.name)] if vote.on_behalf_of else (),
+        options=vote.chosen_options,
+    )
 
 
 def _table_of(request: OpenRequest, lines: Sequence[Line], outcome: Outcome) -> ShownTable | None:
@@ -287,8 +299,6 @@ def _comparison(request: OpenRequest, lines: Sequence[Line], outcome: Outcome, f
         others = {name: value for name, value in before.items() if not (table and name in PATCH_FIELDS)}
         found = display.changes(form, others, after, formats, audit.masked)
         review = read() if old != new else None
-        return found + (
-            [review.described(one, formats) for one in review.changes(old, new)] if review else []
-        )
+        return found + ([one.shown(formats) for one in review.changes(old, new)] if review else [])
 
     return compare

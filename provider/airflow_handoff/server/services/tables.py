@@ -1,15 +1,10 @@
-"""Check and describe the corrections of a table. These functions block on the database."""
+"""Check the corrections of a table. These functions block on the database."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
-from airflow_handoff._store.records import RequestRecord, TaskKey
-from airflow_handoff.hitl.fields import Formats, display
-from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Answer
-from airflow_handoff.hitl.review import Patch
-from airflow_handoff.hitl.state import RequestState, ShownTable
+from airflow_handoff._store.records import RequestRecord
+from airflow_handoff.hitl.question import REJECT, Answer
+from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Refused
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import files
@@ -32,17 +27,3 @@ def checked(record: RequestRecord, state: RequestState, answer: Answer) -> Answe
             code="file_missing",
         )
     return review.normalized(state.question.form, answer) if review else answer
-
-
-def changes(
-    source: RequestRecord | TaskKey,
-    table: ShownTable,
-    before: Mapping[str, Any],
-    after: Mapping[str, Any],
-    formats: Formats,
-) -> list[display.Change]:
-    """Describe how the patch differs between two sets of form values. Each ``path`` is the row's key."""
-    names = [name for name in PATCH_FIELDS if name in before and name in after]
-    old, new = (Patch.of({name: side[name] for name in names}) for side in (before, after))
-    review = None if old == new else files.read_table(source, table)
-    return [review.described(change, formats) for change in review.changes(old, new)] if review else []
