@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 _UTF16 = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 #: The limits of a document: its characters, its nesting, and the characters that YAML aliases add to it.
 MAX_SIZE, MAX_DEPTH, MAX_ALIASED = 16 * 1024 * 1024, 100, 1024 * 1024
+#: The limit of keys and values in a YAML document, because PyYAML builds only about 100,000 per second.
+MAX_YAML_NODES = 250_000
 _JSON_TOKEN = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"?|[][{}]', re.DOTALL)
 
 
@@ -108,7 +110,12 @@ def _check_yaml(text: str) -> None:
     anchors: dict[str | None, tuple[int, int]] = {}
     parents: list[tuple[str | None, int, int]] = [(None, 0, 0)]
     aliased = 0
+    nodes = 0
     for event in yaml.parse(text, Loader=safe_loader()):
+        if isinstance(event, yaml.NodeEvent):
+            nodes += 1
+        if nodes > MAX_YAML_NODES:
+            raise LimitExceeded(f"it has more than {MAX_YAML_NODES:,} keys and values")
         if isinstance(event, yaml.CollectionStartEvent):
             parents.append((event.anchor, 1, 1))
             anchors[event.anchor] = (MAX_ALIASED + 1, 1)  # An alias to an open collection never ends.

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from airflow_handoff import textfile
 from airflow_handoff.bundles.metadata import InvalidBundle, parse_manifest
+from airflow_handoff.capabilities.config import read_config
 from airflow_handoff.capabilities.document import read_document
 from airflow_handoff.exceptions import CapabilitiesError
 from airflow_handoff.testing.answers import AnswersUnreadable, read_answers
@@ -38,8 +39,9 @@ VALUES = st.recursive(
         ("&a [*a]", "aliases"),
         (CHAIN, "nesting"),
         ("[" * 20_000 + "]" * 20_000, "nesting"),
+        ("- a\n" * 250_001, "keys and values"),
     ],
-    ids=["aliases", "cycle", "chain of aliases", "nesting"],
+    ids=["aliases", "cycle", "chain of aliases", "nesting", "many values"],
 )
 def test_limit_is_named(tmp_path, reader, text, reason):
     """Nothing is built from such a document."""
@@ -86,3 +88,10 @@ def test_json_is_read_like_the_standard_library(value):
     """Brackets and quotes in strings do not count as nesting."""
     text = json.dumps([value, "[" * 200])
     assert textfile.load_json(text) == textfile.load_json(text.encode("utf-16")) == json.loads(text)
+
+
+def test_oversized_configuration_is_refused_before_it_is_parsed(tmp_path):
+    """Parsing TOML takes about a second per megabyte."""
+    (tmp_path / "handoff.toml").write_text("targets = [" + '"a.md",' * 200_000 + "]")
+    with pytest.raises(CapabilitiesError, match="more than 1,048,576 characters"):
+        read_config(tmp_path / "handoff.toml")

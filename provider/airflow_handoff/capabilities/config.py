@@ -30,6 +30,7 @@ class SdkSource:
     :param unmet: The MUST dimensions that are acknowledged as unsupported.
     :param name: The name in tables and markers. Defaults to ``sdk`` in the manifest.
     :param require_evidence: False for an SDK whose claims are shown without being verified.
+    :param new_dimensions: The unknown names that are acknowledged as not being misspellings.
     """
 
     manifest: Path
@@ -37,6 +38,7 @@ class SdkSource:
     unmet: tuple[str, ...] = ()
     name: str | None = None
     require_evidence: bool = True
+    new_dimensions: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -153,7 +155,16 @@ def target(path: Path, form: str | None = None) -> Target:
 
 def _sdks(path: Path, folder: Path, item: Any) -> Iterator[SdkSource]:
     table = {"manifest": item} if isinstance(item, str) else item
-    keys = ("manifest", "build_file", "key", "release_file", "unmet", "name", "require_evidence")
+    keys = (
+        "manifest",
+        "build_file",
+        "key",
+        "release_file",
+        "unmet",
+        "name",
+        "require_evidence",
+        "new_dimensions",
+    )
     _known(path, "an item of `sdks`", table, keys)
     name = _string(path, "manifest", table.get("manifest"))
     build = table.get("build_file")
@@ -166,6 +177,7 @@ def _sdks(path: Path, folder: Path, item: Any) -> Iterator[SdkSource]:
             None if release is None else folder / _string(path, "release_file", release),
         )
     unmet = tuple(_string(path, "unmet", dimension) for dimension in _list(path, table, "unmet"))
+    new = tuple(_string(path, "new_dimensions", one) for one in _list(path, table, "new_dimensions"))
     shown = _string(path, "name", table["name"]) if "name" in table else None
     require_evidence = table.get("require_evidence", True)
     if not isinstance(require_evidence, bool):
@@ -173,7 +185,7 @@ def _sdks(path: Path, folder: Path, item: Any) -> Iterator[SdkSource]:
             str(path), f"expected true or false for `require_evidence`, got {require_evidence!r}"
         )
     for manifest in _matching(path, folder, name):
-        yield SdkSource(manifest, build_file, unmet, shown, require_evidence)
+        yield SdkSource(manifest, build_file, unmet, shown, require_evidence, new)
 
 
 def _matching(path: Path, folder: Path, name: str) -> list[Path]:

@@ -19,6 +19,7 @@ from typing import Any
 from airflow_handoff.capabilities.document import read_text
 from airflow_handoff.exceptions import CapabilitiesError
 
+MAX_TOML_SIZE = 1024 * 1024
 SCHEMA_KEY = "supervisor_schema_version"
 _C_SOURCES = (".c", ".h", ".cc", ".cpp", ".hpp")
 _HASH_SOURCES = (".py", ".rb")
@@ -151,8 +152,10 @@ def load_toml(text: str) -> dict[str, Any]:
     """
     Parse TOML.
 
-    :raises ValueError: If the text is invalid.
+    :raises ValueError: If the text is invalid, or too long to parse within seconds.
     """
+    if len(text) > MAX_TOML_SIZE:
+        raise ValueError(f"it has more than {MAX_TOML_SIZE:,} characters")
     if sys.version_info >= (3, 11):
         import tomllib
     else:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable
+from functools import lru_cache
 
 from airflow_handoff.capabilities.dimensions import DimensionList
 from airflow_handoff.capabilities.modes import modes_by_name, nest
@@ -13,31 +14,40 @@ from airflow_handoff.suggestions import closest
 _WELL_FORMED = re.compile(r"[a-z][a-z0-9_-]{0,63}(\.[a-z][a-z0-9_-]{0,63})?")
 
 
-def mistake(name: str, declared: Collection[str], dimensions: DimensionList) -> tuple[str, str] | None:
+def mistake(
+    name: str, declared: Collection[str], dimensions: DimensionList, accepted: Collection[str] = ()
+) -> tuple[str, str] | None:
     """
     Return the problem and the fix for an unlisted name, or ``None`` if it can be a new dimension.
 
-    :param declared: All names in the manifest.
+    :param declared: All names in the manifest, both with and without their modes.
+    :param accepted: The names that the configuration lists as new, which are never misspellings.
     """
     if same := dimensions.by_any_name.get(name):
         return f"`{name}` is another name for `{same.name}`, which is also declared", "Remove one of the two."
     entry, _, mode = name.partition(".")
     known, all_modes = nest(dimensions.by_any_name), modes_by_name(dimensions)
-    if entry not in known and (meant := misspelling_of(entry, known, nest(declared))):
-        return f"`{entry}` is not a known dimension", f"Write `{meant}:`."
+    is_new = name in accepted or entry in accepted
+    if not is_new and entry not in known and (meant := misspelling_of(entry, known, declared)):
+        return f"`{entry}` is not a known dimension", _spelling_fix(meant, entry)
     if modes := all_modes.get(entry):
         if not mode or any(mode in others for others in all_modes.values()):
             current = [one for one, flat in modes.items() if flat in dimensions.by_name] or list(modes)
             example = ", ".join(f"{one}: {{supported: false}}" for one in current)
             return f"`{entry}` needs the modes {' and '.join(current)}", f"Write `{entry}: {{{example}}}`."
-        if meant := misspelling_of(mode, modes, [one for one, flat in modes.items() if flat in declared]):
-            return f"`{mode}` is not a known mode of `{entry}`", f"Write `{meant}:`."
+        declared_modes = [one for one, flat in modes.items() if flat in declared]
+        if not is_new and (meant := misspelling_of(mode, modes, declared_modes)):
+            return f"`{mode}` is not a known mode of `{entry}`", _spelling_fix(meant, name)
     if not _WELL_FORMED.fullmatch(name):
         return (
             f"`{name[:80]}` is not a valid name for a dimension",
             "Use at most 64 lowercase letters, digits, dashes and underscores, starting with a letter.",
         )
     return None
+
+
+def _spelling_fix(meant: str, name: str) -> str:
+    return f"Write `{meant}:`. If it is new, add '{name}' to `new_dimensions` for this SDK in handoff.toml."
 
 
 def misspelling_of(name: str, known: Iterable[str], declared: Collection[str]) -> str | None:
@@ -63,5 +73,6 @@ def misspelling_of(name: str, known: Iterable[str], declared: Collection[str]) -
     return None
 
 
-def _words(name: str) -> list[str]:
-    return re.split(r"[-_ ]+", name[:200].lower())
+@lru_cache(maxsize=1024)
+def _words(name: str) -> tuple[str, ...]:
+    return tuple(re.split(r"[-_ ]+", name[:200].lower()))

@@ -24,7 +24,6 @@ from airflow_handoff.capabilities.document import read_manifest
 from airflow_handoff.capabilities.evidence import evidence_path, manifest_of, read_evidence_beside
 from airflow_handoff.capabilities.manifest import is_entry
 from airflow_handoff.capabilities.modes import flatten_modes
-from airflow_handoff.capabilities.names import mistake
 from airflow_handoff.exceptions import CapabilitiesError
 
 _MANIFEST_NAME = re.compile(r"capabilities\.(ya?ml|json)")
@@ -57,6 +56,7 @@ def read_subject(source: SdkSource) -> Subject:
         read_evidence_beside(source.manifest),
         source.build_file,
         source.unmet,
+        source.new_dimensions,
     )
     return replace(subject, dimensions=subject.dimensions.for_manifest(subject.declared))
 
@@ -87,12 +87,13 @@ def read_claims(source: SdkSource) -> Claims:
     :raises CapabilitiesError: If either is unreadable or the manifest's structure is invalid.
     """
     subject = read_subject(source)
-    listed, declared, unknown = subject.dimensions, subject.declared, []
+    listed = subject.dimensions
+    unknown = []
     for section in SECTIONS:
         for name, entry in list(subject.section(section).items()):
             if name in listed.by_name:
                 continue
-            if isinstance(name, str) and is_entry(entry) and not mistake(name, declared, listed):
+            if isinstance(name, str) and is_entry(entry) and not subject.mistake_in(name):
                 unknown.append(placeholder(name, section))
             else:  # Only `check` reports it, so that a dimension with a new structure does not stop a table.
                 del subject.top[section][name]

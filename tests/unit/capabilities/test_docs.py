@@ -61,7 +61,7 @@ def test_documented_evidence() -> None:
     (shown,) = (block for language, block in BLOCKS if language == "json" and '"format"' in block)
     evidence = parse_evidence(shown, "page")
     assert parse_evidence(evidence_text(evidence), "x") == evidence
-    assert evidence.dimensions["failed"].passed == ("states/failed", "states/failed-by-exit")
+    assert evidence.dimensions["failed"].passed == ("states/failed", "states/failed-says-when")
 
 
 def test_every_rule_is_listed() -> None:

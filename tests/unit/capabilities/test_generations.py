@@ -167,6 +167,17 @@ def test_mistake_is_an_error_and_not_a_row(entry, fix):
     assert rows("new.yaml").keys() == declared(GO).keys()
 
 
+def test_new_name_that_resembles_a_known_one_can_be_accepted():
+    """The error names the setting, which turns it into a warning and a row."""
+    _, errors, _ = check(GO.replace("dag-args:", "dag-tags:"))
+    assert any("add 'dag-tags' to `new_dimensions`" in error["write"] for error in errors)
+    Path("handoff.toml").write_text('sdks = [{manifest = "new.yaml", new_dimensions = ["dag-tags"]}]')
+    _, errors, warnings = check(Path("new.yaml").read_text())
+    assert [one["rule"] for one in errors] == ["must-not-met"]
+    assert [one["rule"] for one in warnings] == ["unknown-dimension"]
+    assert "dag-tags" in rows("new.yaml")
+
+
 @pytest.mark.parametrize("name", NAMES)
 def test_one_wrong_character_is_a_misspelling_but_a_related_dimension_is_not(name):
     """No name that Airflow has chosen would have been refused when it was new."""

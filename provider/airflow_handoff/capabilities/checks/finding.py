@@ -11,6 +11,8 @@ from airflow_handoff.capabilities.dimensions import DimensionList
 from airflow_handoff.capabilities.document import Document
 from airflow_handoff.capabilities.evidence import Evidence
 from airflow_handoff.capabilities.locate import BuildFile
+from airflow_handoff.capabilities.modes import nest
+from airflow_handoff.capabilities.names import mistake
 from airflow_handoff.suggestions import closest
 
 SECTIONS = ("states", "capabilities")
@@ -52,6 +54,7 @@ class Subject:
     :param evidence: The recorded conformance results, if any.
     :param build_file: The SDK's build file, if configured.
     :param unmet: The MUST dimensions that are acknowledged as unsupported.
+    :param new_dimensions: The unknown names that are acknowledged as not being misspellings.
     """
 
     document: Document
@@ -60,6 +63,7 @@ class Subject:
     evidence: Evidence | None = None
     build_file: BuildFile | None = None
     unmet: tuple[str, ...] = ()
+    new_dimensions: tuple[str, ...] = ()
 
     @property
     def top(self) -> Mapping[Any, Any]:
@@ -76,6 +80,14 @@ class Subject:
     def declared(self) -> frozenset[str]:
         """The names in both sections."""
         return frozenset(str(name) for section in SECTIONS for name in self.section(section))
+
+    @cached_property
+    def _names_and_entries(self) -> frozenset[str]:
+        return self.declared.union(nest(self.declared))
+
+    def mistake_in(self, name: str) -> tuple[str, str] | None:
+        """Return the problem and the fix for an unlisted name, or ``None`` if it can be a new dimension."""
+        return mistake(name, self._names_and_entries, self.dimensions, self.new_dimensions)
 
     def entries(self) -> Iterator[tuple[str, str, Mapping[Any, Any]]]:
         """Yield section, name and fields of each entry that is a mapping."""

@@ -44,6 +44,8 @@ def schema_unknown_to_airflow(subject: Subject) -> Iterator[Finding]:
         write = f"Write `{key}: '{accepted[-1]}'`" + (
             f", or `min_airflow_version: '{'.'.join(map(str, later[0]))}'`." if later else "."
         )
+        if key == _KEY and later:
+            write += f" If the SDK supports both schemas, add `{_OLDEST}: '{accepted[-1]}'` instead."
         yield subject.finding("schema-unknown-to-airflow", (key,), message, write)
 
 

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 
 from airflow_handoff.capabilities.checks.finding import SECTIONS, Finding, Rule, Subject
 from airflow_handoff.capabilities.dimensions import known_dimensions
-from airflow_handoff.capabilities.names import mistake
 
 
 def unknown_dimension(subject: Subject) -> Iterator[Finding]:
@@ -19,7 +18,7 @@ def unknown_dimension(subject: Subject) -> Iterator[Finding]:
                     message = f"`{name}` is not one of the {section}"
                     write = f"Move it below `{dimension.section}:`."
                     yield subject.finding("unknown-dimension", keys, message, write)
-            elif problem := mistake(name, subject.declared, subject.dimensions):
+            elif problem := subject.mistake_in(name):
                 yield subject.finding("unknown-dimension", keys, *problem)
             else:
                 message = f"`{name}` is not a known dimension, so its tier and evidence are not checked"

@@ -22,6 +22,7 @@ def test_schema_unknown_to_airflow() -> None:
     assert all(fact in finding.message for fact in ("3.3", "2026-10-30", "2026-06-16"))
     assert (
         finding.write == "Write `supervisor_schema_version: '2026-06-16'`, or `min_airflow_version: '3.4'`."
+        " If the SDK supports both schemas, add `oldest_schema_version: '2026-06-16'` instead."
     )
 
 

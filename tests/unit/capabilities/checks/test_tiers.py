@@ -35,7 +35,7 @@ def test_unknown_dimension(section: str, name: str, write: str) -> None:
     data["states"].pop("skipped")
     data[section][name] = {"supported": False}
     (finding,) = found(unknown_dimension, data)
-    assert (finding.line, finding.rule, finding.write) == (
+    assert (finding.line, finding.rule, finding.write.partition(" If it is new")[0]) == (
         line_of(data, f"{name}:"),
         "unknown-dimension",
         write,
