@@ -5,8 +5,10 @@ from __future__ import annotations
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import sys
+from datetime import date
 from pathlib import Path
 
 import pytest
@@ -23,7 +25,7 @@ def files_of(page: str) -> dict[str, str]:
     """Return a page's code blocks that start with a file name."""
     found = {}
     for _, text in FENCE.findall((ROOT / "docs" / page).read_text()):
-        named = re.match(r"# (\S+\.(?:py|yaml))\n", text)
+        named = re.match(r"# (\S+\.(?:py|yaml|R))\n", text)
         if named:
             found[named[1]] = text
     return found
@@ -169,3 +171,22 @@ def test_llm_review_example(human: Human, tmp_path: Path) -> None:
     human.will("review", "Approve", by="ada", form={"reply": "Refunded."})
     human.will("review", "Approve", by="bob")
     assert human.run(path).xcom("send") == "Refunded."
+
+
+@pytest.mark.skipif(
+    not shutil.which("Rscript") and os.environ.get("CI") != "true", reason="R is not installed"
+)
+def test_r_recipe_returns_a_table_unchanged(tmp_path: Path, human: Human) -> None:
+    """Accents, dates, decimals, floats and missing values survive, and the approver can exclude a row."""
+    for name, text in files_of("language-sdks/without-an-sdk.md").items():
+        (tmp_path / name).write_text(text, encoding="utf-8")
+    human.will("review", "Approve", exclude={"000001": "Paid by phone"})
+    done = human.run(tmp_path / "reminders.py")
+    sent = done.xcom("extract")
+    returned = done.xcom("overdue")
+    days = [row.pop("days_overdue") for row in returned]
+    assert len(sent) == 5000
+    assert returned == sent
+    assert [str(row["amount"]) for row in returned] == [str(row["amount"]) for row in sent]
+    assert days == [row["due"] and (date(2026, 12, 31) - row["due"]).days for row in sent]
+    assert done.xcom("remind") == sum(1 for count in days if count and count > 330) - 1
