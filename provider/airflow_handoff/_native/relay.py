@@ -65,9 +65,16 @@ class ParseRelay:
         for frame in self._frames.feed(data):
             content = decode_payload(frame)
             if isinstance(content[1], dict) and content[1].get("type") == "DagFileParsingResult":
-                content[1] = self._finalize(content[1])
-            self._comm.sendall(encode_frame(content))
-            self._host.send(self._read_frame())
+                # The reply is empty. Sending it first lets the program exit and free its memory, which is
+                # about half of what parsing needs, before the Dags are validated.
+                self._host.send(encode_frame([content[0], None, None]))
+                self._forward([content[0], self._finalize(content[1])])
+            else:
+                self._host.send(self._forward(content))
+
+    def _forward(self, content: list[Any]) -> bytes:
+        self._comm.sendall(encode_frame(content))
+        return self._read_frame()
 
     def logs(self, data: bytes) -> None:
         """Forward log records."""
