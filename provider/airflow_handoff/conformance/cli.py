@@ -126,7 +126,7 @@ def run(
 
 
 @conformance.command("list")
-@click.option("--only", multiple=True, metavar="Select cases. Repeatable.", help="Only these; repeatable.")
+@click.option("--only", multiple=True, metavar="AREA|DIMENSION|TIER|CASE", help="Select cases. Repeatable.")
 @json_option
 def list_(only: tuple[str, ...], as_json: bool) -> None:
     """List the cases with their tier and dimension. Negative cases are marked with `-`.

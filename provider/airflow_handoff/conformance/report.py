@@ -5,6 +5,7 @@ from __future__ import annotations
 import html
 import json
 import re
+from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 from xml.etree import ElementTree
@@ -80,6 +81,7 @@ def summary_lines(report: Report) -> Iterator[str]:
     for tier in TIERS:
         cells = (str(report.tiers[tier][name]).rjust(w) for name, w in zip(shown, widths, strict=True))
         yield f"{tier:8}" + "  ".join(cells)
+    yield from _not_applicable_lines(report)
     for name in report.unproven:
         yield f"UNPROVEN  `{name}` is claimed but no case verified it: {report.why_unproven(name)}"
     passed = sum(one.verdict is Verdict.PASS for one in report.verdicts)
@@ -97,6 +99,17 @@ def summary_lines(report: Report) -> Iterator[str]:
         f"{name} (schema {report.schema}): {count} case{'s' * (count != 1)} in "
         f"{report.seconds:.1f} s; {outcome[report.exit_code]}.{named}"
     )
+
+
+def _not_applicable_lines(report: Report) -> Iterator[str]:
+    """Explain why MUST cases did not apply, so that they are not mistaken for passes."""
+    reasons = Counter(
+        "; ".join(one.reasons)
+        for one in report.verdicts
+        if one.verdict is Verdict.SILENT and one.result.case.tier == "MUST"
+    )
+    for reason, count in reasons.items():
+        yield f"not applicable ({count} MUST): {reason}"
 
 
 def to_data(report: Report, *, traces: bool = False) -> dict[str, Any]:

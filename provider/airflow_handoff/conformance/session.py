@@ -11,11 +11,12 @@ from pathlib import Path
 from airflow_handoff import __version__
 from airflow_handoff.capabilities.claims import current_version
 from airflow_handoff.capabilities.config import find_config
-from airflow_handoff.capabilities.dimensions import DimensionList
+from airflow_handoff.capabilities.dimensions import TIERS, DimensionList
 from airflow_handoff.capabilities.evidence import write_evidence_beside
 from airflow_handoff.capabilities.project import read_subject, sources_of
 from airflow_handoff.conformance.artifact import described
 from airflow_handoff.conformance.case import choose, load_cases
+from airflow_handoff.conformance.optional import OptionalFeatures
 from airflow_handoff.conformance.runner import CaseResult, Target, make_target, run_cases
 from airflow_handoff.conformance.verdict import KNOWN, Known, Report, build_report, read_known
 from airflow_handoff.exceptions import BundleError, ConformanceError
@@ -99,6 +100,7 @@ def conform(
     :raises CapabilitiesError: If the manifest cannot be read.
     """
     cases = load_cases()
+    only = tuple(only)
     chosen = choose(cases, only)
     claimed = read_manifest(manifest) if manifest else None
     if claimed:  # The report and the evidence use the manifest's names.
@@ -117,8 +119,11 @@ def conform(
     results = run_cases(
         [case.with_timeout_factor(timeout_factor) for case in chosen], target, jobs=jobs, done=done
     )
+    named = [choice for choice in only if choice not in TIERS]
+    selected_by_name = choose(cases, named) if named else ()
+    optional = OptionalFeatures(target, chosen if claimed else selected_by_name, timeout_factor)
     return build_report(
-        results,
+        [optional.excuse(result) for result in results],
         claims=claimed.claims if claimed else None,
         known=listed,
         sdk=claimed.sdk if claimed else "target",

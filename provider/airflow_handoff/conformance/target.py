@@ -16,6 +16,7 @@ TASKS: Mapping[str, str] = {
     "reschedule": "Reschedules itself by 60 seconds the first time. After that, it returns [try number, reschedule count].",
     "ask": "Requests human input with the subject `Publish?`, the options `yes` and `no`, the body `The report is ready.` and a field `reason` with the value `none`. Returns the chosen option.",
     "identity": "Returns [dag id, task id, run id, try number, map index].",
+    "previous_instance": "Requests the instance of this task in the previous Dag run, and returns nothing.",
     "xcom_roundtrip": "Reads the XCom of the task `upstream`, writes it under the key `copy`, and returns it. If there is none, it returns nothing.",
     "xcom_key": "Reads the XCom of the task `upstream` with the key `part` and returns it.",
     "xcom_instance": "Reads the XCom of instance 2 of the mapped task `mapped` and returns it.",

@@ -128,6 +128,14 @@ MINIATURES = (
     Miniature("a retry does not say why", "retries/says-why", "retry_reason=str(error)", 'retry_reason="it failed"'),
     Miniature("old XComs stay", "retries/clears-xcoms", 'context["xcom_keys_to_clear"] or ()', "()"),
     Miniature("old XComs go last", "retries/clears-first", _CLEAR + _CALL, _CALL + _CLEAR),
+    Miniature(
+        "old XComs are deleted without the map index", "retries/clears-its-own-xcoms",
+        '"DeleteXCom", key=key, map_index=ti["map_index"],', '"DeleteXCom", key=key,',
+    ),
+    Miniature(
+        "map index zero is omitted when deleting", "retries/clears-its-own-xcoms",
+        '"DeleteXCom", key=key, map_index=ti["map_index"],', '"DeleteXCom", key=key, map_index=ti["map_index"] or None,',
+    ),
     # retry-policy
     Miniature(
         "the policy's delay is lost", "retries/policy-later",
@@ -189,7 +197,22 @@ MINIATURES = (
         'ti["try_number"], ti["map_index"]]', 'ti["try_number"], -1]',
     ),
     Miniature("answers of threads are mixed up", "concurrency/threads", 'variable(f"v{n}")', 'variable(f"v{3 - n}")'),
+    Miniature(
+        "the previous instance is requested without the map index", "messages/previous-instance",
+        'task_id=ti["task_id"], map_index=ti["map_index"])', 'task_id=ti["task_id"])',
+    ),
     # xcom-read-write
+    Miniature(
+        "only the return value has the map index", "xcom/mapped-instance-writes",
+        'value=value, map_index=ti["map_index"],', 'value=value, map_index=ti["map_index"] if key == "return_value" else None,',
+    ),
+    Miniature(
+        "a read defaults to the map index of the reader", "xcom/mapped-instance-reads",
+        'pull("upstream", "part")', 'pull("upstream", "part", ti["map_index"])',
+    ),
+    Miniature(
+        "a read includes earlier runs", "xcom/reads-its-own-run", "include_prior_dates=False", "include_prior_dates=True",
+    ),
     Miniature("null is a value", "xcom/missing", "    if value is not None:\n        push", "    if True:\n        push"),
     Miniature("the length is not sent", "xcom/list-says-its-length", "len(result) if sized else None", "None"),
     Miniature("the instance is not sent", "xcom/instance", 'pull("mapped", index=2)', 'pull("mapped")'),
@@ -246,6 +269,10 @@ MINIATURES = (
     Miniature("a default is lost", "arguments/default", 'given = {"ratio": 0.5}', 'given = {"ratio": 0.0}'),
     Miniature("an XCom is not pulled", "arguments/from-an-xcom", _ARGUMENT, 'each.get("value", "")'),
     Miniature("types are not looked at", "arguments/wrong-type", "if not isinstance(given[name], kind):", "if False:"),
+    Miniature(
+        "an argument is read with the map index of the reader", "arguments/in-a-mapped-instance",
+        'pull(each["task_id"])', 'pull(each["task_id"], index=ti["map_index"])',
+    ),
     # task-logging
     Miniature("early records are lost", "logging/early", 'logs.sendall(b"".join(BUFFERED))', "pass"),
     Miniature("nothing is filtered", "logging/below-the-threshold", "if LEVELS[level] >= threshold(logger):", "if True:"),

@@ -211,6 +211,10 @@ def identity():
     return [ti["dag_id"], ti["task_id"], ti["run_id"], ti["try_number"], ti["map_index"]]
 
 
+def previous_instance():
+    request("GetPreviousTI", dag_id=ti["dag_id"], task_id=ti["task_id"], map_index=ti["map_index"])
+
+
 def xcom_roundtrip():
     value = pull("upstream")
     if value is not None:
@@ -317,6 +321,7 @@ TASKS = {
     "reschedule": reschedule,
     "ask": ask,
     "identity": identity,
+    "previous_instance": previous_instance,
     "xcom_roundtrip": xcom_roundtrip,
     "xcom_key": lambda: pull("upstream", "part"),
     "xcom_instance": lambda: pull("mapped", index=2),

@@ -83,17 +83,16 @@ def test_filter_by_area_dimension_tier_or_name():
         choose(cases, ["xcoms"])
 
 
-def test_documented_requirements_have_cases():
-    """The table in the conformance docs refers only to existing cases."""
-    page = (Path(__file__).parents[3] / "docs" / "language-sdks/conformance.md").read_text()
-    table = page.partition("## SDK responsibilities")[2]
-    lines = [line for line in table.splitlines() if line.startswith("| ") and "`" in line]
-    assert len(lines) >= 20
-    known = {case.name for case in load_cases()}
-    for line in lines:
-        named = re.findall(r"`([a-z-]+/[a-z-]+)`", line.split("|")[2])
-        assert named, line
-        assert set(named) <= known, (line, set(named) - known)
+def test_the_reference_states_a_rule_for_every_must_case():
+    """Each rule names existing cases, and a new MUST case needs a rule."""
+    page = (Path(__file__).parents[3] / "docs" / "reference/sdk-requirements.md").read_text()
+    documented = set()
+    for rule, cases in re.findall(r"^\| (.+\.) \| (.*) \|$", page, re.M):
+        named = re.findall(r"`([a-z-]+/[a-z-]+)`", cases)
+        assert named, rule
+        documented.update(named)
+    assert documented - {case.name for case in load_cases()} == set()
+    assert {case.name for case in load_cases() if case.tier == "MUST"} - documented == set()
 
 
 def test_timeout_factor_scales_only_timeouts():

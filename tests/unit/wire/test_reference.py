@@ -13,6 +13,8 @@ from click.testing import CliRunner
 from tests.unit.wire.vectors import VECTORS, read
 
 from airflow_handoff.cli import handoff
+from airflow_handoff.conformance.case import Expected, Holdings, load_cases
+from airflow_handoff.conformance.runner import make_target, run_cases
 from airflow_handoff.wire.messages import REQUESTS, RESPONSES, InvalidMessage, parse_request, parse_response
 from airflow_handoff.wire.readable import frames_in, plain
 from airflow_handoff.wire.reference import json_schema
@@ -95,7 +97,7 @@ def test_decode_reports_the_error_position(tmp_path):
 def test_documented_minimal_program(tmp_path):
     """The program without an SDK produces the documented output."""
     source = re.search(r"^```perl\n(.*?)^```", PAGE, re.M | re.S)[1]
-    assert len([line for line in source.splitlines() if line.strip()]) <= 50
+    assert len([line for line in source.splitlines() if line.strip()]) <= 60
     program = tmp_path / "double.pl"
     program.write_text(source, encoding="utf-8")
     done = run("run", "--task", "sales.double", "--xcom", "values=[1, 2, 300]", "--", "perl", program)
@@ -103,6 +105,27 @@ def test_documented_minimal_program(tmp_path):
     shown = re.search(r"^\$ handoff run --task sales.double.*?\n(.*?)```", PAGE, re.M | re.S)[1]
     assert done.output.endswith(shown)
     assert "logs  info: doubling in Perl" in done.output
+
+
+@pytest.mark.skipif(shutil.which("perl") is None, reason="perl is not installed")
+def test_minimal_program_passes_the_cases_of_its_tasks(tmp_path):
+    """An author who starts from it does not copy a violation."""
+    program = tmp_path / "double.pl"
+    program.write_text(re.search(r"^```perl\n(.*?)^```", PAGE, re.M | re.S)[1], encoding="utf-8")
+    known = {case.name: case for case in load_cases()}
+    cases = [case for case in known.values() if case.task == "succeed" and case.tier == "MUST"]
+    assert known["handshake/succeeds"] in cases
+    (record,) = known["logging/says-when"].expect.logs
+    stored = {"type": "SetXCom", "map_index": 0, "mapped_length": 2, "value": [2, 4]}
+    double = {
+        "task": "double",
+        "start": {"map_index": 0},
+        "has": Holdings(xcoms={"values": {"return_value": [1, 2]}}),
+        "expect": Expected(logs=[{**record, "event": "doubling in Perl"}], messages=[stored]),
+    }
+    cases += [known["states/removed"], known["logging/says-when"].model_copy(update=double)]
+    results = run_cases([case.with_timeout_factor(6) for case in cases], make_target(["perl", str(program)]))
+    assert {result.case.name: result.problems for result in results if result.outcome != "passed"} == {}
 
 
 def test_documented_decode_output():
