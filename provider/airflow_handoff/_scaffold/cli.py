@@ -17,11 +17,15 @@ from airflow_handoff.output import json_option
     "--check",
     "only_check",
     is_flag=True,
-    help="Only list missing or unfinished files, and exit with code 1 if there are any.",
+    help="Only list the remaining steps, and exit with code 1 if there are any.",
 )
 @json_option
 def new_language(name: str, title: str | None, only_check: bool, as_json: bool) -> None:
-    """Add the scaffolding for a new language SDK to this checkout. NAME must be lowercase.
+    """Write the files that a new language SDK needs into the current directory. NAME must be lowercase.
+
+    These are the capability manifest, the description of the conformance target, a README with the
+    compatibility matrix, and the hooks and CI workflow that update it. No file is overwritten. In a checkout
+    of Handoff, the SDK is added under sdks/ instead.
 
     \b
     Examples:
@@ -29,12 +33,14 @@ def new_language(name: str, title: str | None, only_check: bool, as_json: bool) 
       handoff new-language cpp --title C++
       handoff new-language --check zig
     """
-    from airflow_handoff._scaffold.language import find_repository, missing, unimplemented, write_language
+    from airflow_handoff._scaffold import language, standalone
 
-    root = find_repository(Path.cwd())
-    written = [] if only_check else write_language(root, name, title)
-    lacking = missing(root, name)
-    left = unimplemented(root, name)
+    checkout = language.find_checkout(Path.cwd())
+    root = checkout or Path.cwd()
+    layout = language if checkout else standalone
+    written = [] if only_check else layout.write_language(root, name, title)
+    lacking = layout.missing(root, name)
+    left = layout.unimplemented(root, name)
     if as_json:
         click.echo(json.dumps({"written": written, "missing": lacking, "unwritten": left}, indent=2))
     else:
@@ -42,9 +48,10 @@ def new_language(name: str, title: str | None, only_check: bool, as_json: bool) 
             click.echo(f"wrote    {path}")
         for line in lacking:
             click.echo(f"missing  {line}")
-        for line in left if only_check else ():
-            click.echo(f"to write {line}")
-        if not lacking and not only_check:
+        if only_check or not checkout:
+            for line in left:
+                click.echo(f"to write {line}")
+        if checkout and not lacking and not only_check:
             click.echo("Next, implement the SDK. See docs/language-sdks/new-language.md.")
         elif not lacking and not left:
             click.echo(f"All files for {name} are complete.")

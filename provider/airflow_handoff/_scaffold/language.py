@@ -1,10 +1,12 @@
-"""Generate and check the files that a new language SDK needs in this repository."""
+"""Generate and check the files that a new language SDK needs in a checkout of Handoff."""
 
 from __future__ import annotations
 
 import re
 from dataclasses import dataclass
 from pathlib import Path
+
+import yaml
 
 from airflow_handoff._scaffold.template import render_folder
 from airflow_handoff.capabilities.config import read_config
@@ -46,18 +48,12 @@ class ScaffoldFile:
     left: str = ""
 
 
-def find_repository(start: Path) -> Path:
-    """
-    Return the root of the Handoff checkout that contains a directory.
-
-    :raises ConformanceError: If the directory is not in a checkout.
-    """
+def find_checkout(start: Path) -> Path | None:
+    """Return the root of the Handoff checkout that contains a directory, if there is one."""
     for folder in (start, *start.parents):
         if (folder / "provider" / "airflow_handoff" / "coordinators").is_dir():
             return folder
-    raise ConformanceError(
-        f"{start} is not in a checkout of airflow-provider-handoff. Run this command inside one."
-    )
+    return None
 
 
 def write_language(root: Path, name: str, title: str | None = None) -> list[str]:
@@ -77,7 +73,11 @@ def write_language(root: Path, name: str, title: str | None = None) -> list[str]
         written.append(piece.path)
     config = root / CONFIG
     if not _is_listed(root, name):
-        listed = config.read_text(encoding="utf-8").rstrip("\n") + "\n" + _entry(name)
+        listed = (
+            config.read_text(encoding="utf-8").rstrip("\n")
+            + "\n"
+            + config_entry(f"sdks/{name}/capabilities.yaml")
+        )
         config.write_text(listed, encoding="utf-8")
         written.append(CONFIG)
     read = read_config(config)
@@ -113,19 +113,14 @@ def pieces(name: str, title: str | None = None) -> tuple[ScaffoldFile, ...]:
 
     :raises ConformanceError: If the name does not consist of lowercase letters and digits.
     """
-    if not _NAME.fullmatch(name):
-        hint = ". Use --title for the display name." if name else ""
-        raise ConformanceError(
-            f"The language name must consist of lowercase letters and digits, got {name!r}{hint}"
-        )
-    shown = escape(title or name.capitalize())
+    shown = display_name(name, title)
     texts = render_folder("new-language", {"name": name, "title": shown})
     return (
         ScaffoldFile(
-            f"sdks/{name}/capabilities.yaml", "the manifest", _manifest(name),
+            f"sdks/{name}/capabilities.yaml", "the manifest", manifest_text(name),
             start="  success: {supported: false}\n", left="the SDK's capabilities, starting with `success`",
         ),
-        ScaffoldFile(f"sdks/{name}/conformance/TARGET.md", "the conformance target", _target(shown)),
+        ScaffoldFile(f"sdks/{name}/conformance/TARGET.md", "the conformance target", target_text(shown)),
         ScaffoldFile(
             f"docs/language-sdks/sdk-{name}.md", "the user guide", texts["guide.md"],
             start="*To be written: ", left="how to write and build a task",
@@ -137,12 +132,29 @@ def pieces(name: str, title: str | None = None) -> tuple[ScaffoldFile, ...]:
     )  # fmt: skip
 
 
-def _manifest(name: str) -> str:
+def display_name(name: str, title: str | None) -> str:
+    """
+    Return the name of a language as Markdown.
+
+    :raises ConformanceError: If the name does not consist of lowercase letters and digits.
+    """
+    if not _NAME.fullmatch(name):
+        hint = ". Use --title for the display name." if name else ""
+        raise ConformanceError(
+            f"The language name must consist of lowercase letters and digits, got {name!r}{hint}"
+        )
+    return escape(title or name.capitalize())
+
+
+def manifest_text(name: str, schema: str = SCHEMA) -> str:
+    """Return a capability manifest that claims nothing."""
     lines = [
-        f"sdk: {name}",
+        f"sdk: {name if yaml.safe_load(name) == name else repr(name)}",
         "min_airflow_version: '3.3'",
-        f"supervisor_schema_version: '{SCHEMA}'",
+        f"supervisor_schema_version: '{schema}'",
     ]
+    if schema != SCHEMA:
+        lines.append(f"oldest_schema_version: '{SCHEMA}'")
     dimensions = known_dimensions().newest
     for section in ("states", "capabilities"):
         lines.append(f"{section}:")
@@ -154,15 +166,17 @@ def _manifest(name: str) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _target(title: str) -> str:
+def target_text(title: str, schema: str = SCHEMA) -> str:
+    """Return the description of the conformance target, with a checklist of its tasks."""
     parts = [
         f"# Conformance target for {title}\n\n"
         "Write one program that implements these tasks in the Dag `conformance`. Start with `succeed`, run\n"
-        "`handoff conformance run --only handshake/succeeds -- COMMAND`, and then add one task at a time.\n\n"
+        "`handoff conformance run --only handshake/succeeds -- COMMAND`, and then add one task at a time.\n"
+        "Report any other task as `removed`.\n\n"
         "Before it connects, the program must log `loading` at info level to the logger `conformance.load`.\n"
     ]
     newest = known_dimensions().newest
-    for tier, needed in needed_tasks((case.in_format(newest) for case in load_cases()), SCHEMA).items():
+    for tier, needed in needed_tasks((case.in_format(newest) for case in load_cases()), schema).items():
         heading = _TIERS.get(tier, f"Tasks that require supervisor schema {tier}")
         parts.append(f"\n## {heading}\n\n")
         for task, dimensions in needed.items():
@@ -172,11 +186,12 @@ def _target(title: str) -> str:
     return "".join(parts)
 
 
-def _entry(name: str) -> str:
+def config_entry(manifest: str) -> str:
+    """Return the entry of ``handoff.toml`` for a manifest that claims nothing."""
     known = known_dimensions().newest.dimensions
     musts = "".join(f'  "{one.name}",\n' for one in known if one.tier == "MUST" and not one.conditional)
     return (
-        f'\n[[sdks]]\nmanifest = "sdks/{name}/capabilities.yaml"\n'
+        f'\n[[sdks]]\nmanifest = "{manifest}"\n'
         "# Requirements not met yet. `handoff capabilities check --fix` removes entries once they are met.\n"
         f"unmet = [\n{musts}]\n"
     )

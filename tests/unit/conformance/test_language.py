@@ -119,12 +119,6 @@ def test_invalid_language_name(checkout, name):
     assert "lowercase" in done.output
 
 
-def test_requires_a_checkout(tmp_path, monkeypatch):
-    """Exit code 2."""
-    monkeypatch.chdir(tmp_path)
-    assert "not in a checkout of airflow-provider-handoff" in run("new-language", "zig").output
-
-
 def doubled(command, dag="numbers", **more):
     """Run the task of a starter project and return what it returned."""
     has = Holdings(xcoms={"values": {"return_value": [1, 2, 3]}})
