@@ -200,21 +200,15 @@ class Unannotated:
     id: int
 
 
-class Frame:
-    """Looks like a data frame."""
-
-    columns = ("id",)
-
-
 BAD_INPUT = {
     "repeated key": ([{"id": 1}, {"id": 2}, {"id": 1}], {}, "'1' in rows 1 and 3"),
     "missing key": ([{"id": 1}, {"id": None}], {}, "no 'id' in row 2"),
     "masked key": ([{"password": "x"}], {"row_key": "password"}, "masked"),
-    "nested cell": ([{"id": 1, "tags": ["a"]}], {}, "row 1, column 'tags'"),
+    "nested key": ([{"id": ["a"]}], {}, "row 1, column 'id'"),
     "NaN": ([{"id": 1, "score": 0.5}, {"id": 2, "score": float("nan")}], {}, "row 2, column 'score'"),
-    "rows": ([{"id": number} for number in range(2001)], {}, "2,001 rows"),
-    "columns": ([{"id": 1} | {f"c{number}": 1 for number in range(30)}], {}, "31 columns"),
-    "bytes": ([{"id": 1, "text": "x" * 2**21}], {}, "2 MB"),
+    "rows": ([{"id": number} for number in range(20_001)], {}, "20,001 rows"),
+    "columns": ([{"id": 1} | {f"c{number}": 1 for number in range(100)}], {}, "101 columns"),
+    "bytes": ([{"id": 1, "text": "x" * 20 * 2**20}], {}, "20 MB"),
     "before": (Question(result=[{"id": 1}], before=[{"id": 1}] * 2), {}, '"before" has the id'),
     "class": ([Unannotated(1)], {}, "list[Invoice] | Question"),
     "mixed": (
@@ -222,7 +216,6 @@ BAD_INPUT = {
         {"allow_exclude": True},
         'Row 1 of "before"',
     ),
-    "frame": (Frame(), {}, "to_dicts"),
     "field": ({"rows": [{"id": 1}]}, {}, '"rows.id"'),
     "edit key": ([{"id": 1, "a": 1}], {"edit": ["id"]}, "editable columns are ['a']"),
     "before without key": (Question(result=[1], before=[2]), {"row_key": None}, 'requires "row_key"'),

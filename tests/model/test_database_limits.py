@@ -9,8 +9,8 @@ from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM
 from tests.model.test_history import request_page, rows
 
+from airflow_handoff._results.comparison import first_difference
 from airflow_handoff.decorators import ask, once
-from airflow_handoff.hitl import digest
 
 ORDERS = ("oldest", "newest", "deadline", "dag", "subject")
 
@@ -27,7 +27,8 @@ def test_result_with_floats_is_approved_once(airflow, monkeypatch, value):
 @pytest.mark.parametrize("stored", [{"x": 10.7100001}, {"x": "10.71"}, {"x": 10.71, "y": 1}, None])
 def test_only_rounding_is_tolerated(stored):
     value = {"x": 9 * 1.19}
-    assert digest.of_stored(value, lambda: stored, str) == digest.of_value(value)
+    assert first_difference(value, stored) is not None
+    assert first_difference(value, {"x": 10.71}) is None
 
 
 def test_float_in_form(airflow):

@@ -194,10 +194,11 @@ class Payee(BaseModel):
     name: str = Field(alias="Empfänger")
 
 
-def test_a_model_that_airflow_cannot_read_back(airflow):
-    """The error names the remedy."""
-    assert Approval(airflow, Payee(Empfänger="Öz")).state("ask") == "failed"
-    assert "populate_by_name" in str(airflow.last_error)
+def test_a_model_with_an_alias_is_released(airflow):
+    """It needs no ``populate_by_name``."""
+    run = Approval(airflow, Payee(Empfänger="Öz"))
+    run.answer("ask", "Approve")
+    assert run.paid == [Payee(Empfänger="Öz")]
 
 
 def test_a_huge_result_needs_a_body(airflow):

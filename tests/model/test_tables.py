@@ -124,11 +124,11 @@ def test_the_summary_names_reverted_changes_and_fixed_totals(airflow):
 
 
 def test_a_list_that_no_answer_can_hold_is_approved_as_it_is(airflow):
-    """It is a read-only table, and its other fields stay editable."""
+    """It is a numbered table, and its other fields stay editable."""
     result = {"reference": "January", "invoices": invoices.rows(500)}
     run = Review(airflow, result, edit=True)
     page = run.open("ada")
-    assert (len(page.table()), "too many to correct" in page.text) == (500, True)
+    assert "of 500" in page.text
     page.enter("field-0", "Q1").press("Approve").press("Approve")
     assert run.paid == [result | {"reference": "Q1"}]
 

@@ -144,6 +144,8 @@ class RequestRunner:
         self.context, self.resumed, self.extra_kwargs = context, resumed, dict(extra_kwargs)
         self.notifications = Notifications(given, context, self.log, task._show)
         self._is_due_date = arguments.due_date(given.response_timeout) is not None
+        #: Where ``@task.approval`` keeps its ``HeldResult`` for this process.
+        self.held_result: Any = None
 
     # -- Start
 

@@ -4,24 +4,25 @@ from __future__ import annotations
 
 import dataclasses
 import json
-from collections.abc import Iterator, Mapping, Sequence
-from datetime import date, datetime, time, timedelta
-from decimal import Decimal
+from collections.abc import Collection, Mapping, Sequence
+from datetime import datetime
 from typing import Any
 
 from pydantic import BaseModel, RootModel
-from pydantic_core import to_jsonable_python
 
-from airflow_handoff._results import corrections
-from airflow_handoff.compat import comms, secrets
+from airflow_handoff._results import keys, masking
+from airflow_handoff._results.values import to_json
+from airflow_handoff.hitl.fields.registry import column_type
 from airflow_handoff.hitl.fields.tables import fits_control
+from airflow_handoff.hitl.fields.temporal import ZONED
 from airflow_handoff.hitl.markdown import MAX_CHARS
 from airflow_handoff.hitl.question import field_name
 from airflow_handoff.hitl.result import ENGLISH, rendered
 from airflow_handoff.hitl.state import ShownResult, ShownTable
 
-#: Subclasses come before their base classes.
-_FORMATS = {Decimal: "decimal", datetime: "date-time", date: "date", time: "time", timedelta: "duration"}
+#: The name of the single field that edits a result as a whole.
+VALUE_FIELD = "value"
+_COLLECTIONS = (list, tuple, set, frozenset)
 
 
 def shown(
@@ -31,45 +32,65 @@ def shown(
     is_private: bool,
     markdown: bool,
     table: ShownTable | None = None,
+    not_secret: Collection[str] = (),
 ) -> ShownResult:
     """Return the result as approvers see it, with secrets masked.
 
     :param fields: The form fields that correct it.
     :param table: Its table, whose rows are stored separately.
     """
+    found = ShownResult(is_private=is_private, table=table, not_secret=tuple(not_secret))
     if table is not None and table.field is None:
-        return ShownResult(value="{}", is_private=is_private, table=table)
+        return found.model_copy(update={"value": "{}"})
     if markdown and isinstance(result, str):
-        value = secrets.redacted(result) if len(result) <= MAX_CHARS else None
-        text = None if value is None else json.dumps(value, ensure_ascii=False)
-        return ShownResult(value=text, edited=tuple(fields), is_private=is_private, markdown=True)
-    if fields and not (isinstance(result, BaseModel) or corrections.is_edited_by_field(result, fields)):
-        result = {corrections.VALUE_FIELD: result}
-    full, editable = to_json(result), to_json(result, round_trip=True) if fields else {}
-    if table is not None:
-        del full[table.field]
+        text = json.dumps(masking.masked(result), ensure_ascii=False) if len(result) <= MAX_CHARS else None
+        return found.model_copy(update={"value": text, "edited": tuple(fields), "markdown": True})
+    if fields and not is_edited_by_field(result, fields):
+        result = {VALUE_FIELD: result}
+    omitted = table.field if table else None
+    full = json_without(result, omitted)
+    editable = json_without(result, omitted, round_trip=True) if fields else {}
     edited = tuple(key for key in editable if field_name(key) in fields)
-    found = ShownResult(
-        edited=edited,
-        in_form=tuple(key for key in edited if editable[key] == full[key] and fits_control(full[key])),
-        is_private=is_private,
-        table=table,
-    )
+    in_form = tuple(key for key in edited if editable[key] == full[key] and fits_control(full[key]))
+    found = found.model_copy(update={"edited": edited, "in_form": in_form})
     # Check the size first, because masking a huge result is slow.
     if len(json.dumps(full, ensure_ascii=False)) > 10 * MAX_CHARS:
         return found
-    value, types = json.dumps(secrets.redacted(full), ensure_ascii=False), json.dumps(schema([result]))
+    value = json.dumps(masking.masked(full, not_secret), ensure_ascii=False)
+    types = json.dumps(_record_schema([result], omitted) if omitted else schema([result]))
     described = found.model_copy(update={"value": value, "types": types})
     return described if len(rendered(described, ENGLISH)) <= MAX_CHARS else found
 
 
+def is_edited_by_field(value: Any, names: Collection[str] | None) -> bool:
+    """Return whether each key is a field. A dataclass is one field, unless ``edit`` names its attributes."""
+    if isinstance(value, BaseModel):
+        return True
+    fields = keys.fields_of(value) if keys.is_record(value) else {}
+    if dataclasses.is_dataclass(value) and VALUE_FIELD not in fields:
+        return names is not None and VALUE_FIELD not in names
+    return bool(fields)
+
+
+def json_without(result: Any, field: str | None, *, round_trip: bool = False) -> Any:
+    """Return a result as JSON values, without the *field* that has its table."""
+    if field is None:
+        return to_json(result, round_trip=round_trip)
+    if isinstance(result, BaseModel):
+        fields = to_json(result, round_trip=round_trip)
+        return {key: value for key, value in fields.items() if key != field}
+    others = {key: value for key, value in keys.fields_of(result).items() if key != field}
+    return to_json(others, round_trip=round_trip)
+
+
 def in_order_of(shown: ShownResult, earlier: ShownResult) -> ShownResult:
     """Restore the order of fields and columns, which PostgreSQL does not keep in an XCom."""
-    texts = {name: (getattr(shown, name), getattr(earlier, name)) for name in ("value", "types")}
-    ordered = {name: _ordered(*map(json.loads, pair)) for name, pair in texts.items() if None not in pair}
-    return shown.model_copy(
-        update={name: json.dumps(one, ensure_ascii=False) for name, one in ordered.items()}
-    )
+    if shown.value is None or earlier.value is None:
+        return shown
+    value = _ordered(json.loads(shown.value), json.loads(earlier.value))
+    types = _ordered(json.loads(shown.types), json.loads(earlier.types))
+    texts = {"value": json.dumps(value, ensure_ascii=False), "types": json.dumps(types, ensure_ascii=False)}
+    return shown.model_copy(update=texts)
 
 
 def _ordered(value: Any, like: Any) -> Any:
@@ -80,57 +101,68 @@ def _ordered(value: Any, like: Any) -> Any:
     return value
 
 
-def to_json(value: Any, *, round_trip: bool = False) -> Any:
-    """Convert a value to JSON types. With *round_trip*, computed fields are omitted."""
-    return to_jsonable_python(
-        value, by_alias=True, round_trip=round_trip, inf_nan_mode="strings", fallback=_content
-    )
-
-
-def _content(value: Any) -> Any:
-    """Return the data of a data frame, an array or a custom class. Their ``str()`` is abbreviated."""
-    for method in ("to_dict", "tolist"):
-        if hasattr(value, method):
-            return getattr(value, method)()
-    try:
-        encoded = comms.encoded(value)
-    except TypeError:  # Only a custom XCom backend can store it.
-        return str(value)
-    return encoded.get("__data__", encoded) if isinstance(encoded, dict) else encoded
-
-
 def schema(values: Sequence[Any]) -> dict[str, Any]:
     """Return the labels and formats that JSON loses, for the values at one position such as a column."""
-    present = [one.root if isinstance(one, RootModel) else one for one in values if one is not None]
-    if not present:
+    classes = set(map(type, values)) - {type(None)}
+    if not classes:
         return {}
-    if all(isinstance(one, list | tuple | set | frozenset) for one in present):
+    if any(issubclass(cls, RootModel) for cls in classes):
+        return schema([one.root if isinstance(one, RootModel) else one for one in values])
+    present = [one for one in values if one is not None]
+    if all(issubclass(cls, _COLLECTIONS) for cls in classes):
         return {"type": "array", "items": schema([item for one in present for item in one])}
-    if all(isinstance(one, BaseModel | Mapping) or dataclasses.is_dataclass(one) for one in present):
-        columns: dict[str, tuple[dict[str, Any], list[Any]]] = {}
-        for key, about, item in (field for one in present for field in _fields(one)):
-            columns.setdefault(key, (about, []))[1].append(item)
-        described = {key: schema(items) | about for key, (about, items) in columns.items()}
-        return {"type": "object", "properties": described}
-    formats = {
-        next((name for cls, name in _FORMATS.items() if isinstance(one, cls)), None)
-        for one in present
-        if type(one) not in (int, float)
+    if all(issubclass(cls, BaseModel | Mapping) or dataclasses.is_dataclass(cls) for cls in classes):
+        return _record_schema(present)
+    types = {column_type(cls) for cls in classes - {int, float}}
+    only = types.pop() if len(types) == 1 else None
+    return only.schema if only and only.format else {}
+
+
+def _record_schema(records: Sequence[Any], omitted: str | None = None) -> dict[str, Any]:
+    columns: dict[str, list[Any]] = {}
+    for record in records:
+        for key, item in keys.fields_of(record).items():
+            columns.setdefault(str(key), []).append(item)
+    labels = labels_of(records)
+    properties = {
+        key: schema(items) | labels.get(key, {}) for key, items in columns.items() if key != omitted
     }
-    return {"type": "string", "format": formats.pop()} if len(formats) == 1 and None not in formats else {}
+    return {"type": "object", "properties": properties}
 
 
-def _fields(record: Any) -> Iterator[tuple[str, dict[str, Any], Any]]:
-    """Yield the JSON key, the annotations and the value of each field."""
-    if isinstance(record, Mapping):
-        yield from ((str(key), {}, item) for key, item in record.items())
-    elif isinstance(record, BaseModel):
-        model = type(record)
-        declared: dict[str, Any] = {**model.model_fields, **model.model_computed_fields}
-        for name, field in declared.items():
-            key = getattr(field, "serialization_alias", None) or field.alias or name
-            title = {"title": field.title or key.title().replace("_", " ")}  # As in the form's schema.
-            about = {**title, "readOnly": True} if name in model.model_computed_fields else title
-            yield key, about, getattr(record, name)
-    else:
-        yield from ((field.name, {}, getattr(record, field.name)) for field in dataclasses.fields(record))
+def column_schema(cells: Sequence[Any]) -> dict[str, Any]:
+    """Like :func:`schema`, but also name the types that JSON keeps, by which a table is filtered."""
+    if formatted := schema(cells):
+        return formatted
+    types = {column_type(cls) for cls in set(map(type, cells)) - {type(None)}}
+    if types == {column_type(int), column_type(float)}:
+        types = {column_type(float)}
+    only = types.pop() if len(types) == 1 else None
+    return only.schema if only else {}
+
+
+def zone_of(cells: Sequence[Any]) -> dict[str, bool]:
+    """Return the keyword that says whether a column of date-times has a time zone, if all of them agree."""
+    present = [cell for cell in cells if cell is not None]
+    if not all(isinstance(cell, datetime) for cell in present):
+        return {}
+    zoned = {cell.tzinfo is not None for cell in present}
+    return {ZONED: zoned.pop()} if len(zoned) == 1 else {}
+
+
+def labels_of(records: Sequence[Any]) -> dict[str, dict[str, Any]]:
+    """Return the title of each field of the models among *records*, and mark the computed ones."""
+    labels: dict[str, dict[str, Any]] = {}
+    for model in dict.fromkeys(map(type, records)):
+        if not issubclass(model, BaseModel):
+            continue
+        for key, name in keys.attributes(model).items():
+            labels.setdefault(key, {"title": _title(model.model_fields[name].title, key)})
+        for key, name in keys.computed_attributes(model).items():
+            title = _title(model.model_computed_fields[name].title, key)
+            labels.setdefault(key, {"title": title, "readOnly": True})
+    return labels
+
+
+def _title(declared: str | None, key: str) -> str:
+    return declared or key.title().replace("_", " ")  # As in the form's schema.

@@ -7,13 +7,14 @@ import re
 from collections.abc import Mapping
 from dataclasses import is_dataclass
 from decimal import Decimal
-from typing import Any, TypeGuard, get_args
+from typing import Any, TypeGuard, get_args, get_origin
 
 from airflow.sdk import Param
 from pydantic import BaseModel, TypeAdapter, ValidationError
 from pydantic.json_schema import GenerateJsonSchema
 from pydantic_core import to_jsonable_python
 
+from airflow_handoff._results import keys
 from airflow_handoff.compat.taskflow import allow_deserialization
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields.schema import json_types
@@ -41,10 +42,28 @@ class _FormSchema(GenerateJsonSchema):
         return {"type": ["string", "number"], "format": "decimal", **numbers}
 
 
-def schema_of(annotation: Any) -> dict[str, Any]:
-    """Return the JSON Schema of a type for use in a form."""
+class _ResultSchema(_FormSchema):
+    def model_schema(self, schema: Any) -> dict[str, Any]:
+        """Name each field by the key that it has in the result, which may not be the one for input."""
+        described = super().model_schema(schema)
+        model = schema["cls"]
+        renamed = {keys.input_key(model, name): keys.json_key(model, name) for name in model.model_fields}
+        if "properties" in described:
+            described["properties"] = {
+                renamed.get(name, name): field for name, field in described["properties"].items()
+            }
+        if "required" in described:
+            described["required"] = [renamed.get(name, name) for name in described["required"]]
+        return described
+
+
+def schema_of(annotation: Any, *, by_key: bool = False) -> dict[str, Any]:
+    """Return the JSON Schema of a type for use in a form.
+
+    :param by_key: Whether the form corrects a value of this type, as opposed to creating one.
+    """
     generate = annotation.model_json_schema if is_model(annotation) else TypeAdapter(annotation).json_schema
-    schema: dict[str, Any] = generate(schema_generator=_FormSchema)
+    schema: dict[str, Any] = generate(schema_generator=_ResultSchema if by_key else _FormSchema)
     for part in (schema, *schema.get("$defs", {}).values()):
         if "properties" in part:
             part["propertyOrder"] = list(part["properties"])
@@ -68,18 +87,22 @@ def params_of(form: Any) -> dict[str, Any]:
     if is_model(form):
         return dict(model_params(form))
     if isinstance(form, BaseModel):
-        return dict(model_params(type(form), to_json_value(form, "the form")))
+        values = keys.as_input(type(form), to_json_value(form, "the form"))
+        return dict(model_params(type(form), values))
     if isinstance(form, Mapping):
         return dict(form)
     raise InvalidQuestion(f'"form" must be a mapping of params or a pydantic model, got {form!r}.')
 
 
-def model_params(model: type[BaseModel], values: Mapping[str, Any] | None = None) -> dict[str, Param]:
+def model_params(
+    model: type[BaseModel], values: Mapping[str, Any] | None = None, *, by_key: bool = False
+) -> dict[str, Param]:
     """Return a ``Param`` for each field of *model*, with its type, default, description and constraints.
 
     :param values: Overrides the model's defaults.
+    :param by_key: See :func:`schema_of`.
     """
-    described = schema_of(model)
+    described = schema_of(model, by_key=by_key)
     definitions = described.get("$defs", {})
     described = inlined(described, definitions)  # The schema of a recursive model is a reference.
     params = {}
@@ -100,7 +123,7 @@ def model_params(model: type[BaseModel], values: Mapping[str, Any] | None = None
 def _default(model: type[BaseModel], name: str) -> Any:
     """Compute a default that is not in the schema, such as that of a default factory."""
     for field_name, field in model.model_fields.items():
-        if name in (field_name, field.alias):
+        if name in (field_name, keys.input_key(model, field_name)):
             return to_json_value(field.get_default(call_default_factory=True), f"the default of {name!r}")
     return None
 
@@ -172,13 +195,10 @@ def register_model(model: type) -> None:
 
 def register_rows(annotation: Any) -> None:
     """Like :func:`register_model`, for the models and dataclasses in an annotation such as ``list[Row]``."""
+    is_class = isinstance(annotation, type) and get_origin(annotation) is None
+    if is_class and (is_model(annotation) or is_dataclass(annotation)) and "." not in annotation.__qualname__:
+        allow_deserialization(annotation)
     for inner in get_args(annotation):
-        if (
-            isinstance(inner, type)
-            and (is_model(inner) or is_dataclass(inner))
-            and "." not in inner.__qualname__
-        ):
-            allow_deserialization(inner)
         register_rows(inner)
 
 

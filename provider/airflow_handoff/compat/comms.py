@@ -19,6 +19,12 @@ def send(message: Any) -> Any:
     return task_runner.SUPERVISOR_COMMS.send(message)
 
 
+def status_of(error: Exception) -> int | None:
+    """Return the HTTP status with which a request of the task was refused, if that is what *error* means."""
+    detail = getattr(getattr(error, "error", None), "detail", None)
+    return detail.get("status_code") if isinstance(detail, Mapping) else None
+
+
 def is_running(context: Any) -> bool:
     """Return whether *context* comes from a task runner, as opposed to a unit test."""
     from airflow.sdk.execution_time.task_runner import RuntimeTaskInstance

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import hashlib
 import json
-import math
 from collections.abc import Callable, Mapping, Sequence
+from datetime import date
+from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
 from pydantic import BaseModel
@@ -61,58 +62,38 @@ def names(digest: str, question: Question, result_digest: str | None = None) -> 
     return digest in (_sha256(asked), _sha256(asked | users))
 
 
-def of_value(value: Any, encode: Callable[[Any], Any] | None = None) -> str:
+def of_value(value: Any, encode: Callable[[Any], Any] | None = None, *, computed: bool = True) -> str:
     """Return the SHA-256 of a value's canonical JSON, which is stable across an XCom round trip.
 
     :param encode: Converts objects that are not JSON serializable.
+    :param computed: Whether to include the computed fields of models.
     """
-    return _sha256(_plain(value, encode))
-
-
-def of_stored(value: Any, read_back: Callable[[], Any], encode: Callable[[Any], Any]) -> str:
-    """Return :func:`of_value` for a value as the database stored it. MySQL can change a float's last digit.
-
-    :param read_back: Reads the stored value, which is ignored if it differs by more than such rounding.
-    """
-    plain = _plain(value, encode)
-    if _has_float(plain) and _is_rounded(plain, stored := _plain(read_back(), encode)):
-        return _sha256(stored)
-    return _sha256(plain)
-
-
-def _has_float(value: Any) -> bool:
-    if isinstance(value, (dict, list)):
-        return any(map(_has_float, value.values() if isinstance(value, dict) else value))
-    return isinstance(value, float)
-
-
-def _is_rounded(value: Any, stored: Any) -> bool:
-    if isinstance(value, dict) and isinstance(stored, dict):
-        return value.keys() == stored.keys() and all(_is_rounded(value[key], stored[key]) for key in value)
-    if isinstance(value, list) and isinstance(stored, list):
-        return len(value) == len(stored) and all(map(_is_rounded, value, stored))
-    if isinstance(value, float) and type(stored) in (int, float):
-        return math.isclose(value, stored, rel_tol=1e-15)
-    return type(value) is type(stored) and bool(value == stored)
+    return _sha256(_plain(value, encode, round_trip=not computed))
 
 
 def _sha256(value: Any) -> str:
     return hashlib.sha256(json.dumps(value, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
 
 
-def _plain(value: Any, encode: Callable[[Any], Any] | None = None) -> Any:
+def _plain(value: Any, encode: Callable[[Any], Any] | None = None, *, round_trip: bool = False) -> Any:
     """Normalize a value for hashing, because databases change the representation of JSON numbers."""
-    if isinstance(value, BaseModel):
-        value = value.model_dump(by_alias=True)
-    if isinstance(value, Mapping):
-        return {str(key): _plain(item, encode) for key, item in value.items()}
-    if isinstance(value, (set, frozenset)):
-        return sorted((_plain(item, encode) for item in value), key=json.dumps)
-    if isinstance(value, (list, tuple)):
-        return [_plain(item, encode) for item in value]
-    if value is None or isinstance(value, (str, bool)):
-        return value
-    if isinstance(value, (int, float)):
-        is_integer = isinstance(value, int) or value.is_integer()
-        return int(value) if is_integer and abs(value) < _EXACT else float(value)
-    return to_jsonable_python(value, by_alias=True, fallback=encode)
+
+    def plain(value: Any) -> Any:
+        if value is None or isinstance(value, (str, bool)):
+            return value
+        if isinstance(value, (int, float)):
+            is_integer = isinstance(value, int) or value.is_integer()
+            return int(value) if is_integer and abs(value) < _EXACT else float(value)
+        if type(value) in (Decimal, date):  # These are frequent in tables, and Pydantic writes the same.
+            return str(value)
+        if isinstance(value, BaseModel):
+            return plain(value.model_dump(by_alias=True, round_trip=round_trip))
+        if isinstance(value, Mapping):
+            return {str(key): plain(item) for key, item in value.items()}
+        if isinstance(value, (set, frozenset)):
+            return sorted(map(plain, value), key=json.dumps)
+        if isinstance(value, (list, tuple)):
+            return list(map(plain, value))
+        return to_jsonable_python(value, by_alias=True, round_trip=round_trip, fallback=encode)
+
+    return plain(value)

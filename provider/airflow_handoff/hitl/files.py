@@ -9,7 +9,12 @@ import zlib
 from pydantic import BaseModel, ConfigDict
 
 MB = 1024 * 1024
-MAX_ATTACHMENTS, MAX_FILE_BYTES, MAX_TOTAL_BYTES = 10, 5 * MB, 10 * MB
+MAX_ATTACHMENTS = 10
+MAX_FILE_BYTES = 5 * MB
+MAX_TOTAL_BYTES = 10 * MB
+#: The proposed rows of a table as JSON. Restored rows and corrections can make the released ones larger.
+MAX_TABLE_BYTES = 20 * MB
+_MAX_UNPACKED_BYTES = 3 * MAX_TABLE_BYTES
 
 
 class File(BaseModel):
@@ -42,7 +47,7 @@ def packed(content: bytes) -> str:
 def unpacked(text: str, sha256: str) -> bytes | None:
     """Reverse :func:`packed`. Return ``None`` unless the content has the given hash."""
     try:
-        content = zlib.decompressobj().decompress(base64.b64decode(text), MAX_TOTAL_BYTES)
+        content = zlib.decompressobj().decompress(base64.b64decode(text), _MAX_UNPACKED_BYTES)
     except (ValueError, zlib.error):
         return None
     return content if hashlib.sha256(content).hexdigest() == sha256 else None

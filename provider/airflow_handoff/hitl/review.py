@@ -11,12 +11,12 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
-from airflow_handoff.hitl.correction import Action, Change, Correction
+from airflow_handoff.hitl.correction import Action, Correction
 from airflow_handoff.hitl.fields import FieldType, Formats, tables, type_of
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.display import defaults
 from airflow_handoff.hitl.files import File
-from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Answer, FormField, Vote
+from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Answer, FormField
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.text import visible
 from airflow_handoff.hitl.values import input_errors, shortened
@@ -249,24 +249,3 @@ class Review:
     def name(self, key: str) -> str:
         """Return how messages refer to a row."""
         return visible(key) if self.table.key else f"Row {key}"
-
-    def described(self, change: Correction, formats: Formats) -> Change:
-        """Format a change for reading."""
-        return change.shown(formats)
-
-
-def authors(votes: Sequence[Vote]) -> dict[tuple[str, str | None], str]:
-    """Return who last changed each cell and, under the column ``None``, each exclusion."""
-    found: dict[tuple[str, str | None], str] = {}
-    for vote in votes:
-        if vote.respondent is None:
-            continue
-        old, new = (Patch.of({name: pair[side] for name, pair in vote.changed.items()}) for side in (0, 1))
-        for key, cells in new.changes.items():
-            was = old.changes.get(key, {})
-            found |= {
-                (key, name): vote.respondent.name for name in cells if was.get(name, ...) != cells[name]
-            }
-        reasons = new.excluded.items()
-        found |= {(key, None): vote.respondent.name for key, why in reasons if old.excluded.get(key) != why}
-    return found

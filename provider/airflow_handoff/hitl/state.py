@@ -206,6 +206,9 @@ class ShownResult(_Part):
     :param is_outdated: Whether a vote has corrected the form since the task computed *value*.
     :param notice: Why the request was opened again, in Markdown.
     :param table: The result's table, whose rows are not in *value*.
+    :param not_secret: The keys and columns that are shown although their name is sensitive.
+    :param stored_digest: The digest of the proposed result without its computed fields, which may depend on
+        the day. Before 0.4, requests have none, and their result was not compared with its XCom.
     """
 
     value: str | None = None
@@ -217,6 +220,8 @@ class ShownResult(_Part):
     is_outdated: bool = False
     notice: str = ""
     table: ShownTable | None = None
+    not_secret: tuple[str, ...] = ()
+    stored_digest: str | None = None
 
     @property
     def is_correctable(self) -> bool:

@@ -157,8 +157,11 @@ class ApprovalTaskArguments(ApprovalArguments, total=False):
 
     form: Form | None
     edit: bool | str | Sequence[str]
-    row_key: str | None
+    row_key: str | Sequence[str] | None
     allow_exclude: bool
+    not_secret: str | Sequence[str] | None
+    sum_columns: str | Sequence[str] | None
+    sum_by: str | None
     markdown: bool
     ignore_downstream_trigger_rules: bool
     fail_on_reject: bool

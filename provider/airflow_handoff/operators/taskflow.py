@@ -6,34 +6,30 @@ The decorated function runs once, before the request opens, and returns the body
 from __future__ import annotations
 
 import asyncio
-import functools
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, get_args, get_type_hints
 
 from airflow.sdk import Param
-from pydantic import BaseModel, ValidationError
+from pydantic import BaseModel
 
-from airflow_handoff._request import arguments, dagchecks, files
+from airflow_handoff._request import arguments, dagchecks
 from airflow_handoff._request.expansion import matcher_of
-from airflow_handoff._results import corrections, display, modelform
-from airflow_handoff._results.pending import PendingResult
-from airflow_handoff._results.table import Table, patch_form, text_difference
+from airflow_handoff._results import held, modelform
+from airflow_handoff._results.held import HeldResult, ResultChanged, StoredProposal
+from airflow_handoff._results.options import ResultOptions
 from airflow_handoff._store import keys
-from airflow_handoff.compat import comms, decimals
 from airflow_handoff.compat.structure import MappedOperator, checking_mapped
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import digest
-from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.markdown import MAX_CHARS
 from airflow_handoff.hitl.policy import CONTINUE
 from airflow_handoff.hitl.question import PATCH_FIELDS, Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.result import ENGLISH, editing_fields, rendered
-from airflow_handoff.hitl.review import Review
-from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
+from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Refused
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
@@ -53,11 +49,9 @@ if TYPE_CHECKING:
 #: The XCom that stores the function's result while it is pending approval, and after a rejection.
 RESULT_KEY = keys.XCom.PENDING_RESULT
 #: The XCom that lists the reviewer's corrections, with each field's value before and after.
-DIFF_KEY = "diff"
+DIFF_KEY = held.DIFF_KEY
 #: The XCom that lists the rows that were excluded from a table.
-EXCLUDED_KEY = "excluded"
-#: The attachment that compares a text result with ``before``.
-_TEXT_DIFF = "changes.diff"
+EXCLUDED_KEY = held.EXCLUDED_KEY
 _KEEP: Any = object()
 _EXCHANGED = (
     f"Asked again: the result that waited for approval (XCom {RESULT_KEY}) was changed after it had been "
@@ -270,11 +264,15 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         to those fields. The task returns the corrected result, and the ``diff`` XCom has each changed field's
         value before and after. A name can also be a column of a table, such as ``invoices.amount``.
     :param row_key: The column that identifies each row of the result, such as ``sku``, or of one of its
-        fields, such as ``invoices.number``. The rows are then reviewed as a table.
+        fields, such as ``invoices.number``, or a list of such columns. The rows are then reviewed as a table.
     :param allow_exclude: Whether reviewers can exclude rows, each with a reason. The ``excluded`` XCom lists
         them.
     :param markdown: Whether to render a string result as Markdown, which hides its formatting characters from
         the approver. By default, it is shown character for character.
+    :param not_secret: The fields and columns to show although Airflow would mask them because of their name,
+        such as ``token_price``.
+    :param sum_columns: The columns of a table whose sums approvers see. By default, the page chooses them.
+    :param sum_by: The column for each of whose values the sums are separate, such as ``currency``.
     """
 
     custom_operator_name: str = "@task.approval"
@@ -287,15 +285,21 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         python_callable: Callable[..., Any],
         edit: bool | str | Sequence[str] = False,
         markdown: bool = False,
-        row_key: str | None = None,
+        row_key: str | Sequence[str] | None = None,
         allow_exclude: bool = False,
+        not_secret: str | Sequence[str] | None = None,
+        sum_columns: str | Sequence[str] | None = None,
+        sum_by: str | None = None,
         **kwargs: Any,
     ) -> None:
-        self.edit, self.markdown, self.row_key, self.allow_exclude = edit, markdown, row_key, allow_exclude
-        if row_key is not None and not (isinstance(row_key, str) and row_key):
-            raise InvalidQuestion(f'"row_key" must be the name of one column, got {row_key!r}.')
-        if allow_exclude and row_key is None:
-            raise InvalidQuestion('"allow_exclude" requires "row_key", the column that identifies each row.')
+        self.edit = edit
+        self.markdown = markdown
+        self.row_key = row_key
+        self.allow_exclude = allow_exclude
+        self.not_secret = not_secret
+        self.sum_columns = sum_columns
+        self.sum_by = sum_by
+        self._result_options(python_callable)  # Report invalid arguments when the Dag is parsed.
         super().__init__(python_callable=python_callable, **kwargs)
         _check_on_reject(self.policy.get("on_reject"))
         hint = return_annotation(python_callable)
@@ -306,12 +310,30 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         super()._register_models(function, given)
         if modelform.is_model(hint := return_annotation(function)):
             modelform.register_model(hint)
-        if given.get("row_key") or given.get("edit"):
-            modelform.register_rows(hint)
+        modelform.register_rows(hint)
 
     @property
     def _continues(self) -> bool:
         return False  # Downstream tasks would run without a result.
+
+    def _result_options(self, function: Callable[..., Any]) -> ResultOptions:
+        return ResultOptions(
+            hint=return_annotation(function),
+            edit=self.edit,
+            markdown=self.markdown,
+            row_key=self.row_key,
+            allow_exclude=self.allow_exclude,
+            not_secret=self.not_secret,
+            sum_columns=self.sum_columns,
+            sum_by=self.sum_by,
+        )
+
+    def _held_result(self, run: RequestRunner) -> HeldResult:
+        if run.held_result is None:
+            options = self._result_options(self.python_callable)
+            run.held_result = HeldResult(options, run, has_multiple_outputs=bool(self.multiple_outputs))
+        found: HeldResult = run.held_result
+        return found
 
     def _new_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
         _check_on_reject(self.policy.get("on_reject"))  # It may be a template.
@@ -321,196 +343,93 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         if "result" not in given:  # The body is the result.
             given["result"] = given.get("body")
             given |= {"body": None} if "body" in given else {}
-        question, shown = self._held(run, given)
-        return self._with_result(run, self._state_of(run, question, may_approve), given, shown)
+        question, stored = self._store_proposal(run, given)
+        return stored.bound(self._state_of(run, question, may_approve))
 
-    def _held(self, run: RequestRunner, given: Mapping[str, Any]) -> tuple[Question, ShownResult | None]:
-        """Store a result, and return its question and its description for approvers.
+    def _store_proposal(
+        self, run: RequestRunner, given: Mapping[str, Any]
+    ) -> tuple[Question, StoredProposal]:
+        """Store a result, and return the question that asks for its approval.
 
         :param given: The fields of a :class:`Question`, including the result.
         """
-        result, body = given["result"], given.get("body", run.arguments.body)
+        result = given["result"]
         if isinstance(result, BaseModel) and type(result) is not self.result_model:
             raise InvalidQuestion(
                 f"{self.python_callable.__qualname__} returns a {type(result).__qualname__}. Annotate "
                 f"it with `-> {type(result).__qualname__}`, or `-> {type(result).__qualname__} | Question`, "
                 "so that downstream tasks can deserialize the result."
             )
-        table, edit = self._store_result(run, result, given.get("before"))
+        body = given.get("body", run.arguments.body)
+        stored = self._held_result(run).store(result, given.get("before"), body)
         overrides = {name: value for name, value in given.items() if name != "before"}
-        if self.edit or table:
-            overrides["form"] = self._form_for(run, given, edit, table)
-        if result is None:
-            return Question(**overrides), None
+        if self.edit or stored.proposal.table:
+            overrides["form"] = _form_for(run, given, stored)
+        shown = stored.shown
         is_text = isinstance(result, str)
-        is_private = body is not None and not (is_text and body == result)
-        shown = display.shown(
-            result, _edited(run), is_private=is_private, markdown=self.markdown, table=table
-        )
-        if is_private or table or (self.edit is True and not is_text):
-            return Question(**overrides), shown
+        if shown is None or shown.is_private or shown.table or (self.edit is True and not is_text):
+            return Question(**overrides), stored
         if shown.value is None and given.keys() == {"result"}:
             raise InvalidQuestion(
                 f"The result has more than {MAX_CHARS:,} characters, which is the most that approvers can be "
                 'shown. Return less, or summarize it in "body".'
             )
-        return Question(**{**overrides, "body": result if is_text else rendered(shown, ENGLISH)}), shown
-
-    def _store_result(self, run: RequestRunner, result: Any, before: Any) -> tuple[ShownTable | None, Any]:
-        """Push the result and *before*. Return its table, and what is left of ``edit`` for other fields."""
-        ti, edit, shown = run.context["ti"], self.edit, None
-        if table := self._table(result, before):
-            edit, columns = table.split_edit(self.edit)
-            shown = table.described(columns, _table_store(run), allow_exclude=self.allow_exclude)
-        elif before is not None and not (isinstance(result, str) and isinstance(before, str)):
-            raise InvalidQuestion('"before" requires "row_key", unless it and the result are both strings.')
-        ti.xcom_push(key=RESULT_KEY, value=decimals.preserved(result))
-        if before is not None:
-            ti.xcom_push(key=keys.XCom.BEFORE, value=decimals.preserved(before))
-        if shown and before is not None:
-            held = self._digest_of(run, before, keys.XCom.BEFORE, is_table=True)
-            shown = shown.model_copy(update={"before_digest": held})
-        return shown, edit
-
-    def _table(self, result: Any, before: Any) -> Table | None:
-        return Table.find(result, self.row_key, self.edit, before, return_annotation(self.python_callable))
-
-    def _form_for(
-        self, run: RequestRunner, given: Mapping[str, Any], edit: Any, table: ShownTable | None
-    ) -> dict[str, Any]:
-        """Return the fields that correct the result, followed by the request's own."""
-        own = modelform.params_of(given["form"]) if "form" in given else params_of_fields(run.arguments.form)
-        hint = return_annotation(self.python_callable)
-        editable = corrections.correction_params(given["result"], edit, hint) if edit else {}
-        if twice := sorted(set(own) & set(editable) | {*own, *editable} & {*(PATCH_FIELDS if table else ())}):
-            raise InvalidQuestion(
-                f"{twice!r} are fields of both the form and the result. Rename the form fields."
-            )
-        run.extra_kwargs = {"edited": list(editable)} if editable else {}
-        return {**editable, **(patch_form(table) if table else {}), **own}
-
-    def _with_result(
-        self, run: RequestRunner, state: RequestState, given: Mapping[str, Any], shown: ShownResult | None
-    ) -> RequestState:
-        """Bind the request to its stored result.
-
-        :param given: The result, and optionally ``before``.
-        """
-        result, before, attachments = given["result"], given.get("before"), state.attachments
-        if isinstance(before, str):
-            diff = files.attach(run.context["ti"], {_TEXT_DIFF: text_difference(before, result)})
-            attachments = (*diff, *(file for file in attachments if file.name != _TEXT_DIFF))
-        state = state.model_copy(update={"result": shown, "attachments": attachments})
-        held = self._digest_of(run, result, RESULT_KEY, is_table=state.table is not None)
-        return state.asking(state.question, held=held)
-
-    def _digest_of(self, run: RequestRunner, value: Any, key: str, *, is_table: bool) -> str:
-        """Return the digest of a stored value. Fail before anyone reviews one that cannot be read back."""
-        try:
-            pulled = comms.as_pulled(decimals.preserved(value))
-        except ImportError as error:
-            raise InvalidQuestion(
-                f"{error} For the rows of a table, it is enough to name their class in the function's "
-                "annotation, as in `-> list[Invoice]` or `-> list[Invoice] | Question`."
-            ) from error
-        except ValidationError as error:
-            raise InvalidQuestion(
-                f"Airflow cannot read the model {error.title} back from an XCom. A model with aliases needs "
-                'populate_by_name=True, and one with computed fields cannot have extra="forbid".'
-            ) from error
-        try:
-            if is_table:
-                self._stored_result(run.context, key)
-        except Exception as error:  # The type differs between a worker and dag.test().
-            raise InvalidQuestion(
-                f"Airflow could not read the rows back from the XCom {key}. On MySQL, raise "
-                "sort_buffer_size to 16 MB, or use an XCom backend."
-            ) from error
-        return digest.of_stored(pulled, lambda: self._stored_result(run.context, key), comms.encoded)
-
-    def _stored_result(self, context: Context, key: str = RESULT_KEY) -> Any:
-        ti = context["ti"]
-        index = -1 if ti.map_index is None else ti.map_index
-        return ti.xcom_pull(key=key, task_ids=self.task_id, map_indexes=index)
-
-    def _pending(self, run: RequestRunner, state: RequestState) -> PendingResult | None:
-        """Load the stored result. Return ``None`` if it is not the one that was shown."""
-        result, shown, table, review = self._stored_result(run.context), state.table, None, None
-        if state.held is not None and _bound(result) != state.held:
-            return None
-        hint = return_annotation(self.python_callable)
-        if shown is not None:
-            before = self._stored_result(run.context, keys.XCom.BEFORE) if shown.before else None
-            review = Review.load(shown, functools.partial(files.pull, run.context["ti"]))
-            if review is None or (shown.before and _bound(before) != shown.before_digest):
-                return None
-            # The Dag's arguments may have changed since the request opened.
-            table = Table(result, shown.field, next(iter(shown.key_columns), None), before, hint)
-        return PendingResult(result, _edited(run), hint, table, review)
+        overrides["body"] = result if is_text else rendered(shown, ENGLISH)
+        return Question(**overrides), stored
 
     def _with_corrections(
         self, run: RequestRunner, state: RequestState, values: Mapping[str, Any]
     ) -> RequestState:
-        known = state.result
-        if known is None or not known.is_correctable or (pending := self._pending(run, state)) is None:
-            return state
-        try:
-            result, table = pending.stored(values, _table_store(run))
-        except ValueError:  # Only an approval must have valid values.
-            return state
-        shown = display.shown(
-            result, _edited(run), is_private=known.is_private, markdown=known.markdown, table=table
-        )
-        shown = display.in_order_of(shown, known).model_copy(update={"notice": known.notice})
-        return state.model_copy(update={"result": shown})
+        return self._held_result(run).store_corrections(state, values)
 
     def _answer_errors(self, run: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
         if self.APPROVE not in answer.chosen_options:  # A rejection needs no valid form.
             return ()
         reasons = super()._answer_errors(run, state, answer)
-        if reasons or not (_edited(run) or state.table) or (pending := self._pending(run, state)) is None:
-            return reasons
-        return arguments.errors_from(pending.corrected, answer.params_input)
+        return reasons or self._held_result(run).errors(state, answer.params_input)
 
     def _revision(self, run: RequestRunner, state: RequestState, returned: Any) -> RequestState:
         """Replace the result too, so that the rejected one is never released.
 
         :raises InvalidQuestion: If *returned* does not provide a new result.
         """
+        held_result = self._held_result(run)
         is_partial = isinstance(returned, Question)
         changes = returned.said() if is_partial else {}
-        result, before = changes.pop("result", _KEEP), changes.pop("before", _KEEP)
+        result = changes.pop("result", _KEEP)
+        before = changes.pop("before", _KEEP)
         asked = super()._revision(run, state, Question(**changes) if is_partial else returned).question
-        rejected = self._stored_result(run.context)
-        if result is _KEEP and rejected is None:
-            return self._with_result(run, state.asking(asked), {"result": None}, None)
         if not is_partial:
             changes["body"] = asked.body
         if result is _KEEP:
-            is_body = isinstance(rejected, str) and (state.question.body or "").endswith(rejected)
-            if not is_body or changes.get("body") is None:
-                raise InvalidQuestion(
-                    f'"revise" changed the question of {self.task_id!r} but not its result, so the rejected '
-                    "result would be released. Return airflow_handoff.decorators.Question(result=...)."
-                )
+            rejected = held_result.stored()
+            if rejected is None:
+                return state.asking(asked, held=digest.of_value(None))
+            self._check_body_is_result(state, rejected, changes.get("body"))
             result = asked.body
         if "form" not in changes:
-            own = {
-                name: one
-                for name, one in asked.form.items()
-                if name not in {*_edited(run), *editing_fields(state)}
-            }
+            of_result = {*held_result.fields, *editing_fields(state)}
+            own = {name: field for name, field in asked.form.items() if name not in of_result}
             changes["form"] = params_of_fields(own)
         if before is _KEEP:
-            before = self._stored_result(run.context, keys.XCom.BEFORE) if state.files else None
+            before = held_result.stored(keys.XCom.BEFORE) if state.files else None
         given = {"body": run.arguments.body, **changes, "result": result, "before": before}
-        final, shown = self._held(run, given)
+        final, stored = self._store_proposal(run, given)
         question = Question(body=final.body, form=final.form).changing(asked)
-        return self._with_result(run, state.asking(question), given, shown)
+        return stored.bound(state.asking(question))
+
+    def _check_body_is_result(self, state: RequestState, rejected: Any, new_body: str | None) -> None:
+        was_body = isinstance(rejected, str) and (state.question.body or "").endswith(rejected)
+        if not was_body or new_body is None:
+            raise InvalidQuestion(
+                f'"revise" changed the question of {self.task_id!r} but not its result, so the rejected '
+                "result would be released. Return airflow_handoff.decorators.Question(result=...)."
+            )
 
     def _ask_anew(self, run: RequestRunner, state: RequestState, answer: Answer, reason: str) -> NoReturn:
         """Run the function again and reopen the request, because the stored result was not the one shown."""
-        again, notice = self._new_state(run), f"**{reason}**"
+        again = self._new_state(run)
+        notice = f"**{reason}**"
         body = "\n\n".join(filter(None, (notice, again.question.body)))
         question = again.question.model_copy(update={"body": body})
         retained = {
@@ -529,23 +448,29 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
     ) -> Any:
         if self.APPROVE not in answer.chosen_options:
             return None  # A rejected result is never passed downstream.
-        if (pending := self._pending(run, state)) is None:
+        held_result = self._held_result(run)
+        try:
+            release = held_result.approved(state, answer)
+        except ResultChanged:
             self._ask_anew(run, state, answer, _EXCHANGED)
-        if pending.result is not None and state.result_round < state.round:
+        if release.result is not None and state.result_round < state.round:
             self._ask_anew(run, state, answer, _NOT_REVISED)
-        if not (_edited(run) or state.table):
-            return decimals.preserved(pending.result)
-        ti, final = run.context["ti"], pending.corrected(answer.params_input)
-        changes = pending.difference(final, answer.params_input)
-        self.log.info("The reviewer corrected %s.", ", ".join(changes) or "nothing")
-        ti.xcom_push(key=DIFF_KEY, value=changes)
-        if state.table:
-            ti.xcom_push(key=EXCLUDED_KEY, value=decimals.preserved(pending.excluded(state, answer)))
-        return decimals.preserved(final)
+        return held_result.publish(state, answer, release)
 
 
-def _table_store(run: RequestRunner) -> Callable[[str, bytes], File]:
-    return functools.partial(files.push, run.context["ti"], is_table=True)
+def _form_for(run: RequestRunner, given: Mapping[str, Any], stored: StoredProposal) -> dict[str, Any]:
+    """Return the fields that correct the result, followed by the request's own."""
+    own = modelform.params_of(given["form"]) if "form" in given else params_of_fields(run.arguments.form)
+    editable = stored.proposal.fields
+    table = stored.proposal.table
+    twice = own.keys() & editable.keys()
+    if table:
+        twice |= {*own, *editable} & set(PATCH_FIELDS)
+    if twice:
+        raise InvalidQuestion(
+            f"{sorted(twice)!r} are fields of both the form and the result. Rename the form fields."
+        )
+    return {**editable, **(table.form() if table else {}), **own}
 
 
 def _check_on_reject(on_reject: Any) -> None:
@@ -554,17 +479,6 @@ def _check_on_reject(on_reject: Any) -> None:
             '@task.approval does not support on_reject="continue", because it never releases a rejected '
             'result. Use ApprovalOperator, or on_reject="branch:<task_id>".'
         )
-
-
-def _edited(run: RequestRunner) -> Sequence[str]:
-    """Return the names of the form fields that edit the result."""
-    fields: Sequence[str] = run.extra_kwargs.get("edited", ())
-    return fields
-
-
-def _bound(value: Any) -> str:
-    """Return the digest of a result pending approval."""
-    return digest.of_value(value, comms.encoded)
 
 
 def decorator(operator_class: Any, function: Callable[..., Any] | None, arguments: Mapping[str, Any]) -> Any:

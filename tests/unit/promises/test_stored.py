@@ -25,7 +25,7 @@ from airflow_handoff.hitl.question import Answer, Vote
 from airflow_handoff.hitl.result import ENGLISH, rendered
 from airflow_handoff.hitl.state import InvalidAnswer, RequestState
 from airflow_handoff.hitl.token import LinkKeys
-from airflow_handoff.operators import callback, taskflow
+from airflow_handoff.operators import callback
 from airflow_handoff.operators.conversation import AskedAnswer, Conversation
 from airflow_handoff.server.models import AuditEntry
 from airflow_handoff.server.services import audit
@@ -108,7 +108,7 @@ def test_other_resume_kwargs(rows: Rows) -> None:
     assert found["known", -1].keys() - {"handoff"} == run.extra_kwargs.keys()
     assert found["asking", -1].keys() - {"handoff"} == run.extra_kwargs.keys() - {"known"}
     for task_id in ("edited", "invoice"):
-        assert taskflow._edited(SimpleNamespace(extra_kwargs=found[task_id, -1]))
+        assert found[task_id, -1]["edited"]
     (answered,) = found["asking", -1]["answered"]
     assert not list(lost(answered["answer"], dumped(AskedAnswer.model_validate(answered["answer"]))))
     for known in found["known", -1]["known"]:

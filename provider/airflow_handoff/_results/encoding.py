@@ -1,0 +1,93 @@
+"""Prepare a result for an XCom, so that the task which reads it gets the same values.
+
+Most values need nothing. Airflow's serializer rounds decimals, ignores the aliases of a model, passes the
+calculated fields of a dataclass to its constructor, and does not know some of pandas' classes.
+"""
+
+from __future__ import annotations
+
+import copy
+import dataclasses
+from datetime import date, datetime, timezone
+from decimal import Decimal
+from typing import Any
+
+import pendulum
+from pydantic import BaseModel, ValidationError
+
+from airflow_handoff._results import keys
+from airflow_handoff._results.values import is_frame
+from airflow_handoff.compat import decimals, envelopes
+
+_UNCHANGED = frozenset({str, int, float, bool, type(None), date})
+_COLLECTIONS = (list, tuple, set, frozenset)
+#: The version of Airflow's serializer for Pydantic models.
+_MODEL_VERSION = 1
+
+
+def encodable(value: Any, *, is_in_dataclass: bool = False) -> Any:
+    """Return what to push instead of *value*. Parts that need no change are not copied."""
+    if type(value) in _UNCHANGED:
+        return value
+    if isinstance(value, Decimal):
+        return decimals.preserved(value)
+    if isinstance(value, dict):
+        items = {key: encodable(item, is_in_dataclass=is_in_dataclass) for key, item in value.items()}
+        return value if all(items[key] is item for key, item in value.items()) else items
+    if isinstance(value, _COLLECTIONS):
+        listed = [encodable(item, is_in_dataclass=is_in_dataclass) for item in value]
+        if all(new is old for new, old in zip(listed, value, strict=True)):
+            return value
+        return next(cls for cls in _COLLECTIONS if isinstance(value, cls))(listed)
+    if isinstance(value, BaseModel):
+        return _model(value)
+    if isinstance(value, datetime):
+        return _datetime(value)
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        return _dataclass(value, is_nested=is_in_dataclass)
+    return envelopes.for_frame(value) if is_frame(value) else value
+
+
+def _model(model: BaseModel) -> Any:
+    """Write a model under the keys that it accepts, but only if Airflow's own form would lose something."""
+    cls = type(model)
+    if keys.reads_what_it_writes(cls):
+        return model
+    accepted = keys.as_input(cls, model.model_dump(mode="json", by_alias=True, round_trip=True))
+    intended = _validated(cls, accepted)
+    if intended is None or _validated(cls, model.model_dump(mode="json")) == intended:
+        return model
+    return envelopes.stand_in(model, accepted, _MODEL_VERSION)
+
+
+def _validated(cls: type[BaseModel], data: Any) -> BaseModel | None:
+    try:
+        return cls.model_validate(data)
+    except ValidationError:
+        return None
+
+
+def _dataclass(record: Any, *, is_nested: bool) -> Any:
+    fields = dataclasses.fields(record)
+    prepared = copy.copy(record)
+    for field in fields:
+        object.__setattr__(prepared, field.name, encodable(getattr(record, field.name), is_in_dataclass=True))
+    # Airflow turns a nested dataclass into a dictionary, so its constructor is never called.
+    if is_nested or hasattr(record, "serialize") or all(field.init for field in fields):
+        return prepared
+    data = dataclasses.asdict(prepared)
+    arguments = {field.name: data[field.name] for field in fields if field.init}
+    return envelopes.stand_in(record, arguments, getattr(record, "__version__", 0))
+
+
+def _datetime(at: datetime) -> datetime:
+    if hasattr(at, "to_pydatetime"):  # A Timestamp of pandas, or NaT.
+        if at != at:
+            return at
+        at = at.to_pydatetime(warn=False)
+    zone = at.tzinfo
+    if zone is None or zone is timezone.utc or any(hasattr(zone, name) for name in ("key", "name", "zone")):
+        return at
+    # Airflow 3.1 stores only time zones that have a name, and those of Pendulum.
+    offset = at.utcoffset()
+    return at if offset is None else at.replace(tzinfo=pendulum.FixedTimezone(int(offset.total_seconds())))

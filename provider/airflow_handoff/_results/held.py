@@ -1,0 +1,295 @@
+"""The result of ``@task.approval`` from the function's return to its release."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from pydantic import BaseModel, ValidationError
+
+from airflow_handoff._request import files
+from airflow_handoff._results import display, earlier, transport
+from airflow_handoff._results.encoding import encodable
+from airflow_handoff._results.options import ResultOptions
+from airflow_handoff._results.pending import PendingResult, Release
+from airflow_handoff._results.proposal import Proposal
+from airflow_handoff._results.table import BEFORE, RESULT, Table
+from airflow_handoff._results.values import is_frame, to_json
+from airflow_handoff._store import keys
+from airflow_handoff.compat import comms
+from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl import authors, digest
+from airflow_handoff.hitl.fields.display import defaults
+from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.question import PATCH_FIELDS, Answer
+from airflow_handoff.hitl.review import Review
+from airflow_handoff.hitl.state import RequestState, ShownResult
+
+if TYPE_CHECKING:
+    from airflow_handoff._request.runner import RequestRunner
+
+#: The XCom that lists the reviewer's corrections, with each field's value before and after.
+DIFF_KEY = "diff"
+#: The XCom that lists the rows that were excluded from a table.
+EXCLUDED_KEY = "excluded"
+#: The attachment that compares a text result with ``before``.
+_TEXT_DIFF = "changes.diff"
+#: Airflow and Handoff decide by these XComs which tasks run.
+_RESERVED_KEYS = (keys.XCom.OUTCOME, keys.XCom.SKIPPED, keys.XCom.ROUTING, keys.XCom.ITEMS)
+
+
+class ResultChanged(Exception):
+    """Raised if the stored result is not the one that approvers were shown."""
+
+
+@dataclass(frozen=True)
+class StoredProposal:
+    """A proposal whose result is in its XCom.
+
+    :param digest: The digest of that result, which binds votes to it.
+    """
+
+    proposal: Proposal
+    shown: ShownResult | None
+    digest: str
+    text_diff: tuple[File, ...]
+
+    def bound(self, state: RequestState) -> RequestState:
+        """Return *state* as a request about this result."""
+        attachments = state.attachments
+        if self.text_diff:
+            attachments = (*self.text_diff, *(file for file in attachments if file.name != _TEXT_DIFF))
+        state = state.model_copy(update={"result": self.shown, "attachments": attachments})
+        return state.asking(state.question, held=self.digest)
+
+
+class HeldResult:
+    """Stores, corrects and releases a result, for the lifetime of one task process.
+
+    :param has_multiple_outputs: Whether Airflow also pushes each key of the result as an XCom.
+    """
+
+    def __init__(self, options: ResultOptions, run: RequestRunner, *, has_multiple_outputs: bool) -> None:
+        self.options = options
+        self.run = run
+        self._ti = run.context["ti"]
+        self._has_multiple_outputs = has_multiple_outputs
+        #: An answer is checked, shown and released in one process, and reading a large result is slow.
+        self._last: tuple[Any, Release] | None = None
+
+    @property
+    def fields(self) -> Sequence[str]:
+        """The form fields that correct the result, apart from the patch of its table."""
+        fields: Sequence[str] = self.run.extra_kwargs.get("edited", ())
+        return fields
+
+    # -- Before asking
+
+    def store(self, result: Any, before: Any, body: str | None) -> StoredProposal:
+        """Store a result and what approvers see of it, and check that the two agree.
+
+        :param body: The request's own body, if it has one.
+        :raises InvalidQuestion: If the result cannot be shown faithfully.
+        """
+        proposal = Proposal.of(result, before, body, self.options)
+        self._check_outputs(proposal.result)
+        self._last = None
+        read = transport.store(self._ti, keys.XCom.PENDING_RESULT, proposal.result, RESULT)
+        read_before = None
+        if proposal.before is not None:
+            read_before = transport.store(self._ti, keys.XCom.BEFORE, proposal.before, BEFORE)
+
+        held = _digest(read, computed=True)
+        shown = proposal.shown
+        if shown is not None:
+            stored_digest = _digest(read, computed=False) if _has_computed_fields(read) else held
+            shown = shown.model_copy(update={"stored_digest": stored_digest})
+        if shown is not None and proposal.table is not None:
+            self._check_rows(proposal.table.table, read)
+            self._push_files(proposal.table.files)
+            before_digest = None if read_before is None else _digest(read_before, computed=False)
+            table = proposal.table.shown.model_copy(update={"before_digest": before_digest})
+            shown = shown.model_copy(update={"table": table})
+        text = proposal.text_difference()
+        text_diff = () if text is None else files.attach(self._ti, {_TEXT_DIFF: text})
+
+        self._log_omissions(proposal)
+        if self.options.edit or proposal.table:
+            self.run.extra_kwargs = {"edited": list(proposal.fields)} if proposal.fields else {}
+        return StoredProposal(proposal, shown, held, text_diff)
+
+    def _check_outputs(self, result: Any) -> None:
+        names = result if self._has_multiple_outputs and isinstance(result, Mapping) else ()
+        if reserved := [name for name in _RESERVED_KEYS if name in names]:
+            raise InvalidQuestion(
+                f"The result has the key {reserved[0]!r}, which would replace the XCom of that name. Rename "
+                "the key, or set multiple_outputs=False."
+            )
+
+    def _check_rows(self, table: Table, read: Any) -> None:
+        rows = Table(read, table.field).rows.value
+        if is_frame(rows):
+            from airflow_handoff._results.frames import changed_dtypes  # It imports pandas.
+
+            if changed := changed_dtypes(table.rows.value, rows):
+                self.run.log.warning("Airflow's XCom changes the dtype of %s.", ", ".join(changed))
+        elif isinstance(read, BaseModel):
+            # A model writes its rows as the class in its annotation, but the table shows each as its own.
+            transport.check_same(table.rows.value, rows, RESULT, table.path)
+
+    def _push_files(self, contents: Mapping[str, bytes]) -> None:
+        for name, content in contents.items():
+            files.push(self._ti, name, content, is_table=True)
+
+    def _log_omissions(self, proposal: Proposal) -> None:
+        if hidden := proposal.hidden:
+            self.run.log.warning(
+                "Approvers cannot see the values of %s, which are masked as secrets. List a name in "
+                '"not_secret" if it only sounds like one.',
+                ", ".join(map(repr, hidden)),
+            )
+        if proposal.read_only:
+            self.run.log.warning(
+                "Approvers cannot correct %s, because an answer would be too large.",
+                ", ".join(map(repr, proposal.read_only)),
+            )
+
+    # -- After an answer
+
+    def stored(self, key: str = keys.XCom.PENDING_RESULT) -> Any:
+        """Read the result or ``before``, without checking it."""
+        return transport.pull(self._ti, key)
+
+    def errors(self, state: RequestState, values: Mapping[str, Any]) -> list[str]:
+        """Return why an approval with these form values must not count."""
+        if not (self.fields or state.table):
+            return []
+        try:
+            self._release(state, values)
+        except ResultChanged:
+            return []  # The request is asked again instead of releasing anything.
+        except ValueError as error:
+            return [str(error)]
+        return []
+
+    def store_corrections(self, state: RequestState, values: Mapping[str, Any]) -> RequestState:
+        """Store the rows that these form values release, and return the state that shows them."""
+        known = state.result
+        if known is None or not (known.is_correctable or known.table):
+            return state
+        try:
+            release = self._release(state, values)
+        except (ResultChanged, ValueError):  # Only an approval must have valid values.
+            return state
+        table = None
+        if release.table is not None:
+            table, contents = release.table.described(release.rows, known.not_secret)
+            stored = {file.sha256 for file in state.files}
+            self._push_files({n: one for n, one in contents.items() if File.of(n, one).sha256 not in stored})
+        shown = display.shown(
+            release.result,
+            self.fields,
+            is_private=known.is_private,
+            markdown=known.markdown,
+            table=table,
+            not_secret=known.not_secret,
+        )
+        retained = {"notice": known.notice, "stored_digest": known.stored_digest}
+        return state.model_copy(
+            update={"result": display.in_order_of(shown, known).model_copy(update=retained)}
+        )
+
+    def approved(self, state: RequestState, answer: Answer) -> Release:
+        """Return what an accepted approval releases.
+
+        :raises ResultChanged: If the request must be asked again.
+        """
+        return self._release(state, answer.params_input)
+
+    def publish(self, state: RequestState, answer: Answer, release: Release) -> Any:
+        """Push the corrections and the excluded rows, and return the task's return value."""
+        if self.fields or state.table:
+            self.run.log.info("The reviewer corrected %s.", _few(list(release.diff)) or "nothing")
+            self._push_output(DIFF_KEY, dict(release.diff), release.result)
+        if release.table is not None:
+            corrections = authors.released(state, release.table.review, answer)
+            by = {one.key: one.by for one in corrections if one.action == "excluded"}
+            self._push_output(EXCLUDED_KEY, encodable(release.table.excluded_rows(by)), release.result)
+        if state.votes and self._is_replaced(keys.XCom.VOTES, release.result):
+            self._push_output(keys.XCom.VOTES, self.stored(keys.XCom.VOTES), release.result)
+        return encodable(release.result)
+
+    def _push_output(self, key: str, value: Any, result: Any) -> None:
+        if self._is_replaced(key, result):
+            self.run.log.warning(
+                "The result has the key %r, which replaces the XCom of that name. Read handoff_%s instead.",
+                key,
+                key,
+            )
+            key = f"handoff_{key}"
+        self._ti.xcom_push(key=key, value=value)
+
+    def _is_replaced(self, key: str, result: Any) -> bool:
+        return self._has_multiple_outputs and isinstance(result, Mapping) and key in result
+
+    def _release(self, state: RequestState, values: Mapping[str, Any]) -> Release:
+        form = state.question.form
+        complete = {**defaults(form), **values}
+        relevant = {name: complete[name] for name in (*self.fields, *PATCH_FIELDS) if name in complete}
+        if self._last is None or self._last[0] != relevant:
+            self._last = (relevant, self._load(state).release(form, relevant))
+        return self._last[1]
+
+    def _load(self, state: RequestState) -> PendingResult:
+        """Read the stored result.
+
+        :raises ResultChanged: If it is not the one that was shown.
+        """
+        stored_digest = state.result.stored_digest if state.result else None
+        is_verified = stored_digest is not None
+        result = self._read(keys.XCom.PENDING_RESULT, stored_digest or state.held, is_verified)
+        hint = self.options.hint
+        pending = PendingResult(result, self.fields, hint)
+        if shown := state.table:
+            before = self._read(keys.XCom.BEFORE, shown.before_digest, is_verified) if shown.before else None
+            review = Review.load(shown, functools.partial(files.pull, self._ti))
+            if review is None:
+                raise ResultChanged
+            # The Dag's arguments may have changed since the request opened.
+            table = Table(result, shown.field, shown.key_columns, before, hint)
+            pending = PendingResult(result, self.fields, hint, table, review)
+        if not is_verified and not earlier.is_as_shown(state, pending):
+            raise ResultChanged
+        return pending
+
+    def _read(self, key: str, expected: str | None, is_verified: bool) -> Any:
+        try:
+            value = self.stored(key)
+        except ValidationError as error:  # The model or its data has changed.
+            raise ResultChanged from error
+        found = _digest(value, computed=False) if is_verified else digest.of_value(value, comms.encoded)
+        if expected is not None and found != expected:
+            raise ResultChanged
+        return value
+
+
+def _digest(value: Any, *, computed: bool) -> str:
+    return digest.of_value(value, _encoded, computed=computed)
+
+
+def _encoded(value: Any) -> Any:
+    """Return the content of a DataFrame, because its Parquet file also names the versions of libraries."""
+    if is_frame(value):
+        return to_json({"rows": value, "index": list(map(str, value.index))})
+    return comms.encoded(value)
+
+
+def _has_computed_fields(value: Any) -> bool:
+    return not is_frame(value) and bool(to_json(value) != to_json(value, round_trip=True))
+
+
+def _few(names: Sequence[str], most: int = 20) -> str:
+    listed = ", ".join(names[:most])
+    return listed if len(names) <= most else f"{listed} and {len(names) - most:,} more"

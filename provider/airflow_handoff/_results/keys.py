@@ -1,0 +1,149 @@
+"""The mapping between the fields of a record and their keys in JSON.
+
+A field of a model can have three names: its attribute, the key under which it is written, and the key from
+which it is read. Pages, forms, patches and the export use only the second, which is called its *key*.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import functools
+from collections.abc import Iterator, Mapping, Sequence
+from types import UnionType
+from typing import Annotated, Any, Union, get_args, get_origin
+
+from pydantic import AliasChoices, BaseModel, RootModel
+
+
+def json_key(model: type[BaseModel], name: str) -> str:
+    """Return the key of the attribute *name*."""
+    if field := model.model_fields.get(name):
+        return field.serialization_alias or field.alias or name
+    if computed := model.model_computed_fields.get(name):
+        return computed.alias or name
+    return name
+
+
+def input_key(model: type[BaseModel], name: str) -> str:
+    """Return the name under which *model* accepts a value for the attribute *name*."""
+    field = model.model_fields.get(name)
+    if field is None or model.model_config.get("validate_by_alias") is False:
+        return name
+    alias = field.validation_alias
+    choices = alias.choices if isinstance(alias, AliasChoices) else [alias]
+    return next((choice for choice in choices if isinstance(choice, str)), name)
+
+
+@functools.lru_cache(maxsize=256)
+def attributes(model: type[BaseModel]) -> Mapping[str, str]:
+    """Return the attribute of each field that the model writes, by key. Computed fields are omitted."""
+    return {json_key(model, name): name for name, field in model.model_fields.items() if not field.exclude}
+
+
+@functools.lru_cache(maxsize=256)
+def computed_attributes(model: type[BaseModel]) -> Mapping[str, str]:
+    """Return the attribute of each computed field, by key."""
+    return {json_key(model, name): name for name in model.model_computed_fields}
+
+
+def is_record(value: Any) -> bool:
+    """Return whether *value* is a model, a dataclass or a mapping with string keys."""
+    if isinstance(value, Mapping):
+        return all(isinstance(key, str) for key in value)
+    if isinstance(value, BaseModel):
+        return not isinstance(value, RootModel)
+    return dataclasses.is_dataclass(value) and not isinstance(value, type)
+
+
+def fields_of(value: Any) -> Mapping[str, Any]:
+    """Return the values of a record by key, including calculated ones. Other values have none."""
+    if isinstance(value, dict | Mapping):
+        return value
+    if isinstance(value, BaseModel):
+        model = type(value)
+        declared = {key: getattr(value, name) for key, name in attributes(model).items()}
+        computed = {key: getattr(value, name) for key, name in computed_attributes(model).items()}
+        return {**declared, **(value.model_extra or {}), **computed}
+    if is_record(value):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    return {}
+
+
+def names_of(value: Any) -> Mapping[str, str]:
+    """Return the key for each name by which a Dag may refer to a field of a record."""
+    own = {key: key for key in fields_of(value) if isinstance(key, str)}
+    if not isinstance(value, BaseModel):
+        return own
+    model = type(value)
+    declared = {**attributes(model), **computed_attributes(model)}
+    by_input = {input_key(model, name): key for key, name in declared.items()}
+    by_attribute = {name: key for key, name in declared.items()}
+    return {**by_input, **by_attribute, **own}
+
+
+def key_of(value: Any, name: str) -> str:
+    """Return the key of the field that *name* refers to, or *name* if the record has no such field."""
+    return names_of(value).get(name, name)
+
+
+def as_input(annotation: Any, data: Any) -> Any:
+    """Rename the keys in JSON *data*, at any depth, to those that the models in *annotation* accept."""
+    return _as_input([annotation], data)
+
+
+def _as_input(annotations: Sequence[Any], data: Any) -> Any:
+    if not annotations or not isinstance(data, dict | list):
+        return data
+    alternatives = [one for annotation in annotations for one in _alternatives(annotation)]
+    inner = [argument for one in alternatives for argument in get_args(one)]
+    if isinstance(data, list):
+        return [_as_input(inner, item) for item in data]
+    models = [one for one in alternatives if _is_model(one)]
+    if not models:
+        return {key: _as_input(inner, item) for key, item in data.items()}
+    model = max(models, key=lambda one: len(attributes(one).keys() & data.keys()))
+    renamed = {}
+    for key, item in data.items():
+        if name := attributes(model).get(key):
+            renamed[input_key(model, name)] = _as_input([model.model_fields[name].annotation], item)
+        else:
+            renamed[key] = item
+    return renamed
+
+
+def _alternatives(annotation: Any) -> Iterator[Any]:
+    """Yield the types that a value with this annotation can have in JSON."""
+    origin = get_origin(annotation)
+    if origin in (Union, UnionType):
+        for argument in get_args(annotation):
+            yield from _alternatives(argument)
+    elif origin is Annotated:
+        yield from _alternatives(get_args(annotation)[0])
+    elif _is_model(annotation) and issubclass(annotation, RootModel):
+        yield from _alternatives(annotation.model_fields["root"].annotation)
+    else:
+        yield annotation
+
+
+def _is_model(annotation: Any) -> bool:
+    return isinstance(annotation, type(BaseModel))
+
+
+@functools.lru_cache(maxsize=256)
+def reads_what_it_writes(model: type[BaseModel]) -> bool:
+    """Return whether a model and those inside it have no aliases, and accept their computed fields."""
+    pending: list[Any] = [model]
+    seen = set()
+    while pending:
+        annotation = pending.pop()
+        pending += get_args(annotation)
+        if not _is_model(annotation) or annotation in seen:
+            continue
+        seen.add(annotation)
+        if annotation.model_computed_fields and annotation.model_config.get("extra") == "forbid":
+            return False
+        for field in annotation.model_fields.values():
+            if field.validation_alias or field.serialization_alias:
+                return False
+            pending.append(field.annotation)
+    return True

@@ -1,0 +1,85 @@
+"""Hide secrets in the JSON values that approvers see."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Any
+
+from airflow_handoff.compat import secrets
+from airflow_handoff.hitl.fields.base import to_text
+from airflow_handoff.hitl.review import Row
+
+MASK = "***"
+#: Follows a masked value that differs from the one in ``before``, which would otherwise look the same.
+CHANGED = " (changed)"
+
+
+def is_sensitive(name: str) -> bool:
+    """Return whether Airflow hides the values of a field with this name."""
+    return bool(secrets.redacted({name: "text"})[name] != "text")
+
+
+def masked(value: Any, not_secret: Collection[str] = ()) -> Any:
+    """Mask known secrets, and the values of any type under a sensitive name that is not in *not_secret*."""
+    if isinstance(value, dict):
+        return {
+            key: masked(item, not_secret) if key in not_secret or not is_sensitive(key) else _hidden(item)
+            for key, item in value.items()
+        }
+    if isinstance(value, list):
+        return [masked(item, not_secret) for item in value]
+    return secrets.redacted(value) if isinstance(value, str) else value
+
+
+def _hidden(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {key: _hidden(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [_hidden(item) for item in value]
+    return None if value is None else MASK
+
+
+def hidden_names(value: Any, not_secret: Collection[str]) -> list[str]:
+    """Return the names, at any depth, because of which :func:`masked` hides a value."""
+    return [name for name in dict.fromkeys(_names(value)) if name not in not_secret and is_sensitive(name)]
+
+
+def _names(value: Any) -> Iterator[str]:
+    if isinstance(value, dict):
+        for key, item in value.items():
+            if item is not None:
+                yield key
+                yield from _names(item)
+    elif isinstance(value, list):
+        for item in value:
+            yield from _names(item)
+
+
+def is_masked(value: Any) -> bool:
+    """Return whether a shown value may hide something."""
+    return isinstance(value, str | dict | list) and MASK in to_text(value)
+
+
+def masked_rows(rows: Sequence[Row], columns: Mapping[str, Any], not_secret: Collection[str]) -> list[Row]:
+    """Mask a table, and put its cells in the order of *columns*. Rows that need neither are not copied."""
+    order = list(columns)
+    suspects = [name for name in order if _may_have_secrets(name, rows, not_secret)]
+    found: list[Row] = []
+    for row in rows:
+        if list(row) != order:
+            row = {name: row[name] for name in order if name in row}
+        if suspects:
+            row = {**row, **masked({name: row[name] for name in suspects if name in row}, not_secret)}
+        found.append(row)
+    return found
+
+
+def _may_have_secrets(name: str, rows: Sequence[Row], not_secret: Collection[str]) -> bool:
+    """Check a whole column at once, because Airflow's masker is slow for each cell."""
+    if name not in not_secret and is_sensitive(name):
+        return True
+    cells = [row.get(name) for row in rows]
+    if not {dict, list}.isdisjoint(map(type, cells)):
+        return True
+    text = "\n".join(cell for cell in cells if isinstance(cell, str))
+    return bool(secrets.redacted(text) != text)

@@ -1,0 +1,121 @@
+"""Build the form for a result that is a Pydantic model, and apply corrections to it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import Any
+
+from airflow.sdk import Param
+from pydantic import BaseModel
+
+from airflow_handoff._results import display, keys, modelform
+from airflow_handoff._results.modelform import to_json_value
+from airflow_handoff._results.values import to_json
+from airflow_handoff.hitl.fields import type_of
+from airflow_handoff.hitl.fields.base import Path
+
+#: The rows that are examined for a serializer.
+_SAMPLE_ROWS = 20
+
+
+def form_values(model: BaseModel) -> dict[str, Any]:
+    """Return the JSON value of each field by key, even if a serializer omits it."""
+    written = to_json_value(model)
+    written = written if isinstance(written, dict) else {}
+    return {
+        key: written[key] if key in written else to_json_value(getattr(model, name))
+        for key, name in keys.attributes(type(model)).items()
+    }
+
+
+def correction_params(model: BaseModel) -> dict[str, Param]:
+    """Return a form field for each field of *model*, with its current value."""
+    values = form_values(model)
+    params = modelform.model_params(type(model), values, by_key=True)
+    for key, schema in _serialized_schemas([model]).items():
+        params[key] = Param(values[key], description=params[key].description, **schema)
+    return {key: param for key, param in params.items() if key in values}
+
+
+def input_schemas(rows: Sequence[BaseModel]) -> dict[str, dict[str, Any]]:
+    """Return the JSON Schema for a correction of each column that is not calculated."""
+    params = correction_params(rows[0])
+    return {key: dict(param.schema) for key, param in params.items()} | _serialized_schemas(
+        rows[:_SAMPLE_ROWS]
+    )
+
+
+def _serialized_schemas(models: Sequence[BaseModel]) -> dict[str, dict[str, Any]]:
+    """Describe the fields that a serializer writes in other terms, such as an amount in cents.
+
+    Approvers see and correct the written value, so the annotation of such a field does not apply to it.
+    """
+    cls = type(models[0])
+    written = [form_values(model) for model in models if type(model) is cls]
+    schemas = {}
+    for key, name in keys.attributes(cls).items():
+        cells = [row[key] for row in written]
+        if any(isinstance(cell, dict | list) for cell in cells):
+            continue
+        pairs = zip((model for model in models if type(model) is cls), cells, strict=True)
+        if any(_is_rewritten(model, name, cell) for model, cell in pairs):
+            schema = display.column_schema(cells)
+            schemas[key] = modelform.nullable(schema) if None in cells and schema else schema
+    return schemas
+
+
+def _is_rewritten(model: BaseModel, name: str, written: Any) -> bool:
+    def differs(value: Any) -> bool:
+        return not type_of(display.column_schema([value])).same(to_json(value), written)
+
+    if not differs(getattr(model, name)):
+        return False
+    with suppress(ValueError):  # A serializer that only rounds writes the same value once it is read back.
+        return differs(getattr(modelform.validated(type(model), _written_input(model)), name))
+    return False
+
+
+def corrected(
+    model: BaseModel, changes: Mapping[str, Any], path: Path = (), rows: Mapping[str, Any] | None = None
+) -> Any:
+    """Return a model with corrections.
+
+    :param changes: JSON values by key. Those that the model already has are ignored.
+    :param rows: Python values by key.
+    :raises ValueError: If the model does not accept them.
+    """
+    edited = _without_unchanged(model, changes) if changes else {}
+    if not edited and not rows:
+        return model
+    cls = type(model)
+    kept = {keys.input_key(cls, name): value for name, value in model}
+    # Untouched fields bypass JSON if they can, because it loses secrets and the types of untyped values.
+    if not _rebuilds(model, kept):
+        kept = _written_input(model)
+        rows = to_json_value(rows)
+    return modelform.validated(cls, kept | keys.as_input(cls, {**edited, **(rows or {})}), path)
+
+
+def _without_unchanged(model: BaseModel, changes: Mapping[str, Any]) -> dict[str, Any]:
+    shown = form_values(model)
+    complete = to_json(model)  # The forms of 0.2 included nested computed fields.
+    return {
+        key: value
+        for key, value in changes.items()
+        if key not in shown or value not in (shown[key], complete.get(key, shown[key]))
+    }
+
+
+def _rebuilds(model: BaseModel, arguments: Mapping[str, Any]) -> bool:
+    """Return whether a model's validators leave its own Python values as they are."""
+    expected = to_json(model, round_trip=True)
+    try:
+        return bool(to_json(modelform.validated(type(model), arguments), round_trip=True) == expected)
+    except Exception:  # A validator may expect only the JSON form.
+        return False
+
+
+def _written_input(model: BaseModel) -> Any:
+    """Return the data from which a task builds the model when it reads the XCom."""
+    return keys.as_input(type(model), to_json_value(model))

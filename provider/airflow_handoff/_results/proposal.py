@@ -1,0 +1,166 @@
+"""Decide how a result is shown and corrected. Nothing is stored here."""
+
+from __future__ import annotations
+
+import difflib
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from airflow.sdk import Param
+
+from airflow_handoff._results import corrections, display, keys, masking, queries, table, transport
+from airflow_handoff._results.options import ResultOptions, listed
+from airflow_handoff._results.table import BEFORE, RESULT, Table
+from airflow_handoff._results.table_proposal import TableProposal
+from airflow_handoff._results.values import is_frame
+from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.question import MAX_INPUT_BYTES
+from airflow_handoff.hitl.state import ShownResult
+
+
+@dataclass(frozen=True, eq=False)
+class Proposal:
+    """A result that is ready to be stored and shown.
+
+    :param result: The function's result, with the rows of a query as dictionaries.
+    :param fields: The form fields that correct it, apart from the patch of its table.
+    :param read_only: The fields that ``edit`` names, but that are too large for an answer.
+    :param shown: It is ``None`` if the result is.
+    """
+
+    result: Any
+    before: Any
+    table: TableProposal | None
+    fields: Mapping[str, Param]
+    read_only: tuple[str, ...]
+    shown: ShownResult | None
+
+    @classmethod
+    def of(cls, result: Any, before: Any, body: str | None, options: ResultOptions) -> Proposal:
+        """Describe a result.
+
+        :param body: The request's own body, if it has one.
+        :raises InvalidQuestion: If the result cannot be shown faithfully.
+        """
+        result = queries.with_plain_rows(result, RESULT)
+        before = queries.with_plain_rows(before, BEFORE)
+        try:
+            return _Builder(body, options).proposal(result, before)
+        except InvalidQuestion:
+            raise
+        except Exception:  # Pydantic does not say which value it cannot convert.
+            transport.check_storable(result, RESULT)
+            transport.check_storable(before, BEFORE)
+            raise
+
+    @property
+    def hidden(self) -> list[str]:
+        """The fields and columns whose values approvers cannot see."""
+        if self.shown is None:
+            return []
+        names = masking.hidden_names(json.loads(self.shown.value or "null"), self.shown.not_secret)
+        return [*names, *(self.shown.table.hidden if self.shown.table else ())]
+
+    def text_difference(self) -> str | None:
+        """Return a unified diff with secrets masked, if the result and ``before`` are texts."""
+        if not isinstance(self.before, str):
+            return None
+        old = masking.masked(self.before).splitlines(keepends=True)
+        new = masking.masked(self.result).splitlines(keepends=True)
+        lines = difflib.unified_diff(old, new, "before", "after")
+        marked = (
+            line if line.endswith("\n") else f"{line}\n\\ No newline at end of file\n" for line in lines
+        )
+        return "".join(marked) or "No differences.\n"
+
+
+@dataclass(frozen=True)
+class _Builder:
+    body: str | None
+    options: ResultOptions
+
+    def proposal(self, result: Any, before: Any) -> Proposal:
+        named = table.named_table(result, before, self.options)
+        is_compared = self.options.row_key is not None or (
+            isinstance(result, str) and isinstance(before, str)
+        )
+        if before is not None and not is_compared:
+            raise InvalidQuestion('"before" requires "row_key", unless it and the result are both strings.')
+        if named is not None:
+            return self._with_table(named)
+        largest = table.largest_table(result, self.options.hint)
+        if largest is None:
+            return self._without_table(result, before)
+        if not self._is_better_as_table(largest):
+            plain = self._without_table(result, before)
+            if _is_shown(plain):
+                return plain
+        try:
+            return self._with_table(largest)
+        except InvalidQuestion:
+            # The Dag has not asked for a table, so its limits must not stop a result that can do without.
+            if is_frame(largest.rows.value) and self.options.edit:
+                raise
+            plain = self._without_table(result, before)
+            if self.body is None and not _is_shown(plain):
+                raise
+            return plain
+
+    def _is_better_as_table(self, found: Table) -> bool:
+        options = self.options
+        if is_frame(found.rows.value) or options.sum_columns or options.sum_by:
+            return True
+        return bool(options.edit) and _size(found.rows.json) > MAX_INPUT_BYTES
+
+    def _with_table(self, found: Table) -> Proposal:
+        names = listed(self.options.not_secret)
+        not_secret = {*self._not_secret(found.result), *map(found.column, names)}
+        proposed = TableProposal.of(found, self.options, not_secret)
+        fields, read_only = self._form(found.result, proposed.other_fields)
+        shown = display.shown(
+            found.result,
+            list(fields),
+            is_private=self.body is not None,
+            markdown=self.options.markdown,
+            table=proposed.shown,
+            not_secret=sorted(not_secret),
+        )
+        return Proposal(found.result, found.before, proposed, fields, read_only, shown)
+
+    def _without_table(self, result: Any, before: Any) -> Proposal:
+        fields, read_only = self._form(result, self.options.edit)
+        if result is None:
+            return Proposal(None, None, None, fields, read_only, None)
+        is_the_body = isinstance(result, str) and self.body == result
+        shown = display.shown(
+            result,
+            list(fields),
+            is_private=self.body is not None and not is_the_body,
+            markdown=self.options.markdown,
+            not_secret=sorted(self._not_secret(result)),
+        )
+        return Proposal(result, before, None, fields, read_only, shown)
+
+    def _not_secret(self, result: Any) -> set[str]:
+        return {keys.key_of(result, table.split(name, result)[1]) for name in listed(self.options.not_secret)}
+
+    def _form(self, result: Any, edit: Any) -> tuple[dict[str, Param], tuple[str, ...]]:
+        """Return the editable fields, and the largest ones, which an answer could not hold as well."""
+        fields = corrections.correction_params(result, edit, self.options.hint) if edit else {}
+        values = {name: param.value for name, param in fields.items()}
+        read_only = []
+        while _size(values) > MAX_INPUT_BYTES:
+            largest = max(values, key=lambda name: _size(values[name]))
+            read_only.append(largest)
+            del values[largest]
+        return {name: fields[name] for name in values}, tuple(read_only)
+
+
+def _is_shown(proposal: Proposal) -> bool:
+    return proposal.shown is None or proposal.shown.value is not None
+
+
+def _size(value: Any) -> int:
+    return len(json.dumps(value, ensure_ascii=False).encode(errors="replace"))

@@ -1,0 +1,68 @@
+"""Convert the rows of database drivers and CSV readers to dictionaries, which an XCom can carry."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from airflow_handoff.exceptions import InvalidQuestion
+
+
+def with_plain_rows(result: Any, what: str) -> Any:
+    """Convert the rows that Airflow cannot store, in *result* or in its fields. Other values stay."""
+    result = _plain(result, what)
+    if not isinstance(result, dict):
+        return result
+    fields = {key: _plain(value, what) for key, value in result.items()}
+    return result if all(fields[key] is value for key, value in result.items()) else fields
+
+
+def _plain(value: Any, what: str) -> Any:
+    if isinstance(value, Iterator):
+        value = _consumed(value, what)
+    if _is_driver_row(value):
+        return _as_dict(value, what)
+    if isinstance(value, list | tuple) and any(map(_is_driver_row, value)):
+        return [_as_dict(row, what) if _is_driver_row(row) else row for row in value]
+    return value
+
+
+def _consumed(rows: Iterator[Any], what: str) -> list[Any]:
+    try:
+        return list(rows)
+    except Exception as error:
+        raise InvalidQuestion(
+            f"{what} is a {type(rows).__name__} that could not be read: {error}. Call list() on it while its "
+            "file or connection is open."
+        ) from error
+
+
+def _is_driver_row(value: Any) -> bool:
+    if isinstance(value, dict | list | tuple | str):
+        return False
+    return isinstance(value, Mapping | sqlite3.Row) or hasattr(type(value), "_mapping")
+
+
+def with_column_names(rows: Any, what: str) -> Any:
+    """Convert namedtuples and similar rows of a table. Airflow would store them without their names."""
+    if not isinstance(rows, list | tuple) or not any(map(_is_named_sequence, rows)):
+        return rows
+    return [_as_dict(row, what) if _is_named_sequence(row) else row for row in rows]
+
+
+def _is_named_sequence(value: Any) -> bool:
+    return isinstance(value, list | tuple) and (hasattr(value, "_fields") or hasattr(value, "keys"))
+
+
+def _as_dict(row: Any, what: str) -> dict[str, Any]:
+    names: Sequence[Any] = row._fields if hasattr(row, "_fields") else list(row.keys())
+    repeated = [name for name in names if names.count(name) > 1] if len(set(names)) < len(names) else []
+    if repeated:
+        raise InvalidQuestion(f"{what} has two columns named {repeated[0]!r}. Rename one of them with AS.")
+    cells = [row[name] for name in names] if isinstance(row, Mapping) else row
+    # SQLAlchemy's names are a subclass of str.
+    return {
+        "".join(name) if isinstance(name, str) else name: cell
+        for name, cell in zip(names, cells, strict=True)
+    }

@@ -1,0 +1,125 @@
+"""Rows that are dictionaries, dataclasses or Pydantic models."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from pydantic import BaseModel
+
+from airflow_handoff._results import corrections, display, keys, models
+from airflow_handoff._results.rows import Schemas, Selected
+from airflow_handoff._results.shapes import Shape
+from airflow_handoff._results.values import is_frame, to_json
+from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.review import Row
+
+
+@dataclass(frozen=True)
+class Records:
+    """A list or tuple of records. See :class:`airflow_handoff._results.rows.Rows`.
+
+    :param hint: The annotation of one row.
+    """
+
+    value: Sequence[Any]
+    hint: Any = None
+
+    def __len__(self) -> int:
+        return len(self.value)
+
+    @functools.cached_property
+    def json(self) -> Sequence[Row]:
+        """The rows as JSON values."""
+        rows: list[Row] = to_json(list(self.value))
+        return rows
+
+    @functools.cached_property
+    def columns(self) -> Mapping[str, Sequence[Any]]:
+        """The Python values of each column."""
+        fields = [keys.fields_of(row) for row in self.value]
+        names = dict.fromkeys(name for row in self.json for name in row)
+        return {name: [row.get(name) for row in fields] for name in names}
+
+    @functools.cached_property
+    def _shape(self) -> Shape:
+        return Shape(self.value, self.hint)
+
+    def key_of(self, name: str) -> str:
+        """Resolve the attribute or an alias of a model's field."""
+        return keys.key_of(self.value[0], name) if self.value else name
+
+    def display_schemas(self) -> Schemas:
+        """Infer the types from the values."""
+        labels = display.labels_of(self.value)
+        return {
+            name: display.column_schema(cells) | labels.get(name, {}) for name, cells in self.columns.items()
+        }
+
+    def input_schemas(self) -> Schemas:
+        """Take the types from the model or the annotation, or else infer them from the values."""
+        if self.value and isinstance(self.value[0], BaseModel):
+            schemas = models.input_schemas(self.value)
+        else:
+            schemas = corrections.member_schemas(self._shape)
+        return {
+            name: schema | display.zone_of(self.columns.get(name, ())) for name, schema in schemas.items()
+        }
+
+    def similar(self, other: Any) -> Any:
+        """Convert mappings to the model or dataclass of these rows, if they are valid as one."""
+        if is_frame(other):
+            from airflow_handoff._results.frame_columns import rows_of  # It imports pandas.
+
+            other = rows_of(other)
+        if not self.value or isinstance(self.value[0], Mapping):
+            return other
+        return [_converted(row, type(self.value[0])) for row in other]
+
+    def check_restorable(self, old: Records) -> None:
+        """Require the old rows to have the class of a proposed row."""
+        classes = {_class_of(row) for row in self.value}
+        for number, row in enumerate(old.value, 1):
+            if classes and _class_of(row) not in classes:
+                raise InvalidQuestion(
+                    f'Row {number} of "before" is not a valid {type(self.value[0]).__name__}, so excluding '
+                    "its change would release a row of another type."
+                )
+
+    def select(self, selection: Sequence[Selected], old: Records) -> Any:
+        """Return the released rows. Those without a correction are the same objects."""
+        rows = []
+        for one in selection:
+            if one.old_position is not None:
+                rows.append(old.value[one.old_position])
+            elif one.position is not None:
+                rows.append(self._corrected(self.value[one.position], one))
+        return tuple(rows) if isinstance(self.value, tuple) else rows
+
+    def _corrected(self, row: Any, selected: Selected) -> Any:
+        if not selected.cells:
+            return row
+        try:
+            return corrections.corrected_record(self._shape, row, selected.cells)
+        except ValueError as error:
+            raise ValueError(f"row {selected.key!r}: {error}") from None
+
+
+def _class_of(row: Any) -> type:
+    return dict if isinstance(row, Mapping) else type(row)
+
+
+def _converted(row: Any, cls: type) -> Any:
+    if not isinstance(row, Mapping):
+        return row
+    if issubclass(cls, BaseModel):
+        by_key = {keys.json_key(cls, name): value for name, value in row.items()}
+        arguments = keys.as_input(cls, by_key)
+    else:
+        arguments = row
+    with contextlib.suppress(TypeError, ValueError):
+        return cls(**arguments)
+    return row

@@ -1,0 +1,221 @@
+"""The types in a result that has no model, and the conversion of corrections to them.
+
+Untouched values are passed on unchanged, and edited values keep their type. Types come from the function's
+return annotation if there is one, and otherwise from the values. An unannotated ``int`` may become a
+``float``, because an amount that happens to be whole must still be correctable to 399.50.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import functools
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from datetime import datetime
+from decimal import Decimal
+from enum import Enum
+from types import UnionType
+from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
+
+from airflow.sdk import timezone
+from pydantic import BaseModel
+from typing_extensions import NotRequired, Required, is_typeddict
+
+from airflow_handoff._results import display, keys, modelform, models
+from airflow_handoff._results.modelform import to_json_value
+from airflow_handoff.hitl.fields.alignment import aligned
+from airflow_handoff.hitl.fields.base import Path, to_json
+from airflow_handoff.hitl.fields.registry import column_type
+
+_COLLECTIONS = (list, tuple, set, frozenset)
+
+
+@dataclasses.dataclass(frozen=True)
+class Shape:
+    """The type at one position of a result, such as a key or a table column.
+
+    :param values: The values found at this position.
+    :param hint: Its annotation, or ``None``.
+    """
+
+    values: Sequence[Any]
+    hint: Any = None
+
+    @functools.cached_property
+    def present(self) -> list[Any]:
+        return [value for value in self.values if value is not None]
+
+    @functools.cached_property
+    def bare_hint(self) -> Any:
+        """The annotation without ``Optional``, ``Annotated`` and similar wrappers."""
+        hint = self.hint
+        while get_origin(hint) in (Union, UnionType, Annotated):
+            inner = [arg for arg in get_args(hint) if arg is not type(None)]
+            hint = inner[0] if len(inner) == 1 or get_origin(hint) is Annotated else None
+        return hint
+
+    @functools.cached_property
+    def leaf(self) -> Any:
+        """The type that Pydantic validates, or ``None`` for containers and mixed types."""
+        bare = self.bare_hint
+        types = {_leaf_type(cls) for cls in set(map(type, self.present))}
+        # Python does not enforce annotations, so one that contradicts the values is ignored.
+        widened = {int} if bare in (float, Decimal) else set()
+        if get_origin(bare) is Literal or (bare and _leaf_type(bare) is bare and types <= {bare, *widened}):
+            return self.hint
+        if types in ({int, Decimal}, {int, float}, {int}):
+            return Decimal if Decimal in types else float
+        return types.pop() if len(types) == 1 else None
+
+    @functools.cached_property
+    def members(self) -> dict[str, Shape]:
+        rows = [members_of(value) for value in self.present]
+        if not all(rows):
+            return {}
+        declared = (
+            type(self.present[0]) if rows and dataclasses.is_dataclass(self.present[0]) else self.bare_hint
+        )
+        hints = _member_hints(declared)
+        shared = (
+            get_args(declared)[-1] if get_origin(declared) in (dict, Mapping) and get_args(declared) else None
+        )
+        names = dict.fromkeys(name for row in rows or [hints] for name in row)
+        return {
+            name: Shape([row[name] for row in rows if name in row], hints.get(name, shared)) for name in names
+        }
+
+    @functools.cached_property
+    def item(self) -> Shape | None:
+        is_declared = get_origin(self.bare_hint) in (*_COLLECTIONS, Sequence)
+        if not all(isinstance(value, _COLLECTIONS) for value in self.present) or not (
+            self.present or is_declared
+        ):
+            return None
+        hints = [arg for arg in get_args(self.bare_hint) if arg is not ...]
+        hint = hints[0] if hints and hints.count(hints[0]) == len(hints) else None
+        return Shape([item for value in self.present for item in value], hint)
+
+    def schema(self, definitions: dict[str, Any], parents: tuple[Any, ...] = ()) -> dict[str, Any]:
+        """Return the JSON Schema, and add any referenced models to *definitions*."""
+        if not self.present and self.hint in parents:  # A recursive type.
+            return {}
+        parents = (*parents, self.hint)
+        schema = self._schema_of_present(definitions, parents)
+        is_optional = len(self.present) < len(self.values) or type(None) in get_args(self.hint)
+        return modelform.nullable(schema) if is_optional and "type" in schema else schema
+
+    def _schema_of_present(self, definitions: dict[str, Any], parents: tuple[Any, ...]) -> dict[str, Any]:
+        if self.leaf is not None:
+            return self._leaf_schema(definitions)
+        if members := self.members:
+            required = [name for name, shape in members.items() if len(shape.values) == len(self.present)]
+            return {
+                "type": "object",
+                "properties": {name: shape.schema(definitions, parents) for name, shape in members.items()},
+                "propertyOrder": list(members),
+                "required": required,
+            }
+        if item := self.item:
+            return {"type": "array", "items": item.schema(definitions, parents)}
+        return {"type": "object"} if {type(value) for value in self.present} == {dict} else {}
+
+    def _leaf_schema(self, definitions: dict[str, Any]) -> dict[str, Any]:
+        schema = modelform.schema_of(self.leaf, by_key=True)
+        definitions.update(schema.pop("$defs", {}))
+        if isinstance(self.leaf, type):  # The class name and docstring do not describe this field.
+            schema = {key: value for key, value in schema.items() if key not in ("title", "description")}
+        if len(self.present) < len(self.values):  # An empty input has no value from which to tell.
+            schema |= display.zone_of(self.present)
+        return schema
+
+    def restore(self, new: Any, old: Any, path: Path) -> Any:
+        """Convert the JSON value *new*, which replaces *old*, to this position's Python type."""
+        before = to_json_value(old)
+        if new is None or (new == before and isinstance(new, bool) == isinstance(before, bool)):
+            return None if new is None else old
+        if self.leaf is not None:
+            return self._restore_leaf(new, old, path)
+        if isinstance(new, Mapping) and self.members:
+            return self._restore_members(new, old, path)
+        if isinstance(new, list) and (item := self.item):
+            return self._restore_items(item, new, old, path)
+        if isinstance(new, Mapping) and isinstance(old, Mapping):  # JSON turned its keys into strings.
+            keys = dict(zip(before, old, strict=False))
+            shape = Shape(list(old.values()))
+            return {
+                keys.get(k, k): shape.restore(v, old.get(keys.get(k)), (*path, k)) for k, v in new.items()
+            }
+        if len(self.values) > 1:  # The types are mixed, so follow the value that is replaced.
+            with suppress(ValueError):
+                return Shape([old]).restore(new, old, path)
+        return new
+
+    def _restore_leaf(self, new: Any, old: Any, path: Path) -> Any:
+        if isinstance(old, BaseModel) and isinstance(new, Mapping):
+            return models.corrected(old, new, path)
+        value = modelform.validated(self.leaf, keys.as_input(self.leaf, new), path)
+        like = old if old is not None else next(iter(self.present), None)
+        if type(like) is int and type(new) is int and self.leaf is float and self.hint is not float:
+            return new
+        if isinstance(value, datetime) and value.tzinfo:
+            # XCom cannot serialize the time zone class that Pydantic uses.
+            value = value.astimezone(getattr(like, "tzinfo", None) or timezone.utc)
+        return old if value == old else value
+
+    def _restore_members(self, new: Mapping[str, Any], old: Any, path: Path) -> Any:
+        members = self.members
+        before = members_of(old)
+        restored = {
+            name: members.get(name, Shape([])).restore(new[name], before.get(name), (*path, name))
+            for name in {**members, **new}
+            if name in new
+        }
+        cls: Any = type(self.present[0]) if self.present else self.bare_hint
+        if not (isinstance(cls, type) and dataclasses.is_dataclass(cls)):
+            return restored
+        try:
+            return cls(**{name: value for name, value in restored.items() if name in members})
+        except TypeError as error:
+            raise ValueError(f"invalid {cls.__name__}: {error}.") from None
+
+    def _restore_items(self, item: Shape, new: list[Any], old: Any, path: Path) -> Any:
+        before = list(old or ())
+        plain = [to_json_value(value) for value in before]
+        # Rows may have moved, so unchanged ones are found by value.
+        unchanged = dict(zip(map(to_json, plain), before, strict=True))
+        restored = []
+        for was, now in aligned(plain, new):
+            if now is not None:
+                previous = None if was is None else before[was]
+                if was is None or plain[was] != new[now]:
+                    previous = unchanged.get(to_json(new[now]), previous)
+                restored.append(item.restore(new[now], previous, (*path, now)))
+        example: Any = next(iter(self.present), [])
+        collection = next(cls for cls in _COLLECTIONS if isinstance(example, cls))
+        return collection(restored)
+
+
+def _leaf_type(cls: Any) -> Any:
+    if get_origin(cls) or not isinstance(cls, type):
+        return None
+    if issubclass(cls, Enum | BaseModel):
+        return cls
+    found = column_type(cls)
+    return found.python_type if found else None
+
+
+def members_of(value: Any) -> Mapping[str, Any]:
+    """Return the fields of a dataclass or of a mapping with string keys. Other values have none."""
+    if not isinstance(value, dict) and dataclasses.is_dataclass(value):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
+    return value if isinstance(value, Mapping) and all(isinstance(key, str) for key in value) else {}
+
+
+def _member_hints(cls: Any) -> dict[str, Any]:
+    if not (is_typeddict(cls) or dataclasses.is_dataclass(cls)):
+        return {}
+    try:
+        hints = get_type_hints(cls, include_extras=True)
+    except NameError:  # A name is imported only under TYPE_CHECKING.
+        return {}
+    return {n: get_args(h)[0] if get_origin(h) in (Required, NotRequired) else h for n, h in hints.items()}

@@ -1,0 +1,42 @@
+"""The files of a table, and the part of it that the request's state has for other channels."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from airflow_handoff.hitl.fields import tables
+from airflow_handoff.hitl.result import ENGLISH
+from airflow_handoff.hitl.review import Patch, Review
+from airflow_handoff.hitl.state import ShownTable
+from airflow_handoff.hitl.text import cut
+
+PROPOSED = "proposed.json"
+BEFORE = "before.json"
+RELEASED = "released.json"
+PATCH = "changes.json"
+
+_PREVIEW_ROWS = 20
+_PREVIEW_CHARS = 16_000
+_LISTED_CHANGES = 10
+
+
+def encoded(value: Any) -> bytes:
+    """Return the content of a file. The same rows must give the same bytes in every release."""
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode(errors="backslashreplace")
+
+
+def summarized(review: Review) -> ShownTable:
+    """Add the counts, the first changes and the first rows to a table's description."""
+    changes = list(review.changes(Patch(), review.patch))
+    rows = list(review.released.values())[:_PREVIEW_ROWS]
+    while len(preview := tables.of_rows(review.columns, rows, ENGLISH)) > _PREVIEW_CHARS:
+        rows.pop()
+    summary = {
+        "released_rows": len(review.released),
+        "change_count": len(changes),
+        "changes": tuple(cut(str(one.shown(ENGLISH)), 300) for one in changes[:_LISTED_CHANGES]),
+        "preview": preview,
+        "preview_rows": len(rows),
+    }
+    return review.table.model_copy(update=summary)

@@ -1,0 +1,250 @@
+"""Check that a table can be shown faithfully, and write the rows that approvers see."""
+
+from __future__ import annotations
+
+import json
+import math
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from decimal import Decimal
+from typing import Any
+
+from airflow.sdk import Param
+
+from airflow_handoff._results import masking, table_files
+from airflow_handoff._results.options import ResultOptions, listed
+from airflow_handoff._results.rows import Rows, Schemas
+from airflow_handoff._results.table import BEFORE, RESULT, Table
+from airflow_handoff._results.values import is_frame
+from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.fields import type_of
+from airflow_handoff.hitl.fields.numbers import Number
+from airflow_handoff.hitl.files import MAX_TABLE_BYTES, MB, File
+from airflow_handoff.hitl.question import json_problems
+from airflow_handoff.hitl.review import CHANGES, EXCLUDED, KEY_SEPARATOR, Patch, Review, Row, key_text, keyed
+from airflow_handoff.hitl.state import ShownTable
+from airflow_handoff.hitl.text import titled
+
+MAX_ROWS = 20_000
+MAX_COLUMNS = 100
+_TOO_LARGE = "Show only the rows that differ, or map the approval over batches."
+
+
+@dataclass(frozen=True)
+class TableProposal:
+    """A table that is ready to be shown.
+
+    :param files: The content of the files that *shown* refers to, which are not stored yet.
+    :param other_fields: The fields of the result that ``edit`` names apart from the table.
+    """
+
+    table: Table
+    shown: ShownTable
+    files: Mapping[str, bytes]
+    other_fields: Sequence[str]
+
+    @classmethod
+    def of(cls, table: Table, options: ResultOptions, not_secret: Collection[str]) -> TableProposal:
+        """Describe *table*.
+
+        :raises InvalidQuestion: If it exceeds a limit, or its rows are not identified by their key.
+        """
+        _check_rows(table.rows, RESULT)
+        if table.old_rows is not None:
+            _check_rows(table.old_rows, BEFORE)
+            if options.allow_exclude:
+                table.rows.check_restorable(table.old_rows)
+        other_fields, editable = table.split_edit(options.edit)
+        columns = _display_schemas(table) | {name: table.input_schemas[name] for name in editable}
+        if len(columns) > MAX_COLUMNS:
+            raise InvalidQuestion(f"The table has {len(columns)} columns. The limit is {MAX_COLUMNS}.")
+
+        proposed = masking.masked_rows(table.rows.json, columns, not_secret)
+        _check_keys(table, table.rows.json, proposed, RESULT)
+        hidden = _hidden_columns(table.rows.json, proposed)
+        contents = {}
+        before = None
+        if table.old_rows is not None:
+            before = masking.masked_rows(table.old_rows.json, columns, not_secret)
+            _check_keys(table, table.old_rows.json, before, BEFORE)
+            hidden |= _hidden_columns(table.old_rows.json, before)
+            before = _with_keys_of_proposal(table, table.old_rows, before)
+            proposed = _with_hidden_changes(table, table.old_rows, proposed, before, hidden)
+            contents[table_files.BEFORE] = _encoded(before, BEFORE)
+        contents[table_files.PROPOSED] = _encoded(proposed, RESULT)
+
+        files = {name: File.of(name, content) for name, content in contents.items()}
+        shown = ShownTable(
+            label=titled(table.field or "rows"),
+            field=table.field,
+            key=table.key_columns[0] if len(table.key_columns) == 1 else table.key_columns or None,
+            columns=json.dumps(columns),
+            editable=tuple(editable),
+            allow_exclude=options.allow_exclude,
+            proposed=files[table_files.PROPOSED],
+            before=files.get(table_files.BEFORE),
+            released=files[table_files.PROPOSED].model_copy(update={"name": table_files.RELEASED}),
+            rows=len(proposed),
+            hidden=tuple(name for name in columns if name in hidden),
+            sum_columns=_sum_columns(table, options, columns),
+            sum_by=options.sum_by and _existing(table, options.sum_by, "sum_by", columns),
+        )
+        return cls(table, _with_summary(shown, proposed, before), contents, other_fields)
+
+    def form(self) -> dict[str, Param]:
+        """Return the form fields that correct the table."""
+        shown = self.shown
+        row = f"<{KEY_SEPARATOR.join(shown.key_columns) or 'row number'}>"
+        descriptions = {}
+        if shown.editable:
+            example = f'{{"{row}": {{"{shown.editable[0]}": <new value>}}}}'
+            columns = ", ".join(shown.editable)
+            descriptions[CHANGES] = f"All corrections, as {example}. Editable columns: {columns}."
+        if shown.allow_exclude:
+            descriptions[EXCLUDED] = f'All excluded rows, as {{"{row}": "<reason>"}}.'
+        return {name: Param({}, description=text, type="object") for name, text in descriptions.items()}
+
+
+def _with_summary(shown: ShownTable, proposed: Sequence[Row], before: Sequence[Row] | None) -> ShownTable:
+    rows = keyed(proposed, shown.key_columns)
+    old = None if before is None else keyed(before, shown.key_columns)
+    review = Review(shown, rows, old, rows, Patch())
+    differences = Counter(filter(None, map(review.difference, review.keys)))
+    return table_files.summarized(review).model_copy(update={"differences": dict(differences)})
+
+
+def _check_rows(rows: Rows, what: str) -> None:
+    if len(rows) > MAX_ROWS:
+        raise InvalidQuestion(f"{what} has {len(rows):,} rows. The limit is {MAX_ROWS:,}. {_TOO_LARGE}")
+    if is_frame(rows.value) and (count := len(rows.value.columns)) > MAX_COLUMNS:
+        raise InvalidQuestion(f"{what} has {count} columns. The limit is {MAX_COLUMNS}.")
+    for name, cells in rows.columns.items():
+        for number, cell in enumerate(cells, 1):
+            if isinstance(cell, float | Decimal) and not _is_finite(cell):
+                raise InvalidQuestion(
+                    f"{what} has NaN or infinity in row {number}, column {name!r}. Replace it with None."
+                )
+
+
+def _is_finite(number: float | Decimal) -> bool:
+    return number.is_finite() if isinstance(number, Decimal) else math.isfinite(number)
+
+
+def _display_schemas(table: Table) -> Schemas:
+    schemas = table.rows.display_schemas()
+    for name, old in table.old_rows.display_schemas().items() if table.old_rows else ():
+        new = schemas.get(name, {})
+        if "type" not in new:
+            schemas[name] = {**old, **new}
+        elif "type" in old and not _is_comparable(new, old):
+            schemas[name] = {key: value for key, value in new.items() if key in ("title", "readOnly")}
+    return schemas
+
+
+def _is_comparable(new: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
+    kinds = [type_of(new), type_of(old)]
+    return type(kinds[0]) is type(kinds[1]) or all(isinstance(kind, Number) for kind in kinds)
+
+
+def _hidden_columns(rows: Sequence[Row], shown: Sequence[Row]) -> set[str]:
+    masked = ((row, other) for row, other in zip(rows, shown, strict=True) if row != other)
+    return {name for row, other in masked for name in row if row[name] != other[name]}
+
+
+def _check_keys(table: Table, rows: Sequence[Row], shown: Sequence[Row], what: str) -> None:
+    if not table.key_columns:
+        return
+    seen: dict[str, int] = {}
+    for number, (row, masked) in enumerate(zip(rows, shown, strict=True), 1):
+        if problem := _key_problem(table.key_columns, row, masked, number):
+            raise InvalidQuestion(f"{what} has {problem}")
+        key = key_text([row[column] for column in table.key_columns])
+        if seen.setdefault(key, number) != number:
+            raise InvalidQuestion(
+                f"{what} has the {KEY_SEPARATOR.join(table.key_columns)} {key!r} in rows {seen[key]} and "
+                f'{number}. "row_key" must be unique, and can be a list of several columns.'
+            )
+    if problems := json_problems(dict.fromkeys(seen)):
+        raise InvalidQuestion(f'{what} has a key that {problems[0]}. Choose another "row_key".')
+
+
+def _key_problem(columns: Sequence[str], row: Row, shown: Row, number: int) -> str | None:
+    for column in columns:
+        if f"\ufeff{column}" in row:
+            return f'a byte order mark before the column {column!r}. Open the file with encoding="utf-8-sig".'
+        if column not in row:
+            return f'no {column!r} in row {number}, which "row_key" requires. The columns are {list(row)!r}.'
+        if isinstance(row[column], dict | list):
+            return f'a nested value in row {number}, column {column!r}. Choose another "row_key".'
+        if shown[column] != row[column]:
+            return (
+                f'a {column!r} in row {number} that is masked as a secret. Choose another "row_key", or '
+                'list the column in "not_secret".'
+            )
+    if all(row[column] in (None, "") for column in columns):  # A part of a key may be empty.
+        return f'no {columns[0]!r} in row {number}, which "row_key" requires.'
+    return None
+
+
+def _with_keys_of_proposal(table: Table, old_rows: Rows, before: Sequence[Row]) -> list[Row]:
+    """Spell each key of ``before`` as the proposal does, so that 1.0 is the row 1 and not another."""
+    if not len(table.rows) or not before:
+        return list(before)
+    spellings = {}
+    for key, row in zip(_python_keys(table.rows, table), table.rows.json, strict=True):
+        spellings[key] = {column: row[column] for column in table.key_columns}
+    taken = set(keyed(before, table.key_columns))
+    rows: list[Row] = []
+    for key, row in zip(_python_keys(old_rows, table), before, strict=True):
+        spelling = spellings.get(key)
+        if spelling and (text := key_text(list(spelling.values()))) not in taken:
+            taken.add(text)
+            row = {**row, **spelling}
+        rows.append(row)
+    return rows
+
+
+def _python_keys(rows: Rows, table: Table) -> list[tuple[Any, ...]]:
+    return list(zip(*(rows.columns[column] for column in table.key_columns), strict=True))
+
+
+def _with_hidden_changes(
+    table: Table, old_rows: Rows, proposed: Sequence[Row], before: Sequence[Row], hidden: Collection[str]
+) -> list[Row]:
+    """Mark the masked cells that look like those of ``before`` although their values differ."""
+    rows = list(proposed)
+    old_positions = {key: position for position, key in enumerate(keyed(before, table.key_columns))}
+    for position, key in enumerate(keyed(proposed, table.key_columns) if hidden else ()):
+        if (old := old_positions.get(key)) is None:
+            continue
+        for name in hidden:
+            cell = rows[position].get(name)
+            differs = table.rows.json[position].get(name) != old_rows.json[old].get(name)
+            if differs and cell == before[old].get(name):
+                text = cell if isinstance(cell, str) else masking.MASK
+                rows[position] = {**rows[position], name: text + masking.CHANGED}
+    return rows
+
+
+def _encoded(rows: Sequence[Row], what: str) -> bytes:
+    content = table_files.encoded(rows)
+    if len(content) > MAX_TABLE_BYTES:
+        raise InvalidQuestion(
+            f"{what} has {len(content) / MB:.1f} MB of rows as JSON. The limit is "
+            f"{MAX_TABLE_BYTES // MB} MB. Leave out some columns. {_TOO_LARGE}"
+        )
+    return content
+
+
+def _sum_columns(table: Table, options: ResultOptions, columns: Schemas) -> tuple[str, ...] | None:
+    if options.sum_columns is None:
+        return None
+    return tuple(_existing(table, name, "sum_columns", columns) for name in listed(options.sum_columns))
+
+
+def _existing(table: Table, name: str, argument: str, columns: Schemas) -> str:
+    column = table.column(name)
+    if columns and column not in columns:
+        raise InvalidQuestion(f'"{argument}" names {name!r}, but the columns are {list(columns)!r}.')
+    return column

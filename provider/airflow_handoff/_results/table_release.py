@@ -1,0 +1,202 @@
+"""Apply a patch to a stored table, and check that the outcome is what approvers asked for."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from airflow_handoff._results import corrections, masking, table_files
+from airflow_handoff._results.rows import Rows, Selected
+from airflow_handoff._results.table import Table, adapted
+from airflow_handoff.hitl.fields.base import to_json
+from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.review import Patch, Review, Row, keyed
+from airflow_handoff.hitl.state import ShownTable
+
+
+@dataclass(frozen=True, eq=False)
+class PatchedTable:
+    """A stored table with a valid patch.
+
+    :param review: Its rows as approvers see them. They are in the same order as the stored ones.
+    """
+
+    table: Table
+    review: Review
+    patch: Patch
+
+    @functools.cached_property
+    def _positions(self) -> dict[str, int]:
+        return {key: position for position, key in enumerate(self.review.proposed)}
+
+    @functools.cached_property
+    def _old_positions(self) -> dict[str, int]:
+        return {key: position for position, key in enumerate(self.review.before or ())}
+
+    @functools.cached_property
+    def _selection(self) -> list[Selected]:
+        selection = []
+        for key in self.review.released_keys(self.patch):
+            position = self._positions.get(key)
+            if key in self.patch.excluded:
+                selection.append(Selected(key, position, self._old_positions[key], {}))
+            else:
+                selection.append(Selected(key, position, None, self.patch.changes.get(key, {})))
+        return selection
+
+    def rows(self) -> Any:
+        """Return the rows that the patch releases, as a list, a tuple or a DataFrame.
+
+        :raises ValueError: If a row does not accept a correction.
+        """
+        return self.table.rows.select(self._selection, self.table.old_rows)
+
+    def verified(self, rows: Any, final: Any, read: Any) -> dict[str, Row]:
+        """Return the released rows as JSON values, under the keys of the patch.
+
+        :param rows: The value of :meth:`rows`.
+        :param final: The whole result with these rows. A downstream task receives it as *read*.
+        :raises ValueError: If it has other rows or columns, or has lost a correction.
+        """
+        released = self._rows_of(read).json
+        if len(released) != len(self._selection):
+            raise ValueError(
+                f"the result's model would change the number of rows from {len(self._selection):,} to "
+                f"{len(released):,}."
+            )
+        # Only the validators of a model or a dataclass around the rows can have changed them again.
+        if self.table.field is None or isinstance(final, Mapping):
+            by_key = self._by_key(released, released)
+        elif self.table.key_columns:
+            by_key = self._by_key(adapted(rows).json, released)
+        else:
+            by_key = self._by_number(rows, self._rows_of(final).value, released)
+        for one in self._selection:
+            if one.cells:
+                self._check_correction(one, by_key[one.key])
+        return by_key
+
+    def _rows_of(self, result: Any) -> Rows:
+        return self.table.rows if result is self.table.result else replace(self.table, result=result).rows
+
+    def _by_key(self, expected: Sequence[Row], released: Sequence[Row]) -> dict[str, Row]:
+        """Match rows by their current key. A model may sort its rows, or compute their key."""
+        keys = [one.key for one in self._selection]
+        by_new_key = dict(zip(keyed(expected, self.table.key_columns), keys, strict=False))
+        if len(by_new_key) < len(keys):
+            raise ValueError("the corrections would give two rows the same key.")
+        found = keyed(released, self.table.key_columns)
+        if missing := [key for new_key, key in by_new_key.items() if new_key not in found]:
+            raise ValueError(f"row {missing[0]!r}: the result's model would remove it or change its key.")
+        return {by_new_key[new_key]: row for new_key, row in found.items()}
+
+    def _by_number(self, rows: Any, final_rows: Any, released: Sequence[Row]) -> dict[str, Row]:
+        """Keep rows at their number, by which later corrections refer to them, even if a model sorts them."""
+        if isinstance(rows, list | tuple):
+            by_identity = dict(zip(map(id, final_rows), released, strict=True))
+            by_content = {to_json(row): row for row in released}
+            found = [
+                by_identity.get(id(row)) or by_content.get(to_json(plain))
+                for row, plain in zip(rows, adapted(rows).json, strict=True)
+            ]
+            if None not in found:
+                released = [row for row in found if row is not None]
+        return keyed(released, ())
+
+    def _check_correction(self, selected: Selected, released: Row) -> None:
+        stored = self._stored(selected)
+        for name, value in selected.cells.items():
+            if corrections.is_lost(self.review.columns[name], stored.get(name), value, released.get(name)):
+                raise ValueError(
+                    f"row {selected.key!r}: column {name!r}: the correction would be lost, because the old "
+                    "value is put back."
+                )
+        if unseen := [name for name in released if name not in self.review.columns]:
+            raise ValueError(f"row {selected.key!r}: the correction would add the column {unseen[0]!r}.")
+
+    def _stored(self, selected: Selected) -> Row:
+        if selected.old_position is not None and self.table.old_rows is not None:
+            return self.table.old_rows.json[selected.old_position]
+        return self.table.rows.json[self._positions[selected.key]]
+
+    def described(
+        self, released: Mapping[str, Row], not_secret: Collection[str]
+    ) -> tuple[ShownTable, dict[str, bytes]]:
+        """Return the table's description with the *released* rows, and the content of its new files."""
+        selection = {one.key: one for one in self._selection}
+        rows = {key: self._as_shown(selection[key], row, not_secret) for key, row in released.items()}
+        contents = {}
+        files: dict[str, File | None] = {
+            "released": self.review.table.proposed.model_copy(update={"name": table_files.RELEASED}),
+            "patch": None,
+        }
+        if list(rows.values()) != list(self.review.proposed.values()):
+            contents[table_files.RELEASED] = table_files.encoded(list(rows.values()))
+            files["released"] = File.of(table_files.RELEASED, contents[table_files.RELEASED])
+        if self.patch != Patch():
+            contents[table_files.PATCH] = table_files.encoded(self.patch.values())
+            files["patch"] = File.of(table_files.PATCH, contents[table_files.PATCH])
+        table = self.review.table.model_copy(update=files)
+        review = replace(self.review, table=table, released=rows, patch=self.patch)
+        return table_files.summarized(review), contents
+
+    def _as_shown(self, selected: Selected, released: Row, not_secret: Collection[str]) -> Row:
+        """Show unchanged cells as before. This process does not know the secrets that the function read."""
+        is_old = selected.old_position is not None
+        shown = (self.review.before or {} if is_old else self.review.proposed)[selected.key]
+        if released == shown:
+            return shown
+        stored = self._stored(selected)
+        row = {}
+        for name, kind in self.review.columns.items():
+            if name not in released:
+                continue
+            value = released[name]
+            is_still_masked = masking.is_masked(shown.get(name)) and kind.same(value, stored.get(name))
+            if name in shown and (is_still_masked or kind.same(value, shown[name])):
+                row[name] = shown[name]
+            else:
+                row |= masking.masked({name: value}, not_secret)
+        return row
+
+    def cell_changes(self, released: Mapping[str, Row]) -> dict[str, Any]:
+        """Return the JSON value of each corrected cell before and after, by row key."""
+        changes = {}
+        for one in self._selection:
+            if one.cells:
+                stored = self._stored(one)
+                changes[one.key] = {
+                    name: {"before": stored.get(name), "after": released[one.key].get(name)}
+                    for name in one.cells
+                }
+        return changes
+
+    def excluded_rows(self, authors: Mapping[str, str | None]) -> list[dict[str, Any]]:
+        """List the excluded rows. A dictionary keeps its Python values, and other rows become JSON values."""
+        found = []
+        for key in self.review.keys:
+            if key not in self.patch.excluded:
+                continue
+            row = self._excluded_row(key)
+            values = [row[name] for name in self.table.key_columns]
+            found.append(
+                {
+                    "key": values[0] if len(values) == 1 else values,
+                    "row": row,
+                    "reason": self.patch.excluded[key],
+                    "by": authors.get(key),
+                }
+            )
+        return found
+
+    def _excluded_row(self, key: str) -> Row:
+        rows = self.table.rows
+        position = self._positions.get(key)
+        if position is None:
+            rows = self.table.old_rows or rows
+            position = self._old_positions[key]
+        if isinstance(rows.value, list | tuple) and isinstance(row := rows.value[position], Mapping):
+            return row
+        return rows.json[position]

@@ -1,0 +1,194 @@
+"""Pass a result through an XCom, and check that it arrives as approvers see it."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+from collections.abc import Iterator
+from datetime import date, time
+from decimal import Decimal
+from enum import Enum
+from typing import Any
+
+from pydantic import ValidationError
+
+from airflow_handoff._results import keys, masking
+from airflow_handoff._results.comparison import MISSING, Difference, first_difference
+from airflow_handoff._results.encoding import encodable
+from airflow_handoff._results.values import at, is_frame, place, to_json
+from airflow_handoff.compat import comms
+from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.fields.base import Path
+from airflow_handoff.hitl.files import MB
+from airflow_handoff.hitl.question import SERIALIZATION_KEYS, json_problems
+from airflow_handoff.hitl.values import shortened
+
+#: How to convert what Airflow cannot store, by the top-level package and the name of its class.
+_CONVERSIONS = {
+    ("builtins", "bytes"): "Convert it to text with .hex() or .decode().",
+    ("builtins", "bytearray"): "Convert it to text with .hex() or .decode().",
+    ("builtins", "memoryview"): "Convert it to text with .hex().",
+    ("pandas", "NaTType"): "Replace it with None, or return the DataFrame itself.",
+    ("pandas", "NAType"): "Replace it with None, or return the DataFrame itself.",
+    ("pandas", "Series"): "Convert it with .to_frame().",
+    ("numpy", "ndarray"): "Convert it with .tolist().",
+    ("polars", "DataFrame"): "Convert it with .to_pandas(use_pyarrow_extension_array=True), or .to_dicts().",
+    ("pyarrow", "Table"): "Convert it with .to_pandas(types_mapper=pandas.ArrowDtype), or .to_pylist().",
+}
+
+
+def store(ti: Any, key: str, value: Any, what: str) -> Any:
+    """Push *value*, and return it as a task reads it.
+
+    :param what: How messages refer to the value.
+    :raises InvalidQuestion: If it cannot be read back, or is then different.
+    """
+    try:
+        ti.xcom_push(key=key, value=encodable(value))
+    except Exception as error:
+        check_storable(value, what)
+        if comms.status_of(error) == 413:
+            raise InvalidQuestion(_too_large(value, what)) from error
+        raise
+    try:
+        read = pull(ti, key)
+    except Exception as error:  # The type differs between a worker and dag.test().
+        check_storable(value, what)
+        raise InvalidQuestion(
+            f"Airflow could not read the XCom {key} back. On MySQL, raise sort_buffer_size to 64 MB, or use "
+            "an XCom backend."
+        ) from error
+    check_same(value, read, what)
+    return read
+
+
+def pull(ti: Any, key: str) -> Any:
+    """Read one of this task instance's XComs."""
+    index = -1 if ti.map_index is None else ti.map_index
+    return ti.xcom_pull(key=key, task_ids=ti.task_id, map_indexes=index)
+
+
+def check_round_trip(value: Any, what: str) -> Any:
+    """Like :func:`store`, without writing anything."""
+    try:
+        read = comms.as_pulled(encodable(value))
+    except Exception:
+        check_storable(value, what)
+        raise
+    check_same(value, read, what)
+    return read
+
+
+def check_same(shown: Any, read: Any, what: str, path: Path = ()) -> None:
+    """Raise :class:`InvalidQuestion` if a downstream task would read something else than what is shown."""
+    try:
+        difference = first_difference(shown, read, path)
+    except Exception:
+        check_storable(shown, what)
+        raise
+    if difference is not None:
+        raise InvalidQuestion(_changed(difference, what))
+
+
+def _changed(difference: Difference, what: str) -> str:
+    path = difference.path
+    if difference.read is MISSING:
+        return (
+            f"{what} has a value{at(path)} that a downstream task would not receive. If it belongs to a "
+            "subclass, name that class in the annotation of the field that holds it."
+        )
+    shown = _quoted(difference.shown, path)
+    read = _quoted(difference.read, path)
+    return (
+        f"{what} shows {shown}{at(path)}, but a downstream task would read {read}. Airflow rebuilds a result "
+        "each time it is read, so a validator, serializer or __post_init__ must not change a value again. "
+        "Calculate it before you create the object, or in a computed field."
+    )
+
+
+def _quoted(value: Any, path: Path) -> str:
+    if value is MISSING:
+        return "nothing"
+    if any(isinstance(step, str) and masking.is_sensitive(step) for step in path):
+        return masking.MASK
+    return shortened(json.dumps(masking.masked(value), ensure_ascii=False), 100)
+
+
+def _too_large(value: Any, what: str) -> str:
+    size = len(json.dumps(comms.encoded(encodable(value))))
+    return (
+        f"{what} is {size / MB:.1f} MB as an XCom, and was refused with the status 413. A proxy between the "
+        "workers and the API server probably limits the size of requests. Raise that limit "
+        "(client_max_body_size in nginx), or use an XCom backend."
+    )
+
+
+def check_storable(value: Any, what: str) -> None:
+    """Raise :class:`InvalidQuestion` for the first part of *value* that an XCom cannot carry."""
+    for path, part in _parts(value, ()):
+        if problem := _problem(part, path):
+            raise InvalidQuestion(f"{what} {problem}")
+
+
+def _parts(value: Any, path: Path) -> Iterator[tuple[Path, Any]]:
+    """Yield the parts that Airflow serializes separately, each before the one that contains it."""
+    if isinstance(value, dict) or (dataclasses.is_dataclass(value) and not isinstance(value, type)):
+        for key, item in keys.fields_of(value).items():
+            yield from _parts(item, (*path, str(key)))
+    elif isinstance(value, list | tuple | set | frozenset):
+        for index, item in enumerate(value):
+            yield from _parts(item, (*path, index))
+        return
+    yield path, value
+
+
+def _problem(part: Any, path: Path) -> str | None:
+    if isinstance(part, dict):
+        reserved = sorted(SERIALIZATION_KEYS & part.keys())
+        return (
+            f"has the key {reserved[0]!r}{at(path)}, which Airflow reserves. Rename it." if reserved else None
+        )
+    if part is None or type(part) in (str, int, float, bool):
+        problems = json_problems(part)
+        return f"{problems[0]}{at(path)}. Replace it with None or with text." if problems else None
+    if type(part) in (date, Decimal):
+        return None
+    try:
+        to_json(comms.as_pulled(encodable(part)))
+    except InvalidQuestion:
+        raise
+    except Exception as error:
+        return _explained(part, path, error)
+    return None
+
+
+def _explained(part: Any, path: Path, error: Exception) -> str:
+    cls = type(part)
+    if isinstance(error, ImportError) and keys.is_record(part):
+        return (
+            f"has a {cls.__name__}{at(path)}, which downstream tasks cannot import. Define the class at "
+            "module level, and name it in the function's annotation, as in `-> list[Invoice]` or "
+            "`-> list[Invoice] | Question`, or in [core] allowed_deserialization_classes."
+        )
+    if isinstance(error, ValidationError):
+        first = error.errors()[0]
+        return (
+            f"cannot be read back from an XCom, because {cls.__name__} does not accept the data that it "
+            f"writes for {place((*path, *first['loc'])) or 'itself'}: {first['msg']}. An excluded field "
+            "needs a default, and a field with an AliasPath needs populate_by_name=True."
+        )
+    if keys.is_record(part) or is_frame(part):
+        return f"has a {cls.__name__}{at(path)} that Airflow cannot pass to another task: {error}"
+    return f"has a value of type {cls.__name__}{at(path)}, which Airflow cannot store. {conversion(part)}"
+
+
+def conversion(value: Any) -> str:
+    """Return a sentence that says how to convert a value that Airflow cannot store."""
+    cls = type(value)
+    if known := _CONVERSIONS.get((cls.__module__.partition(".")[0], cls.__name__)):
+        return known
+    if isinstance(value, Enum):
+        return "Use its .value."
+    if isinstance(value, time):
+        return "Convert it to text with .isoformat()."
+    return "Convert it to text, a number, a date, a list or a dictionary."

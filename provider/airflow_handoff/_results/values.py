@@ -1,0 +1,58 @@
+"""Convert a result to the JSON values that approvers see, and name places in it."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any
+
+from pydantic_core import to_jsonable_python
+
+from airflow_handoff.compat import comms
+from airflow_handoff.hitl.fields.base import Path
+
+
+def to_json(value: Any, *, round_trip: bool = False) -> Any:
+    """Convert a value to JSON types. With *round_trip*, computed fields are omitted."""
+    return to_jsonable_python(
+        value, by_alias=True, round_trip=round_trip, inf_nan_mode="strings", fallback=_content
+    )
+
+
+def _content(value: Any) -> Any:
+    """Return the data of a data frame, an array or a custom class. Their ``str()`` is abbreviated."""
+    if is_frame(value):
+        from airflow_handoff._results.frame_columns import rows_of  # It imports pandas.
+
+        return rows_of(value)
+    for method in ("to_dict", "tolist"):
+        if hasattr(value, method):
+            return getattr(value, method)()
+    try:
+        encoded = comms.encoded(value)
+    except TypeError:  # Only a custom XCom backend can store it.
+        return str(value)
+    return encoded.get("__data__", encoded) if isinstance(encoded, dict) else encoded
+
+
+def is_frame(value: Any) -> bool:
+    """Return whether *value* is a pandas DataFrame, without importing pandas."""
+    pandas = sys.modules.get("pandas")
+    return pandas is not None and isinstance(value, pandas.DataFrame)
+
+
+def place(path: Path) -> str:
+    """Describe a position in a result, as in ``field 'invoices', row 3, column 'due'``."""
+    parts = []
+    is_in_row = False
+    for step in path:
+        if isinstance(step, int):
+            parts.append(f"row {step + 1}")
+        else:
+            parts.append(f"column {step!r}" if is_in_row else f"field {step!r}")
+        is_in_row = isinstance(step, int)
+    return ", ".join(parts)
+
+
+def at(path: Path) -> str:
+    """Return :func:`place` as the end of a clause. It is empty for the result as a whole."""
+    return f" in {place(path)}" if path else ""
