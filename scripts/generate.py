@@ -12,7 +12,7 @@ import re
 import runpy
 import sys
 import textwrap
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +22,7 @@ from msgspec import inspect
 from airflow_handoff.capabilities.dimensions import known_dimensions
 from airflow_handoff.capabilities.manifest import SCHEMA_FILE, json_schema
 from airflow_handoff.get_provider_info import get_provider_info
+from airflow_handoff.hitl import export
 from airflow_handoff.hitl.policy import APPROVAL_ONLY, ApprovalPolicy
 from airflow_handoff.wire.limits import OLDEST_SCHEMA_VERSION, SCHEMA_VERSION
 from airflow_handoff.wire.messages import REQUESTS
@@ -665,11 +666,23 @@ def with_examples(page: str) -> str:
     return EXAMPLE.sub(lambda found: found[1] + example(found[2], found[3]), page)
 
 
+def export_columns(columns: Iterable[export.Column]) -> str:
+    """Return the table of the columns of a sheet in the export for auditors."""
+    rows = [f"| {one.heading} | `{one.name}` | {one.description} |" for one in columns]
+    return "\n".join(["| Column | Field | Content |", "|---|---|---|", *rows]) + "\n"
+
+
 def outputs() -> dict[Path, str]:
     """Return the content of every fully or partly generated file."""
     python, docs = SDKS / "python" / "src" / "airflow_handoff_sdk", ROOT / "docs"
     pages = {page: page.read_text(encoding="utf-8") for page in docs.glob("[!_]*/*.md")}
     tables = {
+        "hitl/audit-export.md": {
+            "decisions": export_columns(export.COLUMNS.values()),
+            "changes": export_columns(
+                column for name, column in export.CHANGE_COLUMNS.items() if name not in export.COLUMNS
+            ),
+        },
         "hitl/operators.md": {"operators": operators()},
         "language-sdks/compatibility-matrix.md": {"operations": operations(), "dimensions": dimensions()},
         "language-sdks/native-dags.md": {"options": options_table()},

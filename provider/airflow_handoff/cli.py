@@ -20,6 +20,7 @@ COMMANDS: Mapping[str, tuple[str, str, str]] = {
     "login": ("airflow_handoff.client.login", "login", "Log in and save the token."),
     "pending": ("airflow_handoff.client.cli", "pending", "List pending requests."),
     "show": ("airflow_handoff.client.cli", "show", "Show a request."),
+    "backup": ("airflow_handoff.client.backup", "backup", "Save the audit record, with its rows and files."),
     "download": ("airflow_handoff.client.download", "download", "Download the files of a request."),
     "answer": ("airflow_handoff.client.cli", "answer", "Answer a request."),
     "approve": ("airflow_handoff.client.cli", "approve", "Approve a request."),

@@ -243,19 +243,22 @@ class Deployment:
         answer = {name: getattr(row, name) for name in ("chosen_options", "params_input", "responded_at")}
         return {**answer, "responded_by_user": row.responded_by, "timedout": is_late}
 
-    def execute(self, ti, kill_after=None, before_call=None):
+    def execute(self, ti, kill_after=None, before_call=None, kill_if=None):
         """Run one scheduled task on a worker, and return whether the worker exited without a result.
 
         Like a real worker, it repeats a call after a 5xx response, and exits if it is not allowed to start.
 
         :param before_call: called before each of the worker's API calls.
+        :param kill_if: asked before each of them whether to kill the worker now.
         """
         from airflow.api_fastapi.execution_api.app import _jwt_generator
 
         calls, denied = 0, False
 
         def forward(request):
-            nonlocal calls, denied
+            nonlocal calls, denied, kill_after
+            if kill_after is None and kill_if and kill_if():
+                kill_after = calls
             calls += 1
             if kill_after is not None and calls > kill_after:
                 raise WorkerKilled

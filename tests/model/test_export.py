@@ -178,14 +178,14 @@ def test_clear_cancels_votes(airflow):
     assert [one[2:] for one in effects(run)] == [(False, "cancelled"), *[(True, "approved")] * 2]
 
 
-def test_unread_answer_without_a_quorum_has_no_outcome_after_a_clear(airflow):
-    """Its entries look like those of an operator that records no outcome, whose answer may have counted."""
+def test_unread_answer_without_a_quorum_is_cancelled_by_a_clear(airflow):
     run = Run(airflow, APPROVAL)
     run.advance()
     assert run.answer("ada").is_success
+    assert effects(run) == [("answer", "ada", None, "pending")]
     run.clear()
     run.approve("bob")
-    assert effects(run) == [("answer", "ada", None, None), ("answer", "bob", True, "approved")]
+    assert effects(run) == [("answer", "ada", False, "cancelled"), ("answer", "bob", True, "approved")]
 
 
 def test_vote_counts_after_a_retry(airflow):

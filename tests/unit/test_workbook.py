@@ -8,20 +8,24 @@ import os
 import shutil
 import subprocess
 import tempfile
+from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
 import pytest
+from tests import invoices
 from tests.unit.spreadsheets import read_sheets
 
 from airflow_handoff import workbook
+from airflow_handoff.hitl.export import COLUMNS
+from airflow_handoff.workbook import sheets
 
 TEXTS = [
     *("0018", "1/2", "1e5", "TRUE", "12345678901234567890", "Müller 😀", " padded ", "two\nlines"),
     *("=1+1", "+1", "-1", "@SUM(A1)", "{=1+1}", "https://example.org", "&amp; <b>"),
     *("<r>&</r>", "<r></r></is><f>1+1</f><is><r></r>"),
 ]
-COMMENT = list(workbook.COLUMNS).index("comment")
+COMMENT = list(COLUMNS).index("comment")
 
 
 def written(texts: list[str]) -> io.BytesIO:
@@ -61,13 +65,13 @@ def test_spreadsheet_program_shows_the_same_text(tmp_path: Path) -> None:
 def test_oversized_cell_is_marked(text: str) -> None:
     """Excel would refuse to open the file."""
     (cell,) = comments(written([text]))
-    assert len(cell.encode("utf-16-le")) <= 2 * workbook.MAX_CELL
+    assert len(cell.encode("utf-16-le")) <= 2 * sheets.MAX_CELL
     assert (cell[:100], "Truncated" in cell) == (text[:100], True)
 
 
 def test_rows_continue_on_another_sheet(monkeypatch: pytest.MonkeyPatch) -> None:
     """XlsxWriter would drop the rows beyond Excel's limit."""
-    monkeypatch.setattr(workbook, "MAX_ROWS", 2)
+    monkeypatch.setattr(sheets, "MAX_ROWS", 2)
     file = written(["a", "b", "c"])
     assert (comments(file), comments(file, "Decisions 2")) == (["a", "b"], ["c"])
 
@@ -78,3 +82,76 @@ def test_failure_leaves_no_output_and_no_files(tmp_path: Path, monkeypatch: pyte
     with pytest.raises(KeyError), workbook.writing(file := io.BytesIO()):
         raise KeyError
     assert (file.getvalue(), list(tmp_path.iterdir())) == (b"", [])
+
+
+def released(columns: dict[str, str | None], rows: list[dict[str, Any]]) -> io.BytesIO:
+    """Return a workbook with one decision that released *rows*."""
+    table = {"field": "invoices", "columns": columns, "rows": rows}
+    with workbook.writing(file := io.BytesIO()) as book:
+        book.add([{"id": 1, "subject": "Pay?", "outcome": "approved", "tables": [table]}])
+        book.describe({}, [])
+    return file
+
+
+@pytest.mark.parametrize(
+    ("text_format", "values", "expected"),
+    [
+        ("decimal", ["0.10", "0.20", None], {"sum of n": 0.3}),
+        (None, [0.1, 0.2, 7], {"sum of n": 7.3}),
+        (None, [10**15, 1], {"sum of n": "1000000000000001", "sum of n, in text cells only": 10**15}),
+        ("decimal", ["1E+20", "1E-20"], {"sum of n": "100000000000000000000.00000000000000000001"}),
+        ("decimal", ["5", "***", "NaN"], {"sum of n": 5, "cells of n that are not numbers": 2}),
+        (None, [True, "12", [1]], {}),
+    ],
+)
+def test_control_total_accounts_for_every_cell(text_format: Any, values: list[Any], expected: Any) -> None:
+    """A number counts even if it is stored as text, and other cells of a summed column are reported."""
+    about = read_sheets(released({"n": text_format}, [{"n": value} for value in values]))["About"]
+    found = {label.partition(": ")[2]: value for label, value in about if " of n" in label}
+    assert found == expected
+
+
+def test_rows_keep_their_types_in_a_plain_workbook() -> None:
+    """A nested value becomes JSON text, and so does a date that spreadsheets lack."""
+    columns = {"amount": "decimal", "due": "date", "born": "date", "tags": None, "code": None}
+    row = {"amount": "12.50", "due": "2027-01-31", "born": "1899-12-31", "tags": ["ä", 1], "code": "0018"}
+    assert read_sheets(io.BytesIO(workbook.as_xlsx(columns, [row]))) == {
+        "Rows": [list(columns), [12.5, 46418, "1899-12-31", '["ä", 1]', "0018"]]
+    }
+
+
+@pytest.mark.full
+@pytest.mark.skipif(
+    not shutil.which("soffice") and os.environ.get("CI") != "true", reason="Requires LibreOffice"
+)
+def test_sums_of_libreoffice_equal_the_control_totals(tmp_path: Path) -> None:
+    """LibreOffice converts the export to its own format, in which formulas are easy to add."""
+    rows = invoices.payment_run(2_000).model_dump(mode="json")["invoices"]
+    rows[0]["amount"] = str(Decimal(100) / 3)
+    formats = {"amount": "decimal", "vat": "decimal", "due": "date"}
+    file = released({name: formats.get(name) for name in rows[0]}, rows)
+    (tmp_path / "export.xlsx").write_bytes(file.getvalue())
+
+    def convert(name: str, target: str) -> None:
+        profile = f"-env:UserInstallation={(tmp_path / 'profile').as_uri()}"
+        command = ["soffice", profile, "--headless", "--convert-to", target, name]
+        subprocess.run(command, cwd=tmp_path, check=True, capture_output=True)
+
+    convert("export.xlsx", "fods")
+    sheets = read_sheets(file)
+    letters = {name: chr(ord("A") + index) for index, name in enumerate(sheets["Released rows"][0])}
+    formulas = [("SUM", "amount"), ("SUM", "vat"), ("COUNT", "due")]
+    ranges = {name: f"[$'Released rows'.{letter}2:.{letter}9999]" for name, letter in letters.items()}
+    cells = "".join(
+        f'<table:table-cell table:formula="of:={one}({ranges[name]})"/>' for one, name in formulas
+    )
+    document = (tmp_path / "export.fods").read_text(encoding="utf-8")
+    sheet = f'<table:table table:name="Check"><table:table-row>{cells}</table:table-row></table:table>'
+    (tmp_path / "check.fods").write_text(
+        document.replace("<table:table ", f"{sheet}<table:table ", 1), encoding="utf-8"
+    )
+    convert("check.fods", "csv")
+    amount, vat, count = map(float, (tmp_path / "check.csv").read_text().split(","))
+    about = {label.removeprefix("Released rows: "): value for label, value in sheets["About"]}
+    in_numbers = Decimal(about["sum of amount"]) - Decimal(about["sum of amount, in text cells only"])
+    assert (amount, vat, count) == (float(in_numbers), about["sum of vat"], about["rows"])

@@ -5,7 +5,8 @@ from __future__ import annotations
 import functools
 import json
 import operator
-from collections.abc import Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from typing import Any, Generic, TypeVar, cast
@@ -20,6 +21,7 @@ from sqlalchemy import and_, func, null, or_, select
 from airflow_handoff._store import entries
 from airflow_handoff._store.entries import Details, Unreadable
 from airflow_handoff._store.formats import FormatTooNew
+from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import (
     RequestRecord,
     TaskKey,
@@ -29,6 +31,9 @@ from airflow_handoff._store.records import (
 from airflow_handoff._store.sql import MYSQL_MAX_BYTES, dialect, equals, fetch, reading, within
 from airflow_handoff.compat.versions import HAS_REGIONS
 
+#: The Dag, run, task and map index of an entry, as they are stored.
+Task = tuple[str | None, str | None, str | None, int | None]
+_FAILURES = ("failed", "up_for_retry")
 D_co = TypeVar("D_co", bound=Details, covariant=True)
 D = TypeVar("D", bound=Details)
 
@@ -54,6 +59,11 @@ class LogEntry(Generic[D_co]):
         """The task instance, without its loop iteration."""
         index = -1 if self.map_index is None else self.map_index
         return TaskKey(self.dag_id or "", self.run_id or "", self.task_id or "", index)
+
+    @property
+    def task(self) -> Task:
+        """The task instance, for :func:`read_of_tasks`."""
+        return self.dag_id, self.run_id, self.task_id, self.map_index
 
     @functools.cached_property
     def details(self) -> D_co:
@@ -192,16 +202,61 @@ def read_audit(
     return read_where(*conditions, limit=limit, offset=offset)
 
 
-def read_of_same_tasks(lines: Sequence[Line], events: Sequence[str]) -> list[Line]:
-    """Read all entries of *events* for the task instances of *lines*, oldest first."""
-    tasks = list({(one.dag_id, one.run_id, one.task_id, one.map_index) for one in lines})
-    columns, found = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index), list[Line]()
-    # SQLite uses no index for a list of tuples, and limits the depth of an expression.
-    for start in range(0, len(tasks), 200):
-        same = (and_(*map(operator.eq, columns, task)) for task in tasks[start : start + 200])
-        # As a function of the column, the event does not tempt the database to use its index.
-        found += read_where(or_(*same), func.lower(Log.event).in_(events))
+def read_of_tasks(tasks: Iterable[Task], events: Sequence[str]) -> list[Line]:
+    """Read all entries of *events* for some task instances, oldest first."""
+    found = [line for same in _batches(tasks, events) for line in read_where(same)]
     return sorted(found, key=lambda entry: (entry.when, entry.id))
+
+
+def retried(tasks: Iterable[Task], events: Sequence[str]) -> set[Task]:
+    """Return those of some task instances that have entries of *events* from a second or later attempt."""
+    query = select(Log.dag_id, Log.run_id, Log.task_id, Log.map_index).where(Log.try_number > 1)
+    return {tuple(row) for same in _batches(tasks, events) for row in fetch(query.where(same))}
+
+
+def followed_by_failure(lines: Sequence[Line]) -> set[int]:
+    """Return the IDs of those entries after which the process that caused them failed, according to Airflow.
+
+    Marking a task as failed does not count. Airflow 3.1 logs neither starts nor successes, so a failure
+    could belong to a later run with the same ID there, and is ignored.
+    """
+    query = select(Log.id, Log.event, Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
+    states: defaultdict[Task, list[tuple[int, str]]] = defaultdict(list)
+    for same in _batches((line.task for line in lines), ("running", "success", *_FAILURES)):
+        for row in sorted(fetch(query.where(same))):
+            states[tuple(row[2:])].append((row.id, row.event))
+    found = set()
+    for line in lines:
+        before = [event for entry_id, event in states[line.task] if entry_id < line.id]
+        after = [event for entry_id, event in states[line.task] if entry_id > line.id]
+        if before[-1:] == ["running"] and after and after[0] in _FAILURES:
+            found.add(line.id)
+    return found
+
+
+def _batches(tasks: Iterable[Task], events: Sequence[str]) -> Iterator[Any]:
+    """Yield conditions that together match the entries of *events* for some task instances."""
+    columns = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
+    listed = list(set(tasks))
+    # SQLite uses no index for a list of tuples, and limits the depth of an expression.
+    for start in range(0, len(listed), 200):
+        same = (and_(*map(operator.eq, columns, task)) for task in listed[start : start + 200])
+        # As a function of the column, the event does not tempt the database to use its index.
+        yield or_(*same) & func.lower(Log.event).in_(events)
+
+
+def read_stored(dag_id: str | None, after: int, limit: int) -> list[Mapping[str, Any]]:
+    """Read the columns of all of Handoff's entries and Airflow's entries for answers, in the order of IDs."""
+    task = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number)
+    query = select(
+        Log.id, Log.dttm.label("when"), Log.event, Log.owner, Log.owner_display_name, *task, Log.extra
+    )
+    # A prefix also matches the events of later releases.
+    is_wanted = Log.event.startswith("handoff_", autoescape=True) | (Log.event == Event.AIRFLOW_ANSWER)
+    query = query.where(is_wanted, Log.id > after)
+    if dag_id is not None:
+        query = query.where(equals(Log.dag_id, dag_id))
+    return [row._mapping for row in fetch(query.order_by(Log.id).limit(limit))]
 
 
 def read_where(*conditions: Any, limit: int | None = None, offset: int = 0) -> list[Line]:

@@ -7,6 +7,7 @@ stored. Unknown fields are ignored, so adding one needs no new format version.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
@@ -20,6 +21,8 @@ from airflow_handoff._store.keys import Event
 
 #: The fields that are dropped from an oversized entry, in this order. They are listed in ``omitted``.
 _OPTIONAL = ("question", "params_input", "encrypted", "value", "votes", "changed", "note", "comment")
+#: Finds the attempt of a damaged entry, as the history's queries do.
+_ATTEMPT = re.compile(r'"ti_id": "(.{36})')
 
 
 @dataclass(frozen=True)
@@ -429,7 +432,8 @@ def parse(event: str, text: str | None) -> Details:
     try:
         stored = _loaded(text or "")
     except (ValueError, RecursionError):
-        return Unreadable(problem="Its details are not valid JSON.")
+        found = _ATTEMPT.search(text or "")
+        return Unreadable(ti_id=found[1] if found else None, problem="Its details are not valid JSON.")
     if not isinstance(stored, dict):
         return Unreadable(problem="Its details are not a JSON object.")
     ti_id = stored.get("ti_id") if isinstance(stored.get("ti_id"), str) else None

@@ -61,6 +61,11 @@ class Key(NamedTuple):
     has_row: bool
     map_index: int | None
 
+    @property
+    def task(self) -> audit_log.Task:
+        """The task instance."""
+        return self.dag_id, self.run_id, self.task_id, self.map_index
+
 
 def keys(filters: Filters, order: Order, limit: int) -> list[Key]:
     """Return up to *limit* keys in the given order."""
@@ -81,6 +86,36 @@ def dag_ids() -> set[str]:
     """Return the Dags that have any request."""
     rows = fetch(select_requests(Filters(), TI.dag_id).distinct())
     return {dag_id for (dag_id,) in rows} | audit_log.read_audited_dags(EVENTS)
+
+
+def dags_with(events: Sequence[str], filters: Filters) -> set[str]:
+    """Return the Dags that have entries of *events* for the tasks and in the period of *filters*."""
+    query = select(Log.dag_id).where(Log.event.in_(events), Log.dag_id.is_not(None), *_in_scope(filters))
+    return {dag_id for (dag_id,) in fetch(query.distinct())}
+
+
+def count_unrecorded_answers(filters: Filters) -> dict[tuple[str, str], int]:
+    """Count the calls of Airflow's answer endpoint that Handoff has not seen, by Dag and task.
+
+    Airflow logs a call before it checks it, so some of them may have failed.
+    """
+    other = aliased(Log)
+    # Handoff forwards answers to other providers' requests, and records them afterwards.
+    is_forwarded = select(other.id).where(
+        *_same_task(other, Log), other.event == Event.ANSWER, other.owner == Log.owner, other.id > Log.id
+    )
+    # If Handoff serves the endpoint, it writes this entry itself, beginning with one of these fields.
+    is_served = Log.extra.startswith('{"version": ') | Log.extra.startswith('{"ti_id": ')
+    query = select(Log.dag_id, Log.task_id, func.count()).where(
+        Log.event == Event.AIRFLOW_ANSWER, *_in_scope(filters), ~is_served, ~is_forwarded.exists()
+    )
+    return {
+        (dag_id, task_id): count for dag_id, task_id, count in fetch(query.group_by(Log.dag_id, Log.task_id))
+    }
+
+
+def _in_scope(filters: Filters) -> list[Any]:
+    return [*filters.conditions(Log), *within(Log.dttm, filters.since, filters.until)]
 
 
 def oldest_entry() -> datetime | None:

@@ -16,6 +16,7 @@ from airflow_handoff.client.calls import NO_ROUTES, Call, ask, part
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import RequestNotFound, ServerUnreachable
 from airflow_handoff.client.reference import RequestRef
+from airflow_handoff.hitl import export
 
 #: Entries per page.
 PAGE = 1000
@@ -29,10 +30,13 @@ COLUMNS = (
     "door",  # The former name of "channel", retained for existing scripts.
     *("requester", "question"),
 )
-FULL_COLUMNS = (
-    *COLUMNS,
+#: Scripts may read CSV by position, so the columns of earlier releases keep theirs and new ones follow.
+_FIRST_FULL_COLUMNS = (
     *("iteration", "decision", "subject", "body", "values", "truncated", "counted", "outcome"),
-    *("dag_version", "bundle_version", "id", "changes", "files", "arrived_at"),
+    *("dag_version", "bundle_version", "id", "changes", "files"),
+)
+FULL_COLUMNS = tuple(
+    name for name in dict.fromkeys((*COLUMNS, *_FIRST_FULL_COLUMNS, *export.COLUMNS)) if name != "tables"
 )
 
 
@@ -46,7 +50,7 @@ def pages(
 ) -> Iterator[Page]:
     """Yield the answers that the caller can view, oldest first, as the pages arrive.
 
-    :param warn: Called once if some answers are hidden from the caller.
+    :param warn: Called once if some answers are hidden from the caller, and for each other gap.
     :param about: Receives the caller's name and the start of the audit log.
     :param filters: Query parameters of the endpoint. ``None`` values are omitted.
     :raises RequestNotFound: If the plugin is not loaded.
@@ -66,6 +70,8 @@ def pages(
         if not warned and (warning := " ".join(filter(None, (page.get("withheld"), lacks_rows)))):
             warn(warning)
             warned = True
+        for text in page.get("incomplete") or ():
+            warn(text)
         if about is not None:
             about |= {name: page.get(name) for name in ("user", "oldest")}
         yield [entry for entry in entries if map_index in (None, entry.get("map_index"))]
@@ -108,7 +114,7 @@ def write_xlsx(pages: Iterable[Page], filters: Mapping[str, Any], warnings: Sequ
         with workbook.writing(file) as book:
             for page in pages:
                 book.add(page)
-            book.describe(filters, " ".join(warnings))
+            book.describe(filters, warnings)
         file.seek(0)
         shutil.copyfileobj(file, sys.stdout.buffer)
 

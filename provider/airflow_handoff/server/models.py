@@ -13,10 +13,11 @@ from pydantic import (
     StrictInt,
     StrictStr,
     computed_field,
+    create_model,
     model_serializer,
 )
 
-from airflow_handoff._store.entries import ChangedValue
+from airflow_handoff.hitl import export
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import MAX_COMMENT_CHARS
 from airflow_handoff.hitl.state import Kind
@@ -375,38 +376,17 @@ class AuditEntry(_InLoop):
         return self.channel
 
 
-class AuditChange(ChangedValue):
-    """A value that an answer changed. An added, removed or excluded row has one for each column."""
-
-    model_config = ConfigDict(from_attributes=True)
-
-
-class AuditTable(BaseModel):
-    """A list of rows that a request released."""
-
-    field: str
-    columns: dict[str, Any] = Field(description="Each column's JSON Schema format, or null.")
-    rows: list[dict[str, Any]]
-
-
-class AuditDecision(AuditEntry):
-    """A vote or other decision, with its effect. A field is null if its audit log entry cannot supply it."""
-
-    decision: Literal["answer", "timeout", "rule", "withdrawal", "mark_success", "superseded", "refused"]
-    subject: str | None
-    body: str | None = Field(description="The recorded body as plain text.")
-    values: dict[str, Any] | str | None = Field(description="The result and form values. Text if truncated.")
-    truncated: bool = Field(description="Whether the body or the values were too large to record in full.")
-    counted: bool | None = Field(description="False for a vote that was replaced, cancelled or invalid.")
-    outcome: str | None = Field(description="The request's outcome, such as approved or pending.")
-    dag_version: int | None
-    bundle_version: str | None
-    arrived_at: datetime | None = Field(
-        description="When a delayed answer was sent. The deadline applies to it."
-    )
-    changes: list[AuditChange]
-    files: list[File] = Field(description="The attachments, and the files that have the rows.")
-    tables: list[AuditTable] = Field(description="With `rows`, what the last counted answer released.")
+_FULL_FIELDS: dict[str, Any] = {
+    name: (column.annotation, Field(description=column.description))
+    for name, column in export.COLUMNS.items()
+    if name not in AuditEntry.model_fields
+}
+AuditDecision: Any = create_model(
+    "AuditDecision",
+    __base__=AuditEntry,
+    __doc__="A vote or other decision, with its effect. A field is null if its entry cannot supply it.",
+    **_FULL_FIELDS,
+)
 
 
 class Audit(BaseModel):
@@ -421,8 +401,34 @@ class Audit(BaseModel):
     withheld: str | None = Field(
         None, description="Names the Dags for which only the caller's answers are listed."
     )
+    incomplete: list[str] = Field(
+        default_factory=list, description="Describes entries that cannot be read, and missing decisions."
+    )
     user: str | None = Field(None, description="With `full`, the caller's username.")
     oldest: datetime | None = Field(None, description="With `full`, the time of the oldest retained entry.")
+
+
+class StoredEntry(BaseModel):
+    """An entry with the columns of Airflow's audit log."""
+
+    id: int
+    when: datetime
+    event: str
+    owner: str | None
+    owner_display_name: str | None
+    dag_id: str | None
+    run_id: str | None
+    task_id: str | None
+    map_index: int | None
+    try_number: int | None
+    extra: str | None = Field(description="The details, exactly as they are stored.")
+
+
+class StoredEntries(BaseModel):
+    """Entries in the order of their IDs."""
+
+    entries: list[StoredEntry]
+    next_cursor: int | None = Field(description="Null on the last page.")
 
 
 class Requests(BaseModel):

@@ -304,6 +304,19 @@ def read_audit(user: User, query: Annotated[audit.AuditQuery, Query()]) -> model
     return (decisions.read if query.full else audit.read)(user, query)
 
 
+@router.get("/audit/entries", responses=_READ)
+def read_audit_entries(
+    user: User,
+    dag_id: Annotated[str | None, Query(max_length=1000)] = None,
+    cursor: Annotated[
+        int, Query(ge=0, le=2**31 - 1, description="The `next_cursor` of the previous page.")
+    ] = 0,
+    limit: Annotated[int, Query(ge=1, le=1000)] = 100,
+) -> models.StoredEntries:
+    """List all of Handoff's audit log entries as they are stored, for a backup."""
+    return audit.read_stored(user, dag_id, cursor, limit)
+
+
 @router.get("/delegations", responses=_SERVICE)
 def list_delegations(_user: User) -> models.Delegations:
     """List the active and scheduled delegations."""

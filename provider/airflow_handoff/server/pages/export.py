@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import logging
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime, timezone
 from typing import Any
 
@@ -14,12 +14,14 @@ from fastapi.routing import APIRouter
 from starlette.responses import StreamingResponse
 
 from airflow_handoff import workbook
+from airflow_handoff._store.audit_log import Line, Task, only
+from airflow_handoff._store.entries import Unreadable
 from airflow_handoff._store.history import oldest_entry
 from airflow_handoff._store.inbox import Filters
 from airflow_handoff.server.caller import User
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import lists
-from airflow_handoff.server.services import audit, decisions, history
+from airflow_handoff.server.services import audit, decisions, effects, history
 
 log = logging.getLogger(__name__)
 router = APIRouter()
@@ -47,24 +49,72 @@ def export(request: Request, user: User) -> Response:
 
 
 def _content(user: Any, filters: Filters) -> Iterator[bytes]:
-    name, withheld, requests, undecided = str(user.get_name()), set[str](), 0, 0
     with tempfile.TemporaryFile() as file:
         with workbook.writing(file) as book:
+            progress = _Progress(user, book)
             for batch in history.exported(user, filters):
-                audited, others = audit.readable(user, {dag_id for dag_id, _ in batch})
-                lines = [line for _, entries in batch for line in entries if line.event in decisions.EVENTS]
-                written = set[int]()
-                for line, entry in decisions.described(
-                    audit.visible(lines, name, audited, others), others, rows=True
-                ):
-                    if entry:
-                        book.add([entry.model_dump(mode="json")])
-                        written.add(line.id)
-                withheld, requests = withheld | others, requests + len(batch)
-                undecided += sum(written.isdisjoint(line.id for line in entries) for _, entries in batch)
+                progress.write(batch)
                 yield b""  # The browser shows the download, and cancelling it ends the export here.
-            about = {**vars(filters), "search": filters.text, "dag_id_contains": filters.dag}
-            about |= {"user": name, "oldest": oldest_entry(), "requests": requests, "undecided": undecided}
-            book.describe(about, audit.withheld(withheld))
+            progress.finish(filters)
         file.seek(0)
         yield from iter(lambda: file.read(_CHUNK_BYTES), b"")
+
+
+def _with_several_attempts(lines: Iterable[Line]) -> set[Task]:
+    first: dict[Task, str | None] = {}
+    return {
+        line.task
+        for line in lines
+        if first.setdefault(line.task, line.details.ti_id) != line.details.ti_id or line.try_number != 1
+    }
+
+
+class _Progress:
+    """Writes each decision once, and counts what the About sheet reports."""
+
+    def __init__(self, user: Any, book: workbook.Export) -> None:
+        self._user = user
+        self._name = str(user.get_name())
+        self._book = book
+        self._requests = 0
+        self._undecided = 0
+        self._withheld = set[str]()
+        self._unreadable = list[Line]()
+        #: The decisions of tasks with several attempts, each of which the history may list.
+        self._repeatable = set[int]()
+
+    def write(self, batch: history.Batch) -> None:
+        audited, others = audit.readable(self._user, {dag_id for dag_id, _ in batch.requests})
+        lines = {
+            line.id: line for _, entries in batch.requests for line in entries if line.event in effects.EVENTS
+        }
+        visible = audit.visible(lines.values(), self._name, audited, others)
+        new = [line for line in visible if line.id not in self._repeatable]
+        repeated = _with_several_attempts(batch.related)
+        written = {line.id for line in visible if line.id in self._repeatable}
+        for line, row in decisions.described(new, effects.of_tasks(batch.related), others, rows=True):
+            if row is not None:
+                self._book.add([row])
+                written.add(line.id)
+        self._repeatable |= {line.id for line in new if line.id in written and line.task in repeated}
+        self._unreadable += only(new, Unreadable)
+        self._withheld |= others
+        self._requests += len(batch.requests)
+        self._undecided += sum(written.isdisjoint(line.id for line in own) for _, own in batch.requests)
+
+    def finish(self, filters: Filters) -> None:
+        about = {
+            **vars(filters),
+            "search": filters.text,
+            "dag_id_contains": filters.dag,
+            "user": self._name,
+            "oldest": oldest_entry(),
+            "requests": self._requests,
+            "undecided": self._undecided,
+        }
+        warnings = [
+            audit.withheld(self._withheld),
+            *audit.unreadable_among(self._unreadable),
+            *decisions.gaps(self._user, filters),
+        ]
+        self._book.describe(about, [text for text in warnings if text])

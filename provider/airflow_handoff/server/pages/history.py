@@ -29,7 +29,7 @@ from airflow_handoff.server.pages.status import (
     why_closed,
 )
 from airflow_handoff.server.pages.timeline import Entry, action, logged
-from airflow_handoff.server.services import audit, changes, decisions, files, history, snapshots
+from airflow_handoff.server.services import audit, changes, effects, files, history, snapshots
 from airflow_handoff.server.services.history import Attempt
 from airflow_handoff.server.services.runs import outcomes_of
 from airflow_handoff.server.services.snapshots import as_file
@@ -153,8 +153,8 @@ def _notes(attempt: Attempt, names: users.Names) -> Iterator[str]:
 
 def _not_counted(attempt: Attempt) -> set[int]:
     """Return the IDs of the answers that are known not to have counted."""
-    effects = decisions.effects_within(attempt.entries)
-    return {entry_id for entry_id, effect in effects.items() if effect.counted is False}
+    found = effects.within(attempt.entries)
+    return {entry_id for entry_id, effect in found.items() if effect.counted is False}
 
 
 def _details(

@@ -19,7 +19,7 @@ from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Vote, comment_in
 from airflow_handoff.hitl.review import Patch
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.server.pages.status import requester, verb
-from airflow_handoff.server.services import audit, changes, decisions, files, snapshots
+from airflow_handoff.server.services import audit, changes, effects, files, snapshots
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.runs import Outcome, outcomes_of
 
@@ -95,9 +95,7 @@ def answers(request: OpenRequest, formats: Formats, user: Any = None) -> tuple[l
     record = request.record
     # Entries of a deleted run with the same ID are not part of this request.
     since = attempts.run_created_at(record.dag_id, record.run_id)
-    lines = audit.read_entries(
-        request.task_key, Event.REASSIGNED, *decisions.EVENTS, since=since, limit=5_000
-    )
+    lines = audit.read_entries(request.task_key, Event.REASSIGNED, *effects.EVENTS, since=since, limit=5_000)
     outcome = {} if request.status is RequestStatus.OPEN else outcomes_of([request]).get(record.ti_id, {})
     # Users can edit the outcome XCom, so it only annotates entries of the audit log.
     compare = _comparison(request, lines, outcome, formats)
@@ -138,7 +136,7 @@ class _Remarks:
     def __init__(self, request: OpenRequest, lines: Sequence[Line]) -> None:
         record = request.record
         self._request = request
-        self._effects = decisions.effects_within(lines)
+        self._effects = effects.within(lines)
         self._current = {record.ti_id}
         if record.try_number > 1:
             self._current = {one.id for one in attempts.read(record).current}

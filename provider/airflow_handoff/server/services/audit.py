@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import functools
+import re
 from collections.abc import Container, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
-from pydantic import BaseModel, Field
+from pydantic import BaseModel, Field, field_validator
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import permitted_dags
@@ -18,7 +19,7 @@ from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.models import Audit, AuditEntry
+from airflow_handoff.server.models import Audit, AuditEntry, StoredEntries, StoredEntry
 from airflow_handoff.server.services import snapshots
 from airflow_handoff.server.services.identity import require_session
 
@@ -38,7 +39,10 @@ class AuditQuery(BaseModel):
         None, ge=1, le=2**31 - 1, description="Only answers in this iteration of a loop."
     )
     since: datetime | None = Field(None, description="Interpreted as UTC if it has no time zone.")
-    until: datetime | None = Field(None, description="Inclusive. Interpreted as UTC if it has no time zone.")
+    until: datetime | None = Field(
+        None,
+        description="Inclusive, so a date means the end of that day. UTC if it has no time zone.",
+    )
     search: str = Field("", max_length=1000, description="Words to search for in the requests.")
     dag_id_contains: str = Field("", max_length=1000)
     full: bool = Field(False, description="Add the other decisions, and each entry's effect and Dag version.")
@@ -48,6 +52,24 @@ class AuditQuery(BaseModel):
     cursor: str | None = Field(
         None, pattern="^[0-9]{1,17}-[0-9]{1,10}$", description="The `next_cursor` of the previous page."
     )
+
+    @field_validator("until", mode="before")
+    @classmethod
+    def _include_the_last_day(cls, given: Any) -> Any:
+        is_date = isinstance(given, str) and re.fullmatch(r"\d{4}-\d\d-\d\d", given)
+        return f"{given}T23:59:59.999999" if is_date else given
+
+    @property
+    def filters(self) -> Filters:
+        """The conditions that the history also has."""
+        return Filters(
+            dag_ids=None if self.dag_id is None else [self.dag_id],
+            dag=self.dag_id_contains,
+            run_id=self.run_id or "",
+            task_id=self.task_id or "",
+            since=_utc(self.since, "since"),
+            until=_utc(self.until, "until"),
+        )
 
 
 def read_entries(task_key: TaskKey, *events: str, limit: int, **narrower: Any) -> list[Line]:
@@ -81,7 +103,25 @@ def read(user: Any, query: AuditQuery) -> Audit:
     """List answers."""
     lines, page = select(user, query, (ANSWER,))
     page.entries = [AuditEntry(**fields_of(line)) for line in lines]
+    page.incomplete = unreadable_among(lines)
     return page
+
+
+def read_stored(user: Any, dag_id: str | None, cursor: int, limit: int) -> StoredEntries:
+    """List entries of every kind as they are stored, for a backup.
+
+    :raises ApiError: If the user may not read one of them, because the backup would be incomplete.
+    """
+    found = audit_log.read_stored(dag_id, cursor, limit + 1)
+    page = found[:limit]
+    # Unlike ``permitted_dags``, this also covers deleted Dags.
+    for name in {dag_id, *(one["dag_id"] for one in page)}:
+        if not apiserver.may_access(user, "GET", "AUDIT_LOG", name):
+            scope = "all Dags" if dag_id is None else f"the Dag {dag_id}"
+            raise ApiError(403, f"A backup requires permission to read the audit log of {scope}.")
+    return StoredEntries(
+        entries=[StoredEntry(**one) for one in page], next_cursor=page[-1]["id"] if found[limit:] else None
+    )
 
 
 def select(user: Any, query: AuditQuery, events: Sequence[str]) -> tuple[list[Line], Audit]:
@@ -162,8 +202,23 @@ def withheld(dag_ids: set[str]) -> str | None:
     """Name the Dags for which a user sees only their own answers."""
     if not dag_ids:
         return None
-    few = ", ".join(sorted(dag_ids)[:5]) + (f" and {len(dag_ids) - 5} more Dags" if len(dag_ids) > 5 else "")
-    return f"Showing only your own answers for {few}. Other answers require permission to read audit logs."
+    named = few(dag_ids, "Dags")
+    return f"Showing only your own answers for {named}. Other answers require permission to read audit logs."
+
+
+def unreadable_among(lines: Iterable[Line]) -> list[str]:
+    """Describe the unreadable entries in one sentence, if there are any."""
+    found = audit_log.only(lines, entries.Unreadable)
+    if len(found) <= 1:
+        return [unreadable(line) for line in found]
+    return [f"The audit log entries {few((str(line.id) for line in found), 'entries')} cannot be read."]
+
+
+def few(names: Iterable[str], noun: str) -> str:
+    """List the first five names, and count the others."""
+    listed = sorted(names)
+    first = ", ".join(listed[:5])
+    return f"{first} and {len(listed) - 5:,} more {noun}" if listed[5:] else first
 
 
 def _utc(given: datetime | None, name: str) -> datetime | None:

@@ -1,227 +1,160 @@
-"""List every vote and other decision with its effect, for auditors. These functions block on the database.
-
-The audit log is only appended to, so whether a vote counted is read from the entry that closed its request.
-"""
+"""List every vote and other decision with its effect, for auditors. These functions block on the database."""
 
 from __future__ import annotations
 
 import functools
-from collections import defaultdict
-from collections.abc import Container, Iterator, Sequence
-from datetime import datetime, timedelta
-from typing import Any, NamedTuple
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from typing import Any
 
-from airflow_handoff._store import attempts, audit_log, entries, history, inbox, records
-from airflow_handoff._store.audit_log import Line, LogEntry
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._airflow.permissions import permitted_dags
+from airflow_handoff._store import dags, entries, history
+from airflow_handoff._store.audit_log import Line, only
+from airflow_handoff._store.inbox import Filters
 from airflow_handoff._store.keys import Event
+from airflow_handoff.hitl.export import RECORDED
 from airflow_handoff.hitl.markdown import as_text
-from airflow_handoff.hitl.question import APPROVE, APPROVED
 from airflow_handoff.server.models import Audit, AuditDecision
-from airflow_handoff.server.services import audit, changes, snapshots
-from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services import audit, changes, effects, snapshots
+from airflow_handoff.server.services.effects import Effect
 
-_CLOSING = (Event.OUTCOME, Event.WITHDRAWN, Event.MARKED)
-EVENTS = (Event.ANSWER, *_CLOSING)
-_OUTCOMES = {Event.WITHDRAWN: "withdrawn", Event.MARKED: "marked_success"}
-_DECISIONS = {Event.ANSWER: "answer", Event.WITHDRAWN: "withdrawal", Event.MARKED: "mark_success"}
-_RELEASING = (*APPROVED, "answered", "answered_by_rule", "branched")
 #: A page with released rows ends once it has this many.
 _MAX_PAGE_ROWS = 5_000
-#: Airflow 3.1 passes times to tasks as floating-point numbers.
-_ROUNDING = timedelta(milliseconds=1)
-
-
-class Effect(NamedTuple):
-    """Whether an answer was part of the decision, and its request's outcome. ``None`` means unknown.
-
-    :param released: For an answer that released values, the closing entry. It has the task's recalculations
-        and exact digits.
-    :param is_last: Whether no later answer counted.
-    """
-
-    counted: bool | None = None
-    outcome: str | None = None
-    released: entries.Closing | None = None
-    is_last: bool = True
+#: The fields of an :class:`AuditDecision`, as dictionaries, lists and scalars.
+Row = dict[str, Any]
 
 
 def read(user: Any, query: audit.AuditQuery) -> Audit:
     """List one page of decisions."""
-    lines, page = audit.select(user, query, EVENTS)
-    page.user, page.oldest, rows = str(user.get_name()), history.oldest_entry(), 0
+    lines, page = audit.select(user, query, effects.EVENTS)
+    page.user = str(user.get_name())
+    page.oldest = history.oldest_entry()
     others = audit.readable(user, {line.dag_id or "" for line in lines})[1] if query.rows else ()
-    for number, (line, entry) in enumerate(described(lines, others, rows=query.rows), 1):
-        page.entries += [entry] if entry else []
-        rows += sum(len(table.rows) for table in entry.tables) + len(entry.changes) if entry else 0
+    rows = 0
+    for number, (line, row) in enumerate(described(lines, effects.read(lines), others, rows=query.rows), 1):
+        if row is not None:
+            page.entries.append(AuditDecision(**row))
+            rows += sum(len(table["rows"]) for table in row["tables"]) + len(row["changes"])
         if query.rows and rows >= _MAX_PAGE_ROWS and number < len(lines):
             page.next_cursor = audit.cursor_after(line)
             page.next_offset = None if query.cursor else query.offset + number
+            lines = lines[:number]
             break
+    page.incomplete = audit.unreadable_among(lines)
+    if query.cursor is None and not query.offset:
+        page.incomplete += gaps(user, query.filters)
     return page
 
 
+def gaps(user: Any, filters: Filters) -> list[str]:
+    """Describe the decisions that the export cannot list. Filters by text and approver do not apply."""
+    found = []
+    unrecorded = history.count_unrecorded_answers(filters)
+    audited = permitted_dags(user, {dag_id for dag_id, _ in unrecorded}, ("GET", "AUDIT_LOG"))
+    tasks = [
+        f"{dag_id}/{task_id} ({count:,})"
+        for (dag_id, task_id), count in unrecorded.items()
+        if dag_id in audited
+    ]
+    if tasks:
+        found.append(
+            f"Answers to {audit.few(tasks, 'tasks')} went to Airflow's own endpoint without passing through "
+            f"Handoff, and may be missing. Airflow's audit log has them as {Event.AIRFLOW_ANSWER}."
+        )
+    named = history.dags_with(effects.EVENTS, filters)
+    missing = named - dags.read_teams(named).keys()
+    if deleted := [name for name in missing if apiserver.may_access(user, "GET", "AUDIT_LOG", name)]:
+        found.append(
+            f"The decisions of deleted Dags are not listed: {audit.few(deleted, 'Dags')}. `handoff backup` "
+            "saves their audit log entries."
+        )
+    return found
+
+
 def described(
-    lines: Sequence[Line], only_own: Container[str], *, rows: bool
-) -> Iterator[tuple[Line, AuditDecision | None]]:
+    lines: Iterable[Line], known: Mapping[int, Effect], only_own: Container[str], *, rows: bool
+) -> Iterator[tuple[Line, Row | None]]:
     """Yield each entry with its decision, if it is one.
 
+    :param known: The effects of the decisions.
     :param only_own: The Dags whose other answers the caller cannot see.
     :param rows: Whether to add the released rows, once per request.
     """
-    effects, plain = _effects(lines), functools.cache(as_text)
+    plain = functools.cache(as_text)
     for line in lines:
-        details = line.details
-        if not isinstance(details, entries.Decision) or not (decision := _decision(details)):
+        effect = known.get(line.id, Effect())
+        kind = "answer" if effect.voter else effects.kind_of(line.details)
+        if kind is None:
             yield line, None
             continue
-        fields, question = audit.fields_of(line), snapshots.in_entry(details)
-        if isinstance(details, entries.Closing):
-            outcome = _outcome(details)
-            effect = Effect(True, outcome, details if outcome in _RELEASING else None)
-        else:
-            effect = effects[line.id]
-        final = effect.released.question if effect.released else None
-        has_rows = rows and (effect.is_last or line.dag_id in only_own)
-        tables = snapshots.released(line.task_key, final) if has_rows and final else []
-        corrections = changes.recorded(line) if isinstance(details, entries.Answer) else []  # type: ignore[arg-type]
-        asked, last = question or final, final or question
-        is_incomplete = tables is None or corrections is None or bool(last and snapshots.is_truncated(last))
-        fields["who"] = None if line.event == Event.OUTCOME else line.who
-        # Airflow may record a display name, which could not be compared with the approver's username.
-        fields["requester"] = (details.requester and details.requester.username) or fields["requester"]
-        fields["comment"] = fields["comment"] or getattr(details, "note", None) or None
-        submitted = {} if question and question.table else audit.masked(fields["params_input"])
-        entry = AuditDecision(
-            **fields,
-            counted=effect.counted,
-            outcome=effect.outcome,
-            decision=decision,
-            subject=asked and asked.subject,
-            body=(asked and plain(snapshots.description(asked))) or None,
-            values=(last and last.values) or submitted,
-            truncated=is_incomplete or bool(details.omitted),
-            dag_version=details.dag_version,
-            bundle_version=details.bundle_version,
-            arrived_at=getattr(details, "arrived_at", None),
-            changes=corrections or [],
-            files=snapshots.files_in(last, is_released=bool(final)),
-            tables=tables or [],
-        )
-        yield line, entry
+        row = _row(line, effect, plain, has_rows=rows and (effect.is_last or line.dag_id in only_own))
+        row["decision"] = kind
+        yield line, row
 
 
-def effects_within(lines: Sequence[Line]) -> dict[int, Effect]:
-    """Return the effect of each answer whose request is closed by another of *lines*, by entry ID."""
-    found: dict[int, Effect] = {}
-    undecided: defaultdict[Any, list[Any]] = defaultdict(list)
-    for line in lines:
-        details = line.details
-        if isinstance(details, entries.Answer):
-            undecided[details.ti_id].append(line)
-        elif isinstance(details, entries.Closing) and details.ti_id:
-            ids = details.attempts or [details.ti_id]
-            answers = [answer for ti_id in ids for answer in undecided.pop(ti_id, ())]
-            found.update(_judged(answers, details))
+def _row(line: Line, effect: Effect, plain: Callable[[str], str], *, has_rows: bool) -> Row:
+    row: Row = audit.fields_of(line) | {name: getattr(line.details, name, None) for name in RECORDED}
+    row |= {"counted": effect.counted, "outcome": effect.outcome, **_people_and_notes(line, effect)}
+    own = snapshots.in_entry(line.details) if isinstance(line.details, entries.Decision) else None
+    final, lacks_release = _release(line, own, effect)
+    asked = own or final
+    row["subject"] = asked.subject if asked else None
+    row["body"] = (plain(snapshots.description(asked)) if asked else None) or None
+    last = final or own
+    row["values"] = (last and last.values) or _submitted(row["params_input"], own)
+    row["files"] = [vars(file) for file in snapshots.files_in(last, is_released=final is not None)]
+    is_whole = _add_rows_and_changes(row, line, final if has_rows else None)
+    is_cut = last is not None and snapshots.is_truncated(last)
+    row["truncated"] = lacks_release or is_cut or not is_whole or bool(line.details.omitted)
+    return row
+
+
+def _people_and_notes(line: Line, effect: Effect) -> Row:
+    """Return the fields in which a decision differs from the plain entry."""
+    details = line.details
+    found: Row = {}
+    # Airflow may record a display name, which could not be compared with the approver's username.
+    if isinstance(details, entries.Decision) and details.requester and details.requester.username:
+        found["requester"] = details.requester.username
+    if effect.voter:
+        found |= {"who": effect.voter.name, "chosen_options": effect.voter.options}
+    elif line.event == Event.OUTCOME:
+        found["who"] = None
+    if isinstance(details, entries.Withdrawn):
+        found["comment"] = details.note or None
+    elif isinstance(details, entries.Unreadable):
+        found["comment"] = f"This {line.event} entry cannot be read. {details.problem}"
     return found
 
 
-def _effects(lines: Sequence[Line]) -> dict[int, Effect]:
-    """Return the effect of every answer. Most requests close on the same page, and need no further query."""
-    found = effects_within(lines)
-    answers = [line for line in audit_log.only(lines, entries.Answer) if line.id not in found]
-    related = audit_log.read_of_same_tasks(answers, (Event.REQUESTED, *EVENTS))
-    found |= effects_within(related)
-    # An outcome is recorded only if the worker reaches the plugin, which then also recorded the request.
-    watched = {line.details.ti_id for line in related if line.event == Event.REQUESTED}
-    answers = [line for line in answers if line.id not in found]
-    known = inbox.load(list({line.details.ti_id for line in answers if line.details.ti_id}))
-    for line in answers:
-        ti_id = line.details.ti_id or ""
-        found[line.id] = _without_outcome(line, known.get(ti_id), ti_id in watched)
-    return found
+def _release(
+    line: Line, own: entries.Snapshot | None, effect: Effect
+) -> tuple[entries.Snapshot | None, bool]:
+    """Return the snapshot with the values that a decision released, and whether it was lost."""
+    if effect.released is None:
+        return None, False
+    final = effect.released.question
+    if own is None or (final is not None and (final.has_result or not own.has_result)):
+        return final, final is None and "question" in effect.released.omitted
+    # Earlier releases recorded no result with the outcome of a retry. The answer has it, but without the
+    # corrections of a table that it made itself.
+    is_corrected = any(
+        one.details.changes or one.details.changes_file for one in only([line], entries.Answer)
+    )
+    return (None, True) if own.table and is_corrected else (own, False)
 
 
-def _without_outcome(
-    line: LogEntry[entries.Answer], record: records.RequestRecord | None, is_watched: bool
-) -> Effect:
-    """Return the effect of a vote on a request that is pending, or was cleared, failed or deleted.
-
-    Other providers, programs and early releases record no outcome, so its absence means nothing for them.
-    """
-    is_vote = line.details.is_vote
-    record = record or (_retried(line) if is_vote else None)
-    request = OpenRequest.leniently(record).once_counted() if record else None
-    if request and request.status is not RequestStatus.OVER and (is_vote or request.state):
-        return Effect(_is_among(line, request), "pending")
-    return Effect(False, "cancelled") if is_vote and is_watched else Effect()
+def _submitted(values: Mapping[str, Any], own: entries.Snapshot | None) -> dict[str, Any]:
+    """Return what the user sent, for an entry that has no other values."""
+    return audit.masked(values) if values and not (own and own.table) else {}
 
 
-def _retried(line: Line) -> records.RequestRecord | None:
-    """Return the attempt that took over a vote after a retry."""
-    record = records.read_request(*line.task_key._replace(iteration=line.iteration))
-    ids = [one.id for one in attempts.read(record).current] if record else []
-    return record if line.details.ti_id in ids else None
-
-
-def _is_among(line: LogEntry[entries.Answer], request: OpenRequest) -> bool | None:
-    """Return whether a pending request has this vote, or ``None`` while its task is counting."""
-    state = request.state
-    if state is None or state.policy is None or state.kind != "approval":
-        return None
-    if request.status is RequestStatus.BUSY or (request.record.row and request.record.row.responded_at):
-        return None
-    at = answered_at(line)
-    return any(vote.responded_at and abs(vote.responded_at - at) < _ROUNDING for vote in state.votes)
-
-
-def _judged(
-    answers: Sequence[LogEntry[entries.Answer]], closing: entries.Closing
-) -> Iterator[tuple[int, Effect]]:
-    voters, outcome = closing.voters, _outcome(closing)
-    counted = {_answer_of(voter, answers) for voter in voters or ()}
-    # With a quorum, the last vote may be a rejection that was outvoted.
-    agreeing = [
-        line.id
-        for line in answers
-        if line.id in counted and (outcome != "approved" or line.details.chosen_options == [APPROVE])
-    ]
-    releases = outcome in _RELEASING and not _decision(closing) and getattr(closing, "kind", "") != "callback"
-    for line in answers:
-        is_counted = None if voters is None else line.id in counted
-        released = closing if releases and line.id in agreeing else None
-        yield line.id, Effect(is_counted, outcome, released, [line.id] == agreeing[-1:])
-
-
-def _answer_of(voter: entries.Voter, answers: Sequence[LogEntry[entries.Answer]]) -> int | None:
-    """Return the entry of a counted vote. Older outcomes lack its time, and it is then the user's last."""
-    for line in reversed(answers):
-        if line.details.chosen_options != voter.options:
-            continue
-        if voter.at is None:
-            is_this_vote = audit.respondent_of(line).name == voter.name
-        else:
-            is_this_vote = abs(answered_at(line) - voter.at) < _ROUNDING
-        if is_this_vote:
-            return line.id
-    return None
-
-
-def answered_at(line: LogEntry[entries.Answer]) -> datetime:
-    """Return the time that an answer has in its vote. The entry itself is slightly later."""
-    return line.details.responded_at or line.when
-
-
-def _outcome(closing: entries.Closing) -> str | None:
-    return closing.outcome if isinstance(closing, entries.Outcome) else _OUTCOMES[closing.event]
-
-
-def _decision(details: entries.Decision) -> str | None:
-    """Classify an entry. Return ``None`` for an outcome that follows from an entry of a user."""
-    if not isinstance(details, entries.Outcome):
-        return _DECISIONS[details.event]
-    outcome = str(details.outcome)
-    if details.timedout:
-        return "timeout"
-    if outcome.endswith("_by_rule"):
-        return "rule"
-    return outcome if outcome in ("superseded", "refused") else None
+def _add_rows_and_changes(row: Row, line: Line, released: entries.Snapshot | None) -> bool:
+    """Return whether all their files are still stored."""
+    parts = [changes.recorded(answer) for answer in only([line], entries.Answer)]
+    tables = snapshots.released(line.task_key, released) if released else []
+    if released:
+        parts.append(changes.calculated(line.task_key, released))
+    row["changes"] = [vars(change) for part in parts for change in part or ()]
+    row["tables"] = [vars(table) for table in tables or ()]
+    return tables is not None and None not in parts

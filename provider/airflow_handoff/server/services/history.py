@@ -6,12 +6,12 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple
 
 from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store import audit_log, history, inbox
 from airflow_handoff._store.audit_log import D, Line, LogEntry
-from airflow_handoff._store.entries import AboutRequest, Outcome, Requester, Snapshot
+from airflow_handoff._store.entries import AboutRequest, Outcome, Requester, Snapshot, Unreadable
 from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.question import APPROVED
@@ -111,36 +111,64 @@ def listed(user: Any, filters: inbox.Filters, order: inbox.Order, limit: int, of
     return Page(attempts, min(len(keys), cap), len(keys) > cap)
 
 
-def exported(user: Any, filters: inbox.Filters) -> Iterator[list[tuple[str, list[Line]]]]:
-    """Yield the Dag ID and the entries of each request that :func:`listed` lists, in batches."""
+class Batch(NamedTuple):
+    """Some requests to export.
+
+    :param requests: The Dag ID and the entries of each.
+    :param related: All entries of their task instances, oldest first.
+    """
+
+    requests: list[tuple[str, list[Line]]]
+    related: list[Line]
+
+
+def exported(user: Any, filters: inbox.Filters) -> Iterator[Batch]:
+    """Yield the requests that :func:`listed` lists."""
     seen = set[Any]()
     while keys := [key for key in _closed(filters, "oldest", _BATCH + len(seen)) if key[:4] not in seen]:
         readable = permitted_dags(user, {key.dag_id for key in keys}, READ)
         allowed = [key for key in keys if key.dag_id in readable]
         for start in range(0, len(allowed), _ENTRY_BATCH):
-            batch, by_task = allowed[start : start + _ENTRY_BATCH], defaultdict(list)
-            for entry in audit_log.read_of_same_tasks(cast("Any", batch), history.EVENTS):
-                by_task[_task(entry)].append(entry)
-            yield [(key.dag_id, _entries_of(key, by_task[_task(key)])) for key in batch]
+            yield _batch_of(allowed[start : start + _ENTRY_BATCH])
         # The next batch starts at the same time, which other requests may share.
         last = keys[-1].at
         seen = {key[:4] for key in keys if key.at == last} | (seen if last == filters.since else set())
         filters = replace(filters, since=last)
 
 
-def _task(one: history.Key | Line) -> tuple[Any, ...]:
-    return one.dag_id, one.run_id, one.task_id, one.map_index
+def _batch_of(keys: Sequence[history.Key]) -> Batch:
+    related = audit_log.read_of_tasks((key.task for key in keys), history.EVENTS)
+    by_task = defaultdict(list)
+    for entry in related:
+        by_task[entry.task].append(entry)
+    return Batch([(key.dag_id, _entries_of(key, by_task[key.task])) for key in keys], related)
 
 
 def _entries_of(key: history.Key, of_task: Sequence[Line]) -> list[Line]:
     by_attempt = _by_attempt(of_task)
     own = by_attempt[str(key.ti_id)]
-    is_in_loop = any(one.details.iteration for one in audit_log.only(own, AboutRequest))
-    if not key.has_row or is_in_loop or any(one.event == Event.ANSWER for one in own):
+    if len(own) == len(of_task):
         return own
-    # Before Airflow 3.4, a cleared task keeps its row under a new ID. Entries of version 1 have no ID.
-    later = _by_attempt(one for one in of_task if one.when >= key.at - _CLOCK_SLACK)
-    return [one for one in of_task if one in own or (one.details.ti_id or "") in later]
+    described = [line.details for line in audit_log.only(own, AboutRequest)]
+    # A retry takes over the answers of the attempts before it.
+    ids = {str(key.ti_id), *(ti_id for one in described for ti_id in one.attempts)}
+    is_in_loop = any(one.iteration for one in described)
+    if key.has_row and not is_in_loop and not any(one.event == Event.ANSWER for one in own):
+        # Before Airflow 3.4, a cleared task keeps its row under a new ID. Entries of version 1 have no ID.
+        ids |= {_attempt_of(one) for one in of_task if one.when >= key.at - _CLOCK_SLACK}
+    # An unreadable entry may have lost its ID.
+    tries = {one.try_number for one in own}
+    return [
+        one for one in of_task if _attempt_of(one) in ids or (_is_damaged(one) and one.try_number in tries)
+    ]
+
+
+def _attempt_of(entry: Line) -> str:
+    return entry.details.ti_id or ""
+
+
+def _is_damaged(entry: Line) -> bool:
+    return isinstance(entry.details, Unreadable) and entry.details.ti_id is None
 
 
 def recorded(user: Any, task_key: TaskKey) -> list[Attempt]:
@@ -172,5 +200,5 @@ def _closed(filters: inbox.Filters, order: inbox.Order, limit: int) -> list[hist
 def _by_attempt(entries: Iterable[Line]) -> defaultdict[str, list[Line]]:
     grouped = defaultdict(list)
     for entry in entries:
-        grouped[entry.details.ti_id or ""].append(entry)
+        grouped[_attempt_of(entry)].append(entry)
     return grouped

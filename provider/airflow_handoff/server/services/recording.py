@@ -20,7 +20,7 @@ from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import COMMENT, REJECT, Question, Respondent, comment_in, without_comment
 from airflow_handoff.hitl.state import RequestState, ShownResult
 from airflow_handoff.hitl.verdict import Accepted, Counted, Decision
-from airflow_handoff.server.services import audit, changes, snapshots
+from airflow_handoff.server.services import audit, changes, effects, snapshots
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.validation import Submission
 
@@ -132,8 +132,13 @@ def _outcome_snapshot(
     corrected = ShownResult.model_validate(outcome["result"]) if outcome.get("result") else None
     if "subject" in outcome:  # approve_if creates no HITL row.
         question = Question(subject=outcome["subject"], options=())
+    elif request.state is None and (asked := _last_question(record, details)):
+        # A retry has recovered the answers, and so has neither a state nor, on Airflow 3.4, a row.
+        return snapshots.with_result(record, asked, corrected) if corrected else asked
     elif request.state or record.row:
         question = request.question
+    elif corrected:
+        question = Question(subject=details.approval_key or "", options=())
     else:
         return None
     # The pushed outcome has no answer with a custom XCom backend, or without ``do_xcom_push``.
@@ -143,6 +148,15 @@ def _outcome_snapshot(
     if corrected:  # The task has applied the corrections.
         question = question.filled_in(values)
     return snapshots.of(record, question, values, corrected or shown, attachments)
+
+
+def _last_question(record: RequestRecord, details: entries.Outcome) -> entries.Snapshot | None:
+    """Return the snapshot in the entry of the deciding answer."""
+    if not details.voters:
+        return None
+    answers = audit.read_kind(record.coordinates, entries.Answer, limit=_MAX_ENTRIES)
+    line = effects.entry_of(details.voters[-1], answers)
+    return line.details.question if line else None
 
 
 def closed(details: C, request: OpenRequest) -> C:

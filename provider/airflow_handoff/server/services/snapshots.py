@@ -11,6 +11,7 @@ from airflow_handoff._store.entries import AboutRequest, Answer, Snapshot, Store
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import callback
+from airflow_handoff.hitl.export import AuditTable
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.fields.containers import ListOf, Record
 from airflow_handoff.hitl.fields.schema import type_of
@@ -19,7 +20,6 @@ from airflow_handoff.hitl.question import COMMENT, PATCH_FIELDS, FormField, Ques
 from airflow_handoff.hitl.result import by_field
 from airflow_handoff.hitl.state import ShownResult, ShownTable
 from airflow_handoff.hitl.values import shortened
-from airflow_handoff.server.models import AuditTable
 from airflow_handoff.server.services import files
 
 #: The size limits of the subject, of the body, and of the values as JSON.
@@ -63,6 +63,21 @@ def of(
     if _lacks_text(snapshot):
         snapshot.truncated = True
     return snapshot
+
+
+def with_result(record: RequestRecord, asked: Snapshot, result: ShownResult) -> Snapshot:
+    """Return an answer's snapshot with the result that the task has made of that answer."""
+    whole = complete(record, asked)
+    values = whole.values if isinstance(whole.values, dict) else {}
+    types = whole.types or {}
+    in_result = by_field(result, {})[0]
+    form = {
+        name: FormField(name, types.get(name, {}), has_default=True, value=value)
+        for name, value in values.items()
+        if name not in in_result
+    }
+    question = Question(subject=asked.subject, body=asked.body, options=(), form=form)
+    return of(record, question, {}, result, [as_file(one) for one in asked.attachments])
 
 
 def _values_of(
@@ -232,7 +247,10 @@ def tables_of_file(snapshot: Snapshot, file: File, content: bytes) -> list[Audit
 
 def _as_table(table: StoredTable, content: bytes) -> AuditTable:
     columns = {name: type_of(one).schema.get("format") for name, one in json.loads(table.columns).items()}
-    return AuditTable(field=table.field or "result", columns=columns, rows=json.loads(content))
+    # Validation would copy every row.
+    return AuditTable.model_construct(
+        field=table.field or "result", columns=columns, rows=json.loads(content)
+    )
 
 
 def tables_in(snapshot: Snapshot) -> list[AuditTable]:

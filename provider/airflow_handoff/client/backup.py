@@ -1,0 +1,184 @@
+"""The ``handoff backup`` command."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import sys
+import tempfile
+import zipfile
+from collections.abc import Iterator, Mapping
+from datetime import datetime, timezone
+from pathlib import Path
+from typing import IO, Any
+
+import click
+
+from airflow_handoff import workbook
+from airflow_handoff.client import audit, calls, present, profile
+from airflow_handoff.client.calls import Call, ask, part
+from airflow_handoff.client.cli import WRITE_ERRORS, client_of, epilog, with_connection
+from airflow_handoff.client.client import HandoffClient
+from airflow_handoff.client.errors import InvalidUse, RequestNotFound, ServerUnreachable
+from airflow_handoff.client.reference import RequestRef
+
+#: An entry with a part of a file has 60 KB.
+_PAGE = 500
+
+
+@click.command(
+    epilog=epilog(
+        """\
+  handoff backup handoff-2027-03-31.zip && airflow db clean --clean-before-timestamp 2026-03-31
+  handoff backup payment_run.zip --dag-id payment_run
+""",
+        *WRITE_ERRORS,
+    )
+)
+@click.argument("target", metavar="FILE", type=click.Path(dir_okay=False, path_type=Path))
+@click.option("--dag-id", help="Save only the record of this Dag.")
+@click.option("--json", "as_json", is_flag=True, help="Print the summary as JSON.")
+@with_connection
+def backup(connection: profile.Connection, *, target: Path, dag_id: str | None, as_json: bool) -> None:
+    """Save Handoff's audit log entries, decisions, released rows and files as a ZIP archive.
+
+    Run it before `airflow db clean`. It requires permission to read the audit log and the requests of every
+    Dag. FILE must not exist, and is created only if the backup succeeds.
+    """
+    if target.exists():
+        raise InvalidUse(f"{target} already exists. Choose another name, so that no earlier backup is lost.")
+    try:
+        with (
+            tempfile.TemporaryDirectory(prefix=".handoff-backup-", dir=target.parent) as folder,
+            client_of(connection) as client,
+        ):
+            partial = Path(folder, target.name)
+            with zipfile.ZipFile(partial, "w", zipfile.ZIP_DEFLATED) as archive:
+                summary = _Backup(client, archive, dag_id).write(Path(folder))
+            partial.rename(target)
+    except OSError as error:
+        raise InvalidUse(f"Cannot write {target}: {error.strerror}.") from None
+    for text in summary["incomplete"]:
+        click.echo(f"handoff: {present.plain(text)}", err=True)
+    if as_json:
+        click.echo(json.dumps(summary, indent=2))
+        return
+    counts = (
+        f"{name.replace('_', ' ')}: {summary[name]:,}"
+        for name in ("entries", "decisions", "released_rows", "files")
+    )
+    click.echo(f"Saved {target} ({', '.join(counts)}).")
+
+
+class _Backup:
+    """Fills an archive."""
+
+    def __init__(self, client: HandoffClient, archive: zipfile.ZipFile, dag_id: str | None) -> None:
+        self._client = client
+        self._archive = archive
+        self._dag_id = dag_id
+        self._counts = dict.fromkeys(("entries", "decisions", "released_rows", "files"), 0)
+        self._warnings: list[str] = []
+        #: By SHA-256, the name of each file and the requests that list it.
+        self._files: dict[str, tuple[str, dict[RequestRef, None]]] = {}
+
+    def write(self, folder: Path) -> dict[str, Any]:
+        """Write everything, and return the summary.
+
+        :param folder: For temporary files.
+        """
+        began = datetime.now(timezone.utc).replace(microsecond=0)
+        with self._archive.open("audit-log.jsonl", "w", force_zip64=True) as member:
+            for entry in self._stored_entries():
+                member.write(json.dumps(entry).encode() + b"\n")
+        sheets = folder / "decisions.xlsx"
+        with (
+            self._archive.open("decisions.jsonl", "w", force_zip64=True) as member,
+            sheets.open("wb") as file,
+        ):
+            self._write_decisions(member, file)
+        self._archive.write(sheets, sheets.name)
+        self._write_files()
+        self._report(is_done=True)
+        summary = {
+            "version": 1,
+            "created_at": began.isoformat(),
+            "dag_id": self._dag_id,
+            **self._counts,
+            "incomplete": self._warnings,
+        }
+        self._archive.writestr("summary.json", json.dumps(summary, indent=2))
+        return summary
+
+    def _stored_entries(self) -> Iterator[Any]:
+        query: dict[str, Any] = {"limit": _PAGE, "cursor": 0}
+        if self._dag_id is not None:
+            query["dag_id"] = self._dag_id
+        while query["cursor"] is not None:
+            try:
+                page = self._client.run(ask(Call("GET", "/handoff/v1/audit/entries", query)))
+            except RequestNotFound:
+                text = "A backup requires Handoff's plugin on the API server, in a version that supports it."
+                raise RequestNotFound(text, status=404) from None
+            found = part(page, "entries", list)
+            yield from found
+            self._counts["entries"] += len(found)
+            self._report()
+            query["cursor"] = page.get("next_cursor")
+
+    def _write_decisions(self, lines: IO[bytes], sheets: IO[bytes]) -> None:
+        about: dict[str, Any] = {"dag_id": self._dag_id}
+        pages = audit.pages(
+            self._client, warn=self._warnings.append, about=about, dag_id=self._dag_id, full=True, rows=True
+        )
+        with workbook.writing(sheets) as book:
+            for page in pages:
+                book.add(page)
+                for decision in page:
+                    lines.write(json.dumps(decision).encode() + b"\n")
+                    self._note(decision)
+                self._report()
+            book.describe(about, self._warnings)
+
+    def _note(self, decision: Mapping[str, Any]) -> None:
+        self._counts["decisions"] += 1
+        self._counts["released_rows"] += sum(len(table["rows"]) for table in decision["tables"])
+        ref = RequestRef(
+            decision["dag_id"],
+            decision["run_id"],
+            decision["task_id"],
+            decision["map_index"],
+            decision.get("iteration"),
+        )
+        for file in decision["files"]:
+            _, requests = self._files.setdefault(file["sha256"], (file["name"], {}))
+            requests[ref] = None
+
+    def _write_files(self) -> None:
+        for sha256, (name, requests) in self._files.items():
+            # A large attachment is stored only with the runs that still exist, which are the latest.
+            contents = (self._download(ref, sha256) for ref in reversed(requests))
+            content = next((one for one in contents if one is not None), None)
+            if content is None:
+                self._warnings.append(f"{name!r} of {next(iter(requests))} is no longer stored.")
+                continue
+            self._archive.writestr(f"files/{sha256}", content)
+            self._counts["files"] += 1
+            self._report()
+
+    def _download(self, ref: RequestRef, sha256: str) -> bytes | None:
+        try:
+            content = self._client.run(calls.file(ref, sha256))
+        except RequestNotFound:
+            return None
+        if hashlib.sha256(content).hexdigest() != sha256:
+            raise ServerUnreachable(f"The download of a file of {ref} does not match its SHA-256.")
+        return content
+
+    def _report(self, *, is_done: bool = False) -> None:
+        """Show a running count in the terminal."""
+        if sys.stderr.isatty():
+            text = "Saved {entries:,} entries, {decisions:,} decisions and {files:,} files".format(
+                **self._counts
+            )
+            click.echo(f"\r{text}", err=True, nl=is_done)

@@ -1,0 +1,191 @@
+"""The columns of the export for auditors. The REST API, the CLI, the workbook and the manual use this list.
+
+To export a field of an audit log entry as it is, annotate it with ``Exported`` in ``_store/entries.py``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import datetime
+from typing import Any, Literal, NamedTuple, get_args
+
+from pydantic import AwareDatetime, BaseModel, Field
+
+from airflow_handoff._store import entries
+from airflow_handoff.hitl.files import File
+
+DecisionKind = Literal[
+    "answer", "timeout", "rule", "withdrawal", "mark_success", "superseded", "refused", "unreadable"
+]
+
+
+class AuditChange(entries.ChangedValue):
+    """A value that an answer changed. An added, removed or excluded row has one for each column."""
+
+
+class AuditTable(BaseModel):
+    """A list of rows that a request released."""
+
+    field: str
+    columns: dict[str, Any] = Field(description="Each column's JSON Schema format, or null.")
+    rows: list[dict[str, Any]]
+
+
+class Column(NamedTuple):
+    """A column of a sheet.
+
+    :param name: The field in JSON and CSV.
+    :param description: Markdown, for the manual and the OpenAPI schema.
+    :param annotation: The type of the field.
+    """
+
+    name: str
+    heading: str
+    width: int
+    description: str
+    annotation: Any = str | None
+
+    @property
+    def is_time(self) -> bool:
+        """Whether its values are timestamps."""
+        return any(one in (datetime, AwareDatetime) for one in (self.annotation, *get_args(self.annotation)))
+
+
+def _by_name(*columns: Column) -> dict[str, Column]:
+    return {column.name: column for column in columns}
+
+
+def _recorded() -> Iterator[Column]:
+    for kind in (entries.Answer, entries.Outcome, entries.Withdrawn, entries.Marked):
+        for name, field in kind.model_fields.items():
+            for mark in field.metadata:
+                if isinstance(mark, entries.Exported):
+                    yield Column(name, mark.heading, mark.width, mark.description, field.annotation)
+
+
+#: The columns that are copied from entries.
+RECORDED = _by_name(*_recorded())
+#: The sheet Decisions.
+COLUMNS = _by_name(
+    Column("when", "Time (UTC)", 20, "When the decision was saved.", datetime),
+    Column("dag_id", "Dag", 20, "The Dag ID.", str),
+    Column("run_id", "Run", 24, "The run ID."),
+    Column("task_id", "Task", 16, "The task ID."),
+    Column("subject", "Subject", 36, "The subject as it was asked."),
+    Column("requester", "Requester", 16, "Who triggered the run. Earlier releases may have a display name."),
+    Column(
+        "decision",
+        "Decision",
+        13,
+        "`answer` (also a vote or callback), `timeout`, `rule`, `withdrawal`, `mark_success`, `superseded`, "
+        "`refused` after too many invalid answers, or `unreadable` for an entry that cannot be read.",
+        DecisionKind,
+    ),
+    Column("who", "Approver", 16, "The user who acted."),
+    Column("for_whom", "On behalf of", 16, "For a delegate, the assignee."),
+    Column(
+        "channel",
+        "Channel",
+        14,
+        "For example a signed link or Slack. `handoff approve` uses the REST API, and `handoff answer` uses "
+        "Airflow's API.",
+    ),
+    Column("chosen_options", "Option", 12, "The chosen options.", list[str]),
+    Column(
+        "comment", "Comment", 36, "The comment, the reason for a withdrawal, or why an entry is unreadable."
+    ),
+    Column(
+        "counted",
+        "Counted",
+        11,
+        "Whether the answer was part of the decision. It was not if a correction, a new vote, a revision or "
+        "a clear cancelled it, or the task found it invalid. Empty if that is unknown.",
+        bool | None,
+    ),
+    Column(
+        "outcome",
+        "Outcome",
+        16,
+        "How the request ended, such as `approved`, `rejected`, `timed_out`, `withdrawn` or "
+        "`marked_success`. It is `pending` for an open request, and `cancelled` if the task was cleared, "
+        "failed or deleted first.",
+    ),
+    Column(
+        "values",
+        "Values",
+        40,
+        "The result and form values after this answer, with secrets masked and without the rows of a table "
+        "or long list. The approvals that released a result have the released values. A callback has its "
+        "status and the SHA-256 of its body, never the payload. Text if it is truncated.",
+        dict[str, Any] | str | None,
+    ),
+    Column("body", "Body", 40, "The body as it was asked, in plain text."),
+    Column(
+        "truncated",
+        "Truncated",
+        12,
+        "Whether part of the subject, body, values, changes or released rows is missing, because it was too "
+        "large for the audit log, was cleaned from it, or was not recorded.",
+        bool,
+    ),
+    RECORDED["dag_version"],
+    RECORDED["bundle_version"],
+    Column("map_index", "Map index", 13, "The index of a mapped task.", int),
+    Column("iteration", "Iteration", 11, "The iteration of a task in a loop.", int | None),
+    Column("try_number", "Attempt", 11, "The try number.", int | None),
+    Column("id", "Entry ID", 11, "The audit log entry, to which the other sheets refer.", int),
+    Column("digest", "Digest", 20, "Identifies the question, values and files that the user saw."),
+    Column("changes", "Changes", 11, "The changed values. The workbook has their number.", list[AuditChange]),
+    Column(
+        "tables",
+        "Released rows",
+        16,
+        "The rows that this decision released, with `rows=true`. The workbook has their number.",
+        list[AuditTable],
+    ),
+    Column(
+        "files",
+        "Files",
+        60,
+        "The name, size and SHA-256 of each attachment, and of the proposed and released rows.",
+        list[File],
+    ),
+    *RECORDED.values(),
+)
+#: The columns that the other sheets repeat to identify a decision.
+_DECISION = [COLUMNS[name] for name in ("id", "when", "dag_id", "run_id", "task_id")]
+#: The sheet Changes.
+CHANGE_COLUMNS = _by_name(
+    *_DECISION,
+    COLUMNS["who"],
+    COLUMNS["for_whom"],
+    Column(
+        "action",
+        "Change",
+        11,
+        "`changed`; `excluded` or `restored` in a table; `added` or `removed` in a list without `row_key`; "
+        "`calculated` for a released cell of a table that the task has derived from a correction.",
+    ),
+    Column("field", "Field", 16, "The form field, or the list that has the row."),
+    Column("row", "Row", 14, "The `row_key` of the row, or else its number on the approver's page."),
+    Column(
+        "row_label",
+        "Row label",
+        22,
+        "Without `row_key`, what the timeline calls the row, such as `row 140 (INV-4240)`. This number is "
+        "that in the corrected list.",
+    ),
+    Column("column", "Column", 16, "A change to a whole row has one line for each column that is not null."),
+    Column("before", "Before", 24, "The value that was shown."),
+    Column("after", "After", 24, "The new value. After excluding a difference from `before`, the old value."),
+    Column("reason", "Reason", 36, "Why the row was excluded."),
+    COLUMNS["comment"],
+    COLUMNS["counted"],
+    COLUMNS["outcome"],
+)
+#: The columns that precede those of a released row.
+ROW_COLUMNS = _by_name(
+    *_DECISION,
+    Column("field", "Field", 12, "The list that has the row."),
+    Column("row", "Row", 8, "The position in that list."),
+)

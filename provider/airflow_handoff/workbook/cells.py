@@ -1,0 +1,90 @@
+"""Convert JSON values to what a spreadsheet can hold, and write them as CSV."""
+
+from __future__ import annotations
+
+import csv
+import io
+import json
+import re
+from collections.abc import Iterable, Mapping
+from datetime import date, datetime, timezone
+from decimal import Decimal
+from typing import Any
+
+from airflow_handoff.hitl.fields import type_of
+from airflow_handoff.hitl.fields.registry import BY_FORMAT
+
+Cell = datetime | date | Decimal | bool | int | float | str
+#: The limits of Excel, which other programs share.
+_MAX_DIGITS = 15
+_FIRST_DAY = (1900, 3)
+_TYPES = {name: type_of(column.schema) for name, column in BY_FORMAT.items()}
+#: Where a spreadsheet program may see a formula. In many locales, it splits CSV at semicolons and
+#: ignores the quotes of the commas' fields.
+_FORMULA = re.compile(r"\A(?=[\t\r])|(?:\A|(?<=[;\t\r\n]))(?=[ \"]{0,20}[-=+@])")
+
+
+def to_python(value: Any, text_format: Any) -> Any:
+    """Convert a JSON value to the class that its JSON Schema format names, if it is valid as one."""
+    kind = _TYPES.get(text_format) if isinstance(value, str) and isinstance(text_format, str) else None
+    try:
+        return kind.to_python(value) if kind else value
+    except ValueError:
+        return value
+
+
+def to_cell(value: Any, text_format: Any = None) -> Cell:
+    """Convert a JSON value to a cell. It stays text if a spreadsheet cannot hold it exactly."""
+    return from_python(to_python(value, text_format), value)
+
+
+def from_python(value: Any, original: Any) -> Cell:
+    """Like :func:`to_cell`, for a value that :func:`to_python` has made of *original*."""
+    if isinstance(value, str | bool | float):
+        return value
+    if value is None:
+        return ""
+    if isinstance(value, int):
+        return value if abs(value) < 10**_MAX_DIGITS else str(value)
+    if isinstance(value, Decimal):
+        return value if _fits(value) else str(value)
+    if isinstance(value, date) and (value.year, value.month) >= _FIRST_DAY:
+        try:
+            return in_utc(value) if isinstance(value, datetime) else value
+        except OverflowError:
+            pass
+    return original if isinstance(original, str) else json.dumps(original, ensure_ascii=False)
+
+
+def _fits(value: Decimal) -> bool:
+    _, digits, exponent = value.as_tuple()
+    is_short = len(digits) <= _MAX_DIGITS or not any(digits[_MAX_DIGITS:])
+    return is_short and isinstance(exponent, int) and abs(exponent) <= 30
+
+
+def in_utc(at: datetime) -> datetime:
+    """Remove the time zone, which a cell cannot have."""
+    return at.astimezone(timezone.utc).replace(tzinfo=None) if at.tzinfo else at
+
+
+def as_csv(columns: Mapping[str, Any], rows: Iterable[Mapping[str, Any]]) -> bytes:
+    """Return rows as a CSV file for spreadsheet programs. Only its byte order mark tells Excel the encoding.
+
+    :param columns: The JSON Schema format of each column, or ``None``.
+    """
+
+    def cell(value: Any, text_format: Any) -> Any:
+        if value is None or type(value) in (int, float) or isinstance(to_cell(value, text_format), Decimal):
+            return value
+        return csv_text(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
+
+    file = io.StringIO()
+    writer = csv.writer(file)
+    writer.writerow(map(csv_text, columns))
+    writer.writerows([cell(row.get(name), columns[name]) for name in columns] for row in rows)
+    return file.getvalue().encode("utf-8-sig", "replace")
+
+
+def csv_text(text: str) -> str:
+    """Put an apostrophe before anything that a spreadsheet program could run as a formula."""
+    return _FORMULA.sub("'", text)

@@ -1,0 +1,195 @@
+"""The sheets of the export for auditors, with their control totals."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timezone
+from decimal import Context, Decimal
+from typing import IO, Any
+
+from airflow_handoff.hitl import channels
+from airflow_handoff.hitl.export import CHANGE_COLUMNS, COLUMNS, ROW_COLUMNS, Column
+from airflow_handoff.workbook import sheets
+from airflow_handoff.workbook.cells import Cell, from_python, in_utc, to_cell, to_python
+
+#: Each sheet keeps a file open. Rows of further kinds are written as JSON.
+MAX_TABLES = 100
+#: Wider rows are written as JSON.
+_MAX_COLUMNS = 1_000
+#: The default precision of 28 digits would round a sum. This is enough for any two floats.
+_EXACT = Context(prec=1_000, traps=[])
+_ABOUT = {
+    "now": "Exported at",
+    "user": "Exported by",
+    "oldest": "Audit log starts",
+    **{name: COLUMNS[name].heading for name in ("dag_id", "run_id", "task_id", "map_index", "iteration")},
+    "since": "From",
+    "until": "To",
+    "search": "Search",
+    "approver": "Approver",
+    "dag_id_contains": "Dag contains",
+    "requests": "Requests",
+    "undecided": "Requests without a decision",
+}
+#: The columns that only count their items, which have sheets of their own.
+_COUNTS = ("changes", "tables")
+_TIMES = frozenset(name for name, column in COLUMNS.items() if column.is_time)
+#: What the task has calculated is not the work of the approver.
+_NO_AUTHOR: dict[str, Cell] = {"who": "", "for_whom": "", "comment": ""}
+
+
+@dataclass
+class _Total:
+    """The control total of a column.
+
+    :param in_text: The part of *exact* in cells that are text, which a spreadsheet's own sum omits.
+    :param others: The number of cells that are neither numbers nor empty.
+    """
+
+    exact: Decimal | None = None
+    in_text: Decimal | None = None
+    others: int = 0
+
+    def add(self, value: Any, cell: Cell) -> None:
+        if isinstance(value, bool) or not isinstance(value, Decimal | int | float):
+            self.others += cell != ""
+            return
+        number = Decimal(repr(value)) if isinstance(value, float) else value
+        self.exact = _EXACT.add(self.exact or 0, number)
+        if isinstance(cell, str):
+            self.in_text = _EXACT.add(self.in_text or 0, number)
+
+    def lines(self, name: str) -> Iterator[tuple[str, Cell]]:
+        if self.exact is None:
+            return
+        yield f"sum of {name}", from_python(self.exact, None)
+        if self.in_text is not None:
+            yield f"sum of {name}, in text cells only", from_python(self.in_text, None)
+        if self.others:
+            yield f"cells of {name} that are not numbers", self.others
+
+
+class Export:
+    """The workbook for auditors. Create it with :func:`writing`."""
+
+    def __init__(self, book: sheets.Book) -> None:
+        self._book = book
+        self._decisions = sheets.Table(book, "Decisions", _headings(COLUMNS))
+        self._changes = sheets.Table(book, "Changes", _headings(CHANGE_COLUMNS))
+        self._released: dict[tuple[str, ...], sheets.Table] = {}
+        self._totals: defaultdict[sheets.Table, defaultdict[str, _Total]] = defaultdict(
+            lambda: defaultdict(_Total)
+        )
+        self._gaps = Counter[str]()
+
+    def add(self, entries: Iterable[Mapping[str, Any]]) -> None:
+        """Append entries of ``/v1/audit?full=true&rows=true``. Times may be text or ``datetime``."""
+        for entry in entries:
+            changes = entry.get("changes") or ()
+            tables = [table for table in entry.get("tables") or () if table["rows"]]
+            cells = {name: _cell(name, entry.get(name)) for name in COLUMNS}
+            cells["changes"] = len(changes) or ""
+            cells["tables"] = sum(len(table["rows"]) for table in tables) or ""
+            self._decisions.append(cells.values())
+            self._gaps.update(_gaps_of(entry))
+            for change in changes:
+                self._add_change(change, cells)
+            for table in tables:
+                self._add_rows(table, cells)
+
+    def describe(self, about: Mapping[str, Any], warnings: Sequence[str]) -> None:
+        """Add a last sheet with the filters and control totals, which show whether anything is missing."""
+        about = {**about, "now": datetime.now(timezone.utc).replace(microsecond=0)}
+        lines: list[tuple[str, Cell]] = [
+            (label, value.isoformat() if isinstance(value := about[name], datetime) else value)
+            for name, label in _ABOUT.items()
+            if about.get(name) not in (None, "")
+        ]
+        if warnings:
+            lines.append(("Incomplete", " ".join(warnings)))
+        lines += sorted(self._gaps.items())
+        if self._book.truncated_cells:
+            lines.append(("Truncated cells", self._book.truncated_cells))
+        for table in (self._decisions, self._changes, *self._released.values()):
+            lines.append((f"{table.title}: rows", table.rows))
+            for name, total in self._totals[table].items():
+                lines += [(f"{table.title}: {label}", value) for label, value in total.lines(name)]
+        self._book.add_list("About", lines)
+
+    def _add_change(self, change: Mapping[str, Any], decision: Mapping[str, Cell]) -> None:
+        cells = {**decision, **{name: _cell(name, value) for name, value in change.items()}}
+        for side in ("before", "after"):
+            cells[side] = to_cell(change[side], change["format"])
+        if change["action"] == "calculated":
+            cells |= _NO_AUTHOR
+        self._changes.append(cells.get(name, "") for name in CHANGE_COLUMNS)
+
+    def _add_rows(self, released: Mapping[str, Any], decision: Mapping[str, Cell]) -> None:
+        columns = released["columns"]
+        rows = released["rows"]
+        is_new = tuple(columns) not in self._released
+        if len(columns) > _MAX_COLUMNS or (is_new and len(self._released) >= MAX_TABLES):
+            columns = {"JSON": None}
+            rows = [{"JSON": row} for row in rows]
+        if (names := tuple(columns)) not in self._released:
+            headings = [*_headings(ROW_COLUMNS), *((name, sheets.WIDTH) for name in names)]
+            self._released[names] = sheets.Table(self._book, "Released rows", headings)
+        table = self._released[names]
+        totals = self._totals[table]
+        place = {**decision, "field": released["field"]}
+        for number, row in enumerate(rows, 1):
+            place["row"] = number
+            cells = [place[name] for name in ROW_COLUMNS]
+            for name, text_format in columns.items():
+                value = to_python(row.get(name), text_format)
+                cell = from_python(value, row.get(name))
+                totals[name].add(value, cell)
+                cells.append(cell)
+            table.append(cells)
+
+
+@contextlib.contextmanager
+def writing(file: IO[bytes]) -> Iterator[Export]:
+    """Collect rows in a temporary directory, and write them to *file* unless the block raises."""
+    with sheets.opened(file) as book:
+        yield Export(book)
+
+
+def _headings(columns: Mapping[str, Column]) -> list[tuple[str, int]]:
+    return [(column.heading, column.width) for column in columns.values()]
+
+
+def _gaps_of(entry: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the lines of the About sheet that count this decision."""
+    if entry.get("decision") == "unreadable":
+        yield "Unreadable entries"
+        return
+    if entry.get("truncated"):
+        yield "Truncated decisions"
+    if entry.get("subject") is None:
+        yield "Decisions without a recorded question"
+    if entry.get("outcome") is None:
+        yield "Decisions without a recorded outcome"
+
+
+def _cell(name: str, value: Any) -> Cell:
+    """Format a field of a decision or a change."""
+    if value is None or name in _COUNTS:
+        return ""
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    if isinstance(value, int):
+        return "" if name == "map_index" and value == -1 else value
+    if name in _TIMES:
+        return in_utc(to_python(value, "date-time")).replace(microsecond=0)
+    if isinstance(value, str):
+        return channels.label(value) if name == "channel" and value else value
+    if name == "files":
+        return "\n".join(f"{one['name']} ({one['size']} bytes, SHA-256 {one['sha256']})" for one in value)
+    if isinstance(value, list):
+        return " | ".join(map(str, value))
+    return json.dumps(value, ensure_ascii=False) if value else ""
