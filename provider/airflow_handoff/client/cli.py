@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 import click
 
 from airflow_handoff.client import audit as audit_trail
-from airflow_handoff.client import calls, present, profile, times
+from airflow_handoff.client import calls, corrections, present, profile, times
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import (
     InvalidUse,
@@ -356,6 +356,35 @@ def _form(client: HandoffClient, ref: RequestRef) -> Mapping[str, Any]:
         return {}  # Submitting the answer produces a more specific error.
 
 
+def _add_row_options(command: click.Command) -> click.Command:
+    """Add the options that correct a table."""
+    keeps = "Can be repeated, and keeps the corrections of earlier approvers."
+    for name, metavar, description in (
+        ("--change", "ROW JSON", "Correct a row. JSON is an object with the new value of each column."),
+        ("--exclude", "ROW REASON", "Exclude a row."),
+        ("--include", "ROW", "Include an excluded row again."),
+    ):
+        nargs, text = len(metavar.split()), f"{description} {keeps}"
+        command.params.append(click.Option([name], metavar=metavar, nargs=nargs, multiple=True, help=text))
+    return command
+
+
+def _row_changes(pairs: Iterable[tuple[str, str]]) -> dict[str, dict[str, Any]]:
+    """Parse the values of ``--change``."""
+    changes: dict[str, dict[str, Any]] = {}
+    for key, text in pairs:
+        try:
+            cells = typed.read(text, {"type": "object"})
+        except ValueError:
+            cells = None
+        if not isinstance(cells, dict) or not cells:
+            raise InvalidUse(
+                f'Expected --change ROW \'{{"column": "value"}}\', got {text!r} for row {key!r}.'
+            )
+        changes.setdefault(key, {}).update(cells)
+    return changes
+
+
 def _decision_command(name: str, approved: bool, word: str, example: str) -> click.Command:
     @click.command(
         name=name,
@@ -385,8 +414,14 @@ def _decision_command(name: str, approved: bool, word: str, example: str) -> cli
         try_number: int | None,
         digest: str | None,
         as_json: bool,
+        change: tuple[tuple[str, str], ...] = (),
+        exclude: tuple[tuple[str, str], ...] = (),
+        include: tuple[str, ...] = (),
     ) -> None:
         texts = _split(assignments)
+        rows: dict[str, Any] = {"changes": _row_changes(change), "exclude": dict(exclude), "include": include}
+        if any(rows.values()) and approval_key is not None:
+            raise InvalidUse("--change, --exclude and --include require REQUEST as dag/run/task.")
         more: dict[str, Any] = {"comment": comment, "try_number": try_number, "digest": digest}
         with client_of(connection) as client:
             if approval_key is None:
@@ -394,7 +429,10 @@ def _decision_command(name: str, approved: bool, word: str, example: str) -> cli
                     raise InvalidUse("--dag-id, --map-index and --iteration can only be used with RUN KEY.")
                 ref = RequestRef.parse(run_id)
                 values = _typed(texts, _form(client, ref) if texts else {})
-                result = client.run(calls.decide_one(ref, approved, data=values, **more))
+                if any(rows.values()):
+                    result = client.run(corrections.approve(ref, data=values, **rows, **more))
+                else:
+                    result = client.run(calls.decide_one(ref, approved, data=values, **more))
                 target = str(ref)
             else:
                 where: dict[str, Any] = {"dag_id": dag_id, "map_index": map_index, "iteration": iteration}
@@ -404,7 +442,7 @@ def _decision_command(name: str, approved: bool, word: str, example: str) -> cli
                 target = f"{approval_key} in run {run_id}"
         print_result(result, as_json, f"{'Approved' if approved else 'Rejected'} {target}")
 
-    return command
+    return _add_row_options(command) if approved else command
 
 
 approve = _decision_command(
@@ -412,6 +450,7 @@ approve = _decision_command(
     True,
     "Approve",
     "  handoff approve expense_approval/manual__1/manager_approval\n"
+    "  handoff approve payment_run/manual__1/review --exclude INV-4106 'Paid in December'\n"
     "  handoff approve run-7 publish --dag-id news",
 )
 reject = _decision_command(

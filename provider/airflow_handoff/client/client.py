@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 import httpx
 
-from airflow_handoff.client import calls, posting
+from airflow_handoff.client import calls, corrections, posting
 from airflow_handoff.client.calls import Call, Operation, Pause, Reply
 from airflow_handoff.client.errors import InvalidUse, ServerUnreachable
 from airflow_handoff.client.reference import RequestRef
@@ -166,6 +166,17 @@ class HandoffClient:
         """
         return self.run(calls.decide(run_id, approval_key, True, **more))
 
+    def approve_with_corrections(self, ref: RequestRef | str, **more: Any) -> dict[str, Any]:
+        """Approve a table, and add to the corrections of earlier approvers. Requires the plugin.
+
+        :param ref: The request, as for :meth:`show`.
+        :param more: ``changes`` (``{key: {column: value}}``), ``exclude`` (``{key: reason}``) and ``include``
+            (the keys of excluded rows), and ``data``, ``comment``, ``try_number`` and ``digest`` as for
+            :meth:`approve`.
+        :raises NotOpen: If the request is closed, or another approver corrects it at the same time.
+        """
+        return self.run(corrections.approve(_ref(ref), **more))
+
     def reject(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
         """Reject a request. Accepts the same arguments as :meth:`approve`."""
         return self.run(calls.decide(run_id, approval_key, False, **more))
@@ -271,6 +282,10 @@ class AsyncHandoffClient:
     async def approve(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
         """Approve a request; see :meth:`HandoffClient.approve`."""
         return await self.run(calls.decide(run_id, approval_key, True, **more))
+
+    async def approve_with_corrections(self, ref: RequestRef | str, **more: Any) -> dict[str, Any]:
+        """Approve a table with corrections; see :meth:`HandoffClient.approve_with_corrections`."""
+        return await self.run(corrections.approve(_ref(ref), **more))
 
     async def reject(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
         """Reject a request; see :meth:`HandoffClient.reject`."""

@@ -14,13 +14,13 @@ from pydantic_core import to_jsonable_python
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff.compat import comms, secrets, settings
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl import deadlines, links, markdown, text
+from airflow_handoff.hitl import deadlines, links, markdown, result, text
 from airflow_handoff.hitl.approvers import MayAnswer, MayNot, eligibility, open_to, turns
 from airflow_handoff.hitl.fields import CANONICAL, tables
 from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys
-from airflow_handoff.notifications import content
+from airflow_handoff.notifications import content, undone
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -218,16 +218,21 @@ def readers(context: Context, now: datetime | None = None) -> dict[Respondent, s
     """Return the recipients of the event, each with the auth manager's email address if known.
 
     Eligible users are notified once, and then only reminded. The outcome goes to everyone who was notified,
-    and to the requester.
+    and to the requester. An approver whose correction was undone is notified, even if not an assignee.
     """
     state, event = request_of(context), happened(context)["event"]
     able = turns(state, now or datetime.now(timezone.utc))
     if event in ENDED:
         notified = [one for one in open_to(state) if one.id in state.notified] or list(able)
-        return {**_starter(context), **dict.fromkeys(notified, "")}
+        return {**_starter(context), **dict.fromkeys(_with_overruled(state, notified), "")}
     due = [one for one, delegator in able.items() if state.vote_of(delegator or one) is None]
-    new = [one for one in due if state.notified.get(one.id) != state.digest]
+    new = [one for one in _with_overruled(state, due) if state.notified.get(one.id) != state.digest]
     return dict.fromkeys(due if event == "reminded" or (event == "escalated" and not new) else new, "")
+
+
+def _with_overruled(state: RequestState, users: Sequence[Respondent]) -> list[Respondent]:
+    """Add the authors of corrections that another approver has undone."""
+    return [*users, *(one for one in undone.authors(state) if not one.is_one_of(users))]
 
 
 def _starter(context: Context) -> dict[Respondent, str]:
@@ -357,6 +362,8 @@ class _Builder:
             if not question.multiple:
                 by_option = {option: self._signed(keys, person, option) for option in question.options}
         mark, news = content.describe(state, self._event, delegator or person, self._now)
+        if person is not None:
+            news = (*undone.sentences(state, person, names_rows=not result.is_withheld(state)), *news)
         if person is not None and not self.is_open:
             news = (*news, *content.final_changes(state, self._event))
         if delegator is not None and self._note:

@@ -19,7 +19,7 @@ DOCS = Path(__file__).parents[3] / "docs"
 
 def block(page: str, language: str) -> str:
     """Return the code block of a page in that language."""
-    (found,) = re.findall(rf"```{language}\n(.*?)```", (DOCS / page).read_text(encoding="utf-8"), re.DOTALL)
+    found, *_ = re.findall(rf"```{language}\n(.*?)```", (DOCS / page).read_text(encoding="utf-8"), re.DOTALL)
     return str(found)
 
 

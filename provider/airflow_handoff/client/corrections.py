@@ -1,0 +1,83 @@
+"""Approve a table with further corrections, without undoing those of earlier approvers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from pydantic_core import to_jsonable_python
+
+from airflow_handoff.client import calls
+from airflow_handoff.client.errors import InvalidUse
+from airflow_handoff.client.reference import RequestRef
+from airflow_handoff.client.request import Request
+
+_CHANGES, _EXCLUDED = "row_changes", "excluded_rows"
+
+
+def approve(
+    ref: RequestRef,
+    *,
+    changes: Mapping[str, Mapping[str, Any]] | None = None,
+    exclude: Mapping[str, str] | None = None,
+    include: Iterable[str] = (),
+    data: Mapping[str, Any] | None = None,
+    comment: str | None = None,
+    try_number: int | None = None,
+    digest: str | None = None,
+) -> calls.Operation[dict[str, Any]]:
+    """Read the request's corrections, add to them, and approve exactly that version of the request.
+
+    :raises InvalidUse: If the request does not allow these corrections.
+    :raises NotOpen: If it is closed, or another approver has corrected it in the meantime.
+    """
+    data = dict(data or {})
+    if replaced := sorted(data.keys() & {_CHANGES, _EXCLUDED}):
+        raise InvalidUse(
+            f"{replaced[0]} would replace the earlier corrections, so it cannot be combined with these."
+        )
+    # The server reads a request's form before its digest. The second form is therefore not older than the
+    # first digest, and the server refuses the answer if it is newer.
+    first = yield from calls.show(ref)
+    second = yield from calls.show(ref)
+    if first.digest is None and first.waiting:
+        raise InvalidUse(f"{ref} is not a Handoff request, or the API server does not have the plugin.")
+    if first.digest is not None:
+        data |= _changes(second, changes or {})
+        data |= _exclusions(second, exclude or {}, [include] if isinstance(include, str) else include)
+    return (
+        yield from calls.decide_one(
+            ref, True, data=data, comment=comment, try_number=try_number, digest=digest or first.digest
+        )
+    )
+
+
+def _current(request: Request, name: str, action: str) -> dict[str, Any]:
+    if name not in request.form or not (request.handoff or {}).get("table"):
+        raise InvalidUse(f"{request.ref} has no table whose rows can be {action}.")
+    return dict(request.form[name].get("value") or {})
+
+
+def _changes(request: Request, changes: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
+    if not changes:
+        return {}
+    merged = _current(request, _CHANGES, "corrected")
+    for key, cells in changes.items():
+        if not isinstance(cells, Mapping):
+            raise InvalidUse(f"The change of row {key!r} must map columns to values, got {cells!r}.")
+        merged[str(key)] = {**merged.get(str(key), {}), **to_jsonable_python(dict(cells))}
+    return {_CHANGES: merged}
+
+
+def _exclusions(request: Request, exclude: Mapping[str, str], include: Iterable[str]) -> dict[str, Any]:
+    included = dict.fromkeys(map(str, include))
+    excluded = {str(key): reason for key, reason in exclude.items()}
+    if not excluded and not included:
+        return {}
+    merged = _current(request, _EXCLUDED, "excluded")
+    for key in included:
+        if key in excluded:
+            raise InvalidUse(f"Row {key!r} cannot be both excluded and included.")
+        if merged.pop(key, None) is None:
+            raise InvalidUse(f"Row {key!r} is not excluded, so it cannot be included again.")
+    return {_EXCLUDED: merged | excluded}
