@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from html.parser import HTMLParser
 from urllib.parse import urlencode
 
@@ -76,6 +77,8 @@ class Page(HTMLParser):
         self.forms, self.controls, self.buttons, self.rows, self._texts = {}, [], [], [], []
         self._form = self._open = self._cell = None
         self._deleted = False
+        #: What the page's script would keep in the browser.
+        self.saved = None
         self.feed(response.text if "html" in response.headers["content-type"] else "")
         self.text = " ".join("".join(self._texts).split())
 
@@ -84,6 +87,8 @@ class Page(HTMLParser):
         found = dict(attrs) | {"tag": tag, "text": ""}
         found.setdefault("form", self._form)
         self._deleted |= tag == "del"
+        if "data-draft" in found:
+            self.saved = json.loads(found["data-draft"])["saved"]
         if tag == "form":
             self._form = found.get("id")
             self.forms[self._form] = found["action"]
@@ -138,6 +143,18 @@ class Page(HTMLParser):
         for control in self.controls:
             control |= {"value": reason} if control.get("name", "").startswith("why-") else {}
         return self
+
+    def filter(self, column, value="", condition=None, end=""):
+        """Apply a filter in a column's menu."""
+        if condition:
+            self.enter(f"Condition for {column}", condition)
+        if end:
+            self.enter(f"End of the range for {column}", end)
+        return self.enter(f"Filter value for {column}", value).press("Apply filter")
+
+    def restore(self, saved):
+        """Send the changes that the browser has kept, as the page's script does."""
+        return self.enter("saved", json.dumps(saved)).press("Restore them")
 
     def can_press(self, label):
         """Return the enabled button whose text starts with *label*, if there is one."""

@@ -370,7 +370,7 @@ def test_user_text_stays_text(airflow):
         f"data:image/png;base64,{base64.b64encode(PNG).decode()}"
     ]
     assert "a[U+202E]b" in page.text
-    assert "\r\n'=cmd()," in page.press("Download all rows").response.content.decode()
+    assert "\r\n'=cmd()," in page.press("Download all rows as CSV").response.content.decode()
     download = page.press("Download a").response
     assert (download.content, download.headers["content-type"]) == (EVIL.encode(), "application/octet-stream")
     assert re.fullmatch(

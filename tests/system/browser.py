@@ -47,7 +47,12 @@ class Browser:
         self._http = httpx.Client(base_url=f"http://127.0.0.1:{port}", timeout=120, trust_env=False)
         try:
             self.until("chromedriver", self._ready)
-            options = {"args": [*ARGUMENTS, f"--user-data-dir={self.home / 'profile'}"]}
+            options: dict[str, Any] = {"args": [*ARGUMENTS, f"--user-data-dir={self.home / 'profile'}"]}
+            self.downloads = self.home / "downloads"
+            options["prefs"] = {
+                "download.default_directory": str(self.downloads),
+                "profile.default_content_setting_values.automatic_downloads": 1,
+            }
             wanted = {"alwaysMatch": {"browserName": "chrome", "goog:chromeOptions": options}}
             self._session = "/session/" + self._call("POST", "/session", capabilities=wanted)["sessionId"]
         except BaseException:
@@ -96,6 +101,26 @@ class Browser:
     def switch(self, handle: str) -> None:
         """Activate another tab."""
         self._call("POST", f"{self._session}/window", handle=handle)
+
+    def close_tab(self) -> None:
+        """Close the active tab, and activate a new one."""
+        old, new = self.tab(), self.new_tab()
+        self.switch(old)
+        self._call("DELETE", f"{self._session}/window")
+        self.switch(new)
+
+    def enter_frame(self) -> None:
+        """Direct all further commands to the page's first frame."""
+        self._call("POST", f"{self._session}/frame", id=0)
+
+    def click(self, selector: str) -> None:
+        """Click an element with the mouse, which requires that a user could."""
+        found = self._call("POST", f"{self._session}/element", using="css selector", value=selector)
+        self._call("POST", f"{self._session}/element/{next(iter(found.values()))}/click")
+
+    def downloaded(self, pattern: str) -> bytes:
+        """Wait for a download whose name matches a glob pattern, and return its content."""
+        return self.until(pattern, lambda: next(self.downloads.glob(pattern), None)).read_bytes()
 
     def cookie(self, name: str, value: str) -> None:
         """Set a cookie for the host of the page that is open."""
@@ -157,6 +182,12 @@ class Browser:
     def scripts(self, *, run: bool) -> None:
         """Enable or disable page scripts. The test's own scripts still run."""
         self._devtools("Emulation.setScriptExecutionDisabled", {"value": not run})
+
+    def block_storage(self, path: str) -> None:
+        """Deny localStorage to subsequent pages whose path ends with *path*, as a privacy setting does."""
+        source = f"""if (location.pathname.endsWith({json.dumps(path)}))
+          Object.defineProperty(window, 'localStorage', {{get() {{ throw new Error('Denied'); }}}})"""
+        self._devtools("Page.addScriptToEvaluateOnNewDocument", {"source": source})
 
     def forget(self) -> None:
         """Remove all cookies of the page's host."""

@@ -22,7 +22,7 @@ from airflow_handoff.hitl.token import LinkClaim, LinkKeys
 from tests.system.browser import TAB, Browser
 from tests.system.keys import LINK_KEY
 
-DESK, PHONE = 1400, 360
+DESK, PHONE = 1440, 360
 SHOTS = Path(os.environ.get("HANDOFF_SHOTS", ROOT / ".shots"))
 EVIL = "</textarea><script>window.evil=1</script>\"'><img src=x onerror='window.evil=2'>"
 MONA = Respondent(id="mona@example.org", name="Mona")

@@ -127,8 +127,7 @@ def test_dictionary_keeps_its_types_and_standard_form_has_choices(run: Any) -> N
 
     def submit(task_id: str, values: dict[str, str]) -> Any:
         page = client.get(page_of(run, task_id), headers={"accept-language": "de-DE"})
-        confirmed = {name: value for name, value in form_of(page).items() if name != "unconfirmed"}
-        return client.post(page.url, data=confirmed | values)
+        return client.post(page.url, data=form_of(page) | {"confirmed": values["option"]} | values)
 
     assert run.answer("review", "Approve", {"price": "about forty"}).status_code == 400
     ambiguous = submit("review", {"option": "Approve", "field-3": "1.200"})

@@ -43,6 +43,14 @@ def check(browser, name, axe):
     assert faults(browser, axe, minor=True) == []
 
 
+def visible_rows(browser):
+    """Count the rows that are completely above the buttons, on the first screen."""
+    return browser.run("""
+      const limit = Math.min(innerHeight, document.querySelector('.actions').getBoundingClientRect().top);
+      return [...document.querySelectorAll('.grid tbody tr')].filter(
+        row => row.getBoundingClientRect().bottom <= limit).length""")
+
+
 @pytest.mark.run("table_payments")
 def test_two_approvers_correct_two_thousand_invoices_at_the_same_time(run, axe):
     """Both corrections and the exclusion reach the downstream task, with their types."""
@@ -69,6 +77,7 @@ def test_two_approvers_correct_two_thousand_invoices_at_the_same_time(run, axe):
         run.wait_settled()
         go(alice, "All 2,000", "Total EUR")
         check(alice, "table", axe)
+        assert visible_rows(alice) >= 10
         go(alice, "Approve…", "Check your changes")
         go(alice, "Approve 1,999 rows", "Answer saved")
         run.wait_settled()
@@ -190,7 +199,7 @@ def test_a_table_on_mysql():
 
 
 @pytest.mark.run("table_payments")
-def test_table_in_the_airflow_ui_moves_to_a_row_and_warns_about_unsent_changes(run):
+def test_table_in_the_airflow_ui_moves_to_a_row_and_warns_if_storage_is_blocked(run):
     """Browsers ignore autofocus and beforeunload in Airflow's frame."""
 
     def in_frame(script):
@@ -207,6 +216,7 @@ def test_table_in_the_airflow_ui_moves_to_a_row_and_warns_about_unsent_changes(r
 
     with Browser() as browser:
         log_in(browser, run.stack, "alice")
+        browser.block_storage("/handoff/answer")
         browser.open(f"{run.stack.url}/plugin/handoff")
         wait_for("[name=text]")
         browser.run("frames[0].location = arguments[0]", page_of(run, "review"))
@@ -249,5 +259,6 @@ def test_back_button_does_not_move_values_to_other_rows(run):
         enter(browser, "Exclude INV-4205", True)
         go(browser, "Approve…", "1,999 of 2,000 rows")
         browser.run("window.isPrevious = true; history.back()")
-        arrive(browser, "100 of 2,000")
+        arrive(browser, "were restored")
         assert browser.run(changed) == []
+        go(browser, "Excluded 1", "INV-4205")

@@ -11,7 +11,7 @@ from airflow_handoff.decorators import Question
 
 sys.path.append(str(Path(__file__).resolve().parents[3]))
 
-from tests import invoices
+from tests import invoices, supplier_invoices
 from tests.invoices import PaymentRun
 
 PDF = b"%PDF-1.4\n1 0 obj<</Type/Catalog>>endobj\ntrailer<</Root 1 0 R>>\n%%EOF\n"
@@ -37,6 +37,24 @@ def table_payments():
         return Question(result=invoices.payment_run(2000), attachments=files)
 
     pay(review())
+
+
+@dag(schedule=None)
+def table_large():
+    @task.approval(row_key="number", edit=["due", "amount"], allow_exclude=True)
+    def review() -> list[supplier_invoices.Invoice]:
+        """Approve the payment run of January"""
+        return supplier_invoices.invoices(20_000)
+
+    @task
+    def totals(rows):
+        """Count the rows, and those that are due in June, and sum each currency."""
+        sums = {
+            code: sum(row.amount for row in rows if row.currency == code) for code in ("CHF", "EUR", "USD")
+        }
+        return [len(rows), sum(row.due.month == 6 for row in rows), *(f"{one:,}" for one in sums.values())]
+
+    totals(review())
 
 
 @dag(schedule=None)
@@ -69,5 +87,6 @@ def table_without_key():
 
 
 table_payments()
+table_large()
 table_prices()
 table_without_key()

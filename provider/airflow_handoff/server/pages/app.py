@@ -24,7 +24,7 @@ from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.server.caller import Client, InLoop, User
 from airflow_handoff.server.errors import ApiError, handle_database_errors
 from airflow_handoff.server.pages import (
-    attachments,
+    downloads,
     entered,
     export,
     forms,
@@ -32,6 +32,7 @@ from airflow_handoff.server.pages import (
     link,
     lists,
     out_of_office,
+    saved,
     users,
     view,
 )
@@ -82,7 +83,9 @@ def _page(request: Request, asked: OpenRequest, user: Any, status: int = 200, **
     formats = formats_of(request)
     page = view.build(asked, user, formats, action=action, mark=mark, navigation=navigation, **rest)
     page |= view.for_account(page, user)
-    return render(request, view.template(page), status, page=page, **users.header(user))
+    return render(
+        request, view.template(page), page.get("http_status", status), page=page, **users.header(user)
+    )
 
 
 @router.get("/answer")
@@ -148,9 +151,9 @@ async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airf
     sent = await forms.sent_by(request)
     forms.check_mark(sent, f"user:{user.get_id()}")
     asked = await _found(task_key, user)
-    if "download" in sent:
-        return await run_in_threadpool(attachments.download, asked, sent["download"])
-    if "add" in sent or "go" in sent:
+    if "download" in sent and (file := await run_in_threadpool(downloads.file_for, asked, sent)):
+        return file
+    if {"add", "go", "download"} & set(sent):
         return await run_in_threadpool(_redisplay, request, asked, user, sent)
     try:
         if not await run_in_threadpool(apiserver.may_access, user, "PUT", "HITL_DETAIL", task_key.dag_id):
@@ -161,7 +164,8 @@ async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airf
         return await run_in_threadpool(_redisplay, request, await _found(task_key, user), user, sent, error)
     position = lists.navigation(request).get("list")
     target = f"{home(request)}/next?{position}" if position else page_of(request, asked.record)
-    notice = forms.notice(user, "Answer saved.", view.confirmation(asked, given.chosen_options))
+    text = view.confirmation(asked, given.chosen_options)
+    notice = forms.notice(user, "Answer saved.", text, forget=saved.storage_key(asked.record, user))
     return RedirectResponse(f"{target}&{notice}", 303)
 
 

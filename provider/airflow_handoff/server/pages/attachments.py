@@ -1,23 +1,17 @@
-"""Preview and download the files of a request. These functions block on the database."""
+"""Preview the attachments of a request. These functions block on the database."""
 
 from __future__ import annotations
 
 import base64
+import codecs
 import re
-from collections.abc import Callable, Iterator, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
-from starlette.responses import Response
-
-from airflow_handoff import workbook
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.files import MB, File
-from airflow_handoff.hitl.review import Patch, Review
 from airflow_handoff.hitl.text import visible
-from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.pages import content
 from airflow_handoff.server.services import files
-from airflow_handoff.server.services.request import OpenRequest
 
 _IMAGE_BYTES, _TEXT_LINES, _TEXT_CHARS = 2 * MB, 200, 40_000
 _IMAGES = {
@@ -63,10 +57,17 @@ def previews(record: RequestRecord, attachments: Sequence[File]) -> Iterator[Pre
             yield _with_text(found, data)
 
 
+def _encoding(data: bytes) -> str:
+    """Return the encoding that a byte order mark names, or else UTF-8."""
+    if data.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
+        return "utf-32"
+    return "utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
+
+
 def _with_text(found: Preview, data: bytes) -> Preview:
     name = found.file.name.lower()
     try:
-        text = data.decode("utf-8-sig")
+        text = data.decode(_encoding(data))
     except ValueError:
         return found
     if not text or "\0" in text or _DOCUMENT.match(text) or name.endswith((".svg", ".html", ".htm")):
@@ -82,29 +83,3 @@ def _with_text(found: Preview, data: bytes) -> Preview:
         for line in lines[:_TEXT_LINES]
     ]
     return found._replace(lines=shown, is_partial=len(lines) > _TEXT_LINES or len(text) > _TEXT_CHARS)
-
-
-def download(request: OpenRequest, wanted: str) -> Response:
-    """Return an attachment by its position and hash or, for ``rows``, the table as CSV."""
-    stored = content.stored(request.once_counted())
-    if wanted == "rows" and stored.table and (review := files.read_table(request.record, stored.table)):
-        return files.download(f"{request.record.task_id}.csv", _as_csv(review, stored.patch or review.patch))
-    listed = {f"{index}:{file.sha256}": file for index, file in enumerate(stored.attachments)}
-    if wanted not in listed or (data := files.read(request.record, listed[wanted])) is None:
-        raise ApiError(404, "This file is no longer available. Reload the request.")
-    return files.download(listed[wanted].name, data)
-
-
-def _as_csv(review: Review, patch: Patch) -> bytes:
-    """Return all rows with the corrections so far, and whether they are excluded."""
-    formats = {review.labels[name]: kind.schema.get("format") for name, kind in review.columns.items()}
-    notes: dict[str, Callable[[str], Any]] = (
-        {"(Difference)": review.difference} if review.table.before else {}
-    )
-    notes |= {"(Excluded because)": patch.excluded.get} if review.table.allow_exclude else {}
-    rows = (
-        {review.labels[name]: value for name, value in review.row(key, patch).items()}
-        | {heading: note(key) for heading, note in notes.items()}
-        for key in review.keys
-    )
-    return workbook.as_csv(formats | dict.fromkeys(notes), rows)

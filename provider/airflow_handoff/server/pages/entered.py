@@ -6,7 +6,7 @@ Reading a table blocks on the database.
 from __future__ import annotations
 
 import functools
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -16,10 +16,11 @@ from airflow_handoff.hitl.result import editing_fields, too_long_to_edit
 from airflow_handoff.hitl.review import Patch, Review
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.controls import Form
+from airflow_handoff.server.pages.controls import Form, Table, quoted
 from airflow_handoff.server.pages.draft import Draft
 from airflow_handoff.server.pages.localization import submitted_formats
-from airflow_handoff.server.services import files
+from airflow_handoff.server.pages.saved import Saved
+from airflow_handoff.server.pages.table import index, selection
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.validation import Submission, asked_again, require_answerable
 
@@ -32,7 +33,7 @@ class Unconfirmed(ApiError):
 class Entered:
     """A user's input, moved to the request's current question if that has changed.
 
-    :param review: The table's rows, unless the request has none or they are missing.
+    :param table: The table's rows, unless the request has none or they are missing.
     :param is_current: Whether the user has seen the current question.
     :param is_kept: Whether the input in *form* belongs to it, or to an earlier version of its values.
     :param conflicts: The changes that could not be kept.
@@ -40,7 +41,7 @@ class Entered:
 
     request: OpenRequest
     form: Form
-    review: Review | None
+    table: index.TableIndex | None
     sent: forms.Sent = field(default_factory=forms.Sent)
     draft: Draft = field(default_factory=Draft)
     is_current: bool = True
@@ -50,27 +51,86 @@ class Entered:
     @classmethod
     def initial(cls, request: OpenRequest, formats: Formats) -> Entered:
         """Return the untouched form of a request."""
-        table = request.state.table if request.state else None
-        review = files.read_table(request.record, table) if table else None
-        return cls(request, Form(_fields(request, request.question), formats), review)
+        shown = request.state.table if request.state else None
+        table = index.load(request.record, shown) if shown else None
+        return cls(request, Form(_fields(request, request.question), formats), table)
 
     @classmethod
     def of(cls, request: OpenRequest, sent: forms.Sent) -> Entered:
         """Read a submitted form."""
-        formats = submitted_formats(sent)
-        found, seen = cls.initial(request, formats), _seen(request, sent)
-        found.sent, found.draft, found.is_kept = sent, Draft.of(sent), seen is not None
-        found.is_current = (sent.get("ti_id"), sent.get("digest")) == (request.record.ti_id, request.digest)
+        found = cls.initial(request, submitted_formats(sent))
+        if sent.get("go") == "discard":
+            found.sent = forms.Sent(selection.carried(sent))
+            return found
+        found._read(sent, Draft.of(sent))
+        return found
+
+    @classmethod
+    def restored(cls, request: OpenRequest, saved: Saved) -> Entered:
+        """Read the changes that a browser has kept, as if the page on which they were made was submitted."""
+        origin = forms.Sent(saved.model_dump(include={"ti_id", "digest", "locale", "zone"}))
+        formats = submitted_formats(origin)
+        found = cls.initial(request, formats)
+        seen = _seen(request, origin) if saved.ti_id == request.record.ti_id else None
+        if seen is None:
+            found.conflicts += Draft.restored(saved, None, Patch(), formats).described()
+            found.conflicts += [f"You entered {quoted(texts)}" for texts in saved.fields.values()]
+            return found
+        inputs = _by_name(Form(_fields(request, seen), formats).inputs())
+        inputs |= {name: texts for name, texts in saved.fields.items() if name.startswith("field-")}
+        pairs = [(name, text) for name, texts in inputs.items() for text in texts]
+        draft = Draft()
+        if found.review is not None:
+            draft = Draft.restored(saved, found.review, Patch.of(display.defaults(seen.form)), formats)
+        found._read(forms.Sent([*origin.multi_items(), *pairs]), draft, is_trusted=False)
+        return found
+
+    def _read(self, sent: forms.Sent, draft: Draft, *, is_trusted: bool = True) -> None:
+        """Take over the input, and remove what conflicts with changes that the user has not seen.
+
+        :param is_trusted: Whether the draft was signed, so that it can only have cells that are editable.
+        """
+        request, formats, seen = self.request, self.form.formats, _seen(self.request, sent)
+        self.sent = sent
+        self.draft = draft
+        self.is_kept = seen is not None
+        self.is_current = (sent.get("ti_id"), sent.get("digest")) == (request.record.ti_id, request.digest)
         if seen is not None:
             form = Form(_fields(request, seen), formats, sent)
             if sent.get("digest") == request.digest:
-                found.form = form
+                self.form = form
             else:
-                found.conflicts += found.form.take_over(form)
-        if found.review is not None and not found.is_current:
+                self.conflicts += self.form.take_over(form)
+        if self.review is not None and not (self.is_current and is_trusted):
             earlier = Patch.of(display.defaults(seen.form) if seen else {})
-            found.conflicts += found.draft.drop_conflicts(found.review, earlier, found.current, formats)
-        return found
+            self.conflicts += draft.drop_conflicts(self.review, earlier, self.current, formats)
+
+    def saved(self, owner: str) -> Saved | None:
+        """Return the changes for the browser to keep. Only a request with rows has any."""
+        request, form = self.request, self.form
+        has_list = any(isinstance(control, Table) for control in form.controls.values())
+        if self.table is None and not (has_list and request.state and request.state.result):
+            return None
+        untouched, inputs = _by_name(Form(form.fields, form.formats).inputs()), _by_name(form.inputs())
+        edited = (name for name in {**untouched, **inputs} if untouched.get(name) != inputs.get(name))
+        return Saved(
+            owner=owner,
+            ti_id=request.record.ti_id,
+            digest=request.digest,
+            locale=form.formats.locale or "",
+            zone=str(form.formats.zone),
+            cells={
+                key: {name: edit[1] for name, edit in row.items()} for key, row in self.draft.cells.items()
+            },
+            excluded=self.draft.excluded,
+            included=self.draft.included,
+            fields={name: inputs.get(name, []) for name in edited},
+        )
+
+    @property
+    def review(self) -> Review | None:
+        """The table and its rules."""
+        return self.table.review if self.table else None
 
     @property
     def current(self) -> Patch:
@@ -123,6 +183,13 @@ class Entered:
         return len(self.options) == 1 and (self.review is not None or is_touched)
 
 
+def _by_name(inputs: Iterable[tuple[str, str]]) -> dict[str, list[str]]:
+    found: dict[str, list[str]] = {}
+    for name, text in inputs:
+        found.setdefault(name, []).append(text)
+    return found
+
+
 def _fields(request: OpenRequest, question: Question) -> Mapping[str, FormField]:
     """Return the fields that have controls. The others keep their defaults, or are the table's patch."""
     state = request.state
@@ -153,7 +220,7 @@ def submission(user: Any, sent: forms.Sent, asked: OpenRequest, channel: str) ->
         raise asked_again(current)  # The controls belong to other fields or rows.
     if not entered.is_valid:
         raise forms.InvalidForm(400, "The form has errors.")
-    if "unconfirmed" in sent and entered.needs_summary:
+    if entered.needs_summary and sent.get("confirmed") != entered.options[0]:
         raise Unconfirmed(200, "")
     values = dict(entered.values)
     if entered.review and not entered.rejects:

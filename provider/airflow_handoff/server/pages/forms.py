@@ -59,15 +59,18 @@ async def after_counting(asked: OpenRequest, seconds: float = 5.0) -> OpenReques
     return asked
 
 
-def notice(user: Any, title: str, text: str = "") -> str:
-    """Return the query parameter that shows a confirmation on the next page."""
-    return f"sent={sealed([title, text], f'notice:{user.get_id()}')}"
+def notice(user: Any, title: str, text: str = "", forget: str = "") -> str:
+    """Return the query parameter that shows a confirmation on the next page.
+
+    :param forget: The storage key of the changes that were sent, which that page removes from the browser.
+    """
+    return f"sent={sealed([title, text, forget], f'notice:{user.get_id()}')}"
 
 
 def read_notice(parameter: str, user: Any) -> dict[str, Any] | None:
     """Return the confirmation created by :func:`notice`, if it is valid for this user."""
     found = unsealed(parameter, f"notice:{user.get_id()}")
-    return {"kind": "good", "title": found[0], "text": found[1]} if found else None
+    return {"kind": "good", **dict(zip(("title", "text", "forget"), found, strict=False))} if found else None
 
 
 def mark(who: str) -> str:

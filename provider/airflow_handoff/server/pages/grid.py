@@ -1,25 +1,25 @@
-"""One page of a table under review, with its search, filters and sorting."""
+"""One page of a table under review, with its sums and the controls that change it."""
 
 from __future__ import annotations
 
 import functools
-import re
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from airflow_handoff.hitl.fields import FieldType, Formats
-from airflow_handoff.hitl.fields.base import to_text
-from airflow_handoff.hitl.fields.numbers import Number, to_decimal
-from airflow_handoff.hitl.review import Patch, Review
+from airflow_handoff.hitl.review import Patch
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.controls import Control
-from airflow_handoff.server.pages.draft import Draft, cell
+from airflow_handoff.server.pages.draft import MAX_CELL_BYTES, Draft, cell, is_editable
+from airflow_handoff.server.pages.table import amounts, bulk, changes, sums, values
+from airflow_handoff.server.pages.table.index import Rows, TableIndex
+from airflow_handoff.server.pages.table.paging import Paging
+from airflow_handoff.server.pages.table.selection import Selection
 
 PAGE_ROWS = 100
-#: The text in the controls of one page and of one cell, which must fit the limit for a request body.
-_PAGE_BYTES, _CELL_BYTES = 48 * 1024, 16 * 1024
+#: The controls of one page and the text in them, which must fit the limit for a request body.
+_PAGE_CONTROLS, _PAGE_BYTES = 1_000, 32 * 1024
 
 
 class Cell(NamedTuple):
@@ -37,12 +37,14 @@ class Cell(NamedTuple):
 class Line(NamedTuple):
     """A row to render.
 
+    :param about: Its first cell and its amount, which a narrow screen shows below its name.
     :param checkbox: The name of the control that excludes it, if it has one.
     :param reason: Why it is excluded. It is ``None`` if it is not.
     """
 
     key: str
     name: str
+    about: str
     cells: Sequence[Cell]
     difference: str | None
     checkbox: str | None
@@ -50,17 +52,30 @@ class Line(NamedTuple):
     authors: Sequence[str]
 
 
+class Actions(NamedTuple):
+    """The actions on all matches, with the number of rows that each would change.
+
+    :param columns: The label and the input of each editable column, by its position.
+    """
+
+    excludable: int
+    includable: int
+    settable: int
+    columns: Mapping[int, tuple[str, Control]]
+
+
 @dataclass
 class Grid:
-    """A table as one user sees it.
+    """A table as one user sees it. Creating it adds the page's controls to the draft.
 
     :param current: The patch of the request. *draft* has the user's changes, and *patch* includes them.
     :param errors: The errors in the draft, by key and column.
     :param sent: The form, whose ``go`` names the button that was pressed.
     :param authors: Who has changed each row, by key.
+    :param is_refused: Whether an action on all matches has failed, so that its input must be kept.
     """
 
-    review: Review
+    index: TableIndex
     formats: Formats
     current: Patch
     patch: Patch
@@ -69,35 +84,31 @@ class Grid:
     sent: forms.Sent = field(default_factory=forms.Sent)
     authors: Mapping[str, Sequence[str]] = field(default_factory=dict)
     read_only: bool = True
+    is_refused: bool = False
 
     def __post_init__(self) -> None:
+        self.review = self.index.review
+        self.rows = Rows(self.index, self.patch)
         self.pressed = self.sent.get("go", "")
-        action, _, argument = self.pressed.partition(":")
-        self.query, self.sort = self.sent.get("q", "").strip(), self.sent.get("sort", "")
-        chosen, number = self.sent.get("filter", ""), self.sent.get("page", "")
-        page = int(number) if number.isdecimal() and len(number) < 9 else 0
-        if action == "sort":
-            self.sort = f"-{argument}" if self.sort == argument else argument
-        elif action == "filter":
-            chosen = argument
-        elif action == "row" or (self.errors and not action):
-            self.query, chosen = "", "all" if action else "errors"
-        if action in ("sort", "filter") or self.query != self.sent.get("searched", ""):
-            page = 0
-        self.filter = chosen if chosen in self.filters else next(iter(self.filters))
-        self.keys = self._sorted(self._found(self.filters[self.filter]))
-        self.focus = argument if action == "row" else None
-        size = self._page_size()
-        page = self.keys.index(argument) // size if self.focus in self.keys else page
-        last = max(len(self.keys) - 1, 0) // size
-        self.page = min(max(page + (action == "next") - (action == "previous"), 0), last)
-        self.first, self.last = self.page * size, min((self.page + 1) * size, len(self.keys))
-        self.lines = [self._line(index, key) for index, key in enumerate(self.keys[self.first : self.last])]
+        self.focus = self.pressed.removeprefix("row:") if self.pressed.startswith("row:") else None
+        self.selection = Selection(self.rows, self.formats, self.sent, {key for key, _ in self.errors})
+        size = self.index.fact("page size", self._page_size) if self.editable else PAGE_ROWS
+        focus = None if self.focus is None else self.index.positions.get(self.focus)
+        self.paging = Paging(self.selection, self.sent, size, focus)
+        keys = [self.index.keys[position] for position in self.paging.positions]
+        self._own_keys = self.draft.keys
+        self.lines = [self._line(number, key) for number, key in enumerate(keys)]
+
+    @functools.cached_property
+    def heading(self) -> str | None:
+        """The key column that heads each row. Rows without one are numbered."""
+        return next(iter(self.review.table.key_columns), None)
 
     @functools.cached_property
     def columns(self) -> list[str]:
-        """The columns after the key, which heads each row."""
-        return [name for name in self.review.columns if name != self.review.table.key]
+        """The columns after the heading, starting with the other key columns."""
+        keys = self.review.table.key_columns
+        return [*keys[1:], *(name for name in self.review.columns if name not in keys)]
 
     @functools.cached_property
     def editable(self) -> Sequence[str]:
@@ -107,118 +118,124 @@ class Grid:
     @functools.cached_property
     def numeric(self) -> set[str]:
         """The columns that are aligned right."""
-        rows = list(self.review.proposed.values())[:PAGE_ROWS] or list((self.review.before or {}).values())
-        return {
-            name
-            for name, kind in self.review.columns.items()
-            if isinstance(kind, Number) or any(type(row.get(name)) in (int, float) for row in rows)
-        }
+        return {name for name, content in self.index.contents.items() if content == "number"}
 
     @functools.cached_property
-    def filters(self) -> dict[str, list[str]]:
-        """The rows of each filter. The first is the default."""
-        review, found = self.review, dict[str, list[str]]()
-        if differences := {key: kind for key in review.keys if (kind := review.difference(key))}:
-            found["differences"] = list(differences)
-            for name in ("changed", "added", "removed"):
-                found[name] = [key for key in differences if differences[key] == name]
-        invalid = {key for key, _ in self.errors}
-        selections = {"corrected": self.patch.changes, "excluded": self.patch.excluded, "errors": invalid}
-        found["all"] = review.keys
-        found |= {
-            name: [key for key in review.keys if key in keys] for name, keys in selections.items() if keys
-        }
-        return {name: keys for name, keys in found.items() if keys or name == "all"}
+    def match_sums(self) -> list[sums.Shown]:
+        """What an approval releases of the matches."""
+        return sums.shown(self.index, sums.released(self.rows, self.selection.matches), self.formats)
 
-    def _found(self, keys: list[str]) -> list[str]:
-        """Return the rows that have all words of the query, as they are shown or as they are stored."""
-        if not (words := self.query.casefold().split()):
-            return keys
-        shown = functools.lru_cache(None, typed=True)(
-            lambda name, value: self.review.text(name, value, self.formats)
+    @functools.cached_property
+    def excluded(self) -> list[int]:
+        """The matches that are excluded."""
+        keys, excluded = self.index.keys, self.patch.excluded
+        return [position for position in self.selection.matches if keys[position] in excluded]
+
+    @functools.cached_property
+    def excluded_sums(self) -> list[sums.Shown]:
+        """The sums of the excluded matches. With ``before``, an exclusion does not remove an amount."""
+        if self.review.before is not None or not self.excluded:
+            return []
+        return sums.shown(self.index, sums.of(self.rows, self.excluded), self.formats)
+
+    @property
+    def outdated_sums(self) -> list[str]:
+        """The labels of the summed columns that only the task can calculate from the user's changes."""
+        return amounts.calculated(self.index) if self.draft.cells else []
+
+    @property
+    def actions(self) -> Actions | None:
+        """The actions on all matches, if there are any."""
+        table = self.review.table
+        keys = [self.index.keys[position] for position in self.selection.matches]
+        if self.read_only or not keys or not (table.allow_exclude or table.editable):
+            return None
+        sent = self.sent if self.is_refused else forms.Sent()
+        columns = {
+            number: (self.review.labels[name], bulk.value_control(self.review, name, self.formats, sent))
+            for number, name in enumerate(self.review.columns)
+            if name in table.editable and self.review.columns[name].control != "fixed"
+        }
+        settable = sum(key in self.review.proposed for key in keys)
+        return Actions(
+            len(bulk.excludable(self.review, self.patch, keys)), len(self.excluded), settable, columns
         )
-        formatted = self.numeric | {name for name, kind in self.review.columns.items() if kind.checked}
-
-        def text(key: str) -> str:
-            row = {name: one for name, one in self.review.row(key, self.patch).items() if one is not None}
-            more = (shown(name, row[name]) for name in formatted & row.keys())
-            return " ".join((key, *map(to_text, row.values()), *more)).casefold()
-
-        return [key for key in keys if all(map(text(key).__contains__, words))]
-
-    def _sorted(self, keys: list[str]) -> list[str]:
-        names = {str(index): name for index, name in enumerate(self.review.columns)}
-        if (name := names.get(self.sort.removeprefix("-"))) is None:
-            return keys
-        values = {key: self.review.row(key, self.patch).get(name) for key in keys}
-        ranks = {
-            key: _rank(value, name in self.numeric) for key, value in values.items() if value is not None
-        }
-        ordered = sorted(ranks, key=ranks.__getitem__, reverse=self.sort.startswith("-"))
-        return [*ordered, *(key for key in keys if key not in ranks)]
 
     def _page_size(self) -> int:
-        texts = (
-            one for row in self.review.proposed.values() for name in self.editable if (one := row.get(name))
+        rows = self.index.rows
+        sizes = sorted(
+            sum(
+                min(len(str(row.get(name)).encode(errors="replace")), MAX_CELL_BYTES)
+                for name in self.editable
+            )
+            for row in rows
         )
-        if not any(isinstance(one, str) and len(one) > 40 for one in texts) and len(self.editable) < 10:
-            return PAGE_ROWS
-        rows = (self.review.row(key, self.current) for key in self.review.proposed)
-        sizes = sorted(sum(min(_size(row.get(name)), _CELL_BYTES) for name in self.editable) for row in rows)
-        return next((n for n in (PAGE_ROWS, 50, 20, 10, 5, 2) if sum(sizes[-n:]) <= _PAGE_BYTES), 1)
+        fitting = (
+            count for count in (PAGE_ROWS, 50, 20, 10, 5, 2) if count * len(self.editable) <= _PAGE_CONTROLS
+        )
+        return next((count for count in fitting if sum(sizes[-count:]) <= _PAGE_BYTES), 1)
 
-    def _line(self, index: int, key: str) -> Line:
-        review, checkbox = self.review, None
+    def _line(self, number: int, key: str) -> Line:
+        review, row = self.review, self.review.row(key, self.patch)
+        checkbox = None
         if not self.read_only and review.can_exclude(key):
-            checkbox = f"x-{index}"
-            self.draft.controls[checkbox] = (key, None, ["true"] * (key in self.current.excluded))
-        is_mine = key in self.draft.cells or key in self.draft.excluded or key in self.draft.included
-        authors = dict.fromkeys([*self.authors.get(key, ()), *["you"] * is_mine])
-        name = (
-            review.text(review.table.key, review.row(key, self.patch).get(review.table.key), self.formats)
-            if review.table.key
-            else key
-        )
-        cells = list(self._cells(index, key))
+            checkbox = f"x-{number}"
+            self.draft.controls[checkbox] = (key, None, ["true"] if key in self.current.excluded else [])
+        authors = list(dict.fromkeys(self.authors.get(key, ())))
+        if key in self._own_keys and "you" not in authors:
+            authors.append("you")
+        name = review.text(self.heading, row.get(self.heading), self.formats) if self.heading else key
+        about = [
+            changes.about(self.index, row, self.formats, 1),
+            sums.amount_of(self.index, row, self.formats),
+        ]
+        cells = list(self._cells(number, key))
+        reason = self.patch.excluded.get(key)
         return Line(
-            key, name, cells, review.difference(key), checkbox, self.patch.excluded.get(key), list(authors)
+            key,
+            name,
+            "\n".join(filter(None, about)),
+            cells,
+            review.difference(key),
+            checkbox,
+            reason,
+            authors,
         )
 
-    def _cells(self, index: int, key: str) -> Iterator[Cell]:
+    def _cells(self, line: int, key: str) -> Iterator[Cell]:
         review, row = self.review, self.review.row(key, self.current)
         edits = self.draft.cells.get(key, {})
         history = [
             one for one in ((review.before or {}).get(key), review.proposed.get(key)) if one is not None
         ]
+        budget = _PAGE_BYTES
         for number, name in enumerate(self.columns):
-            kind, value, control = review.columns[name], row.get(name), None
-            if name in self.editable and key in review.proposed and _size(value) <= _CELL_BYTES:
-                control = cell(review, key, name, value, self.formats, f"c-{index}-{number}")
-                self.draft.controls[control.id] = (key, name, control.texts)
-                if control.widget == "boolean" and name not in self.draft.checkboxes:
-                    self.draft.checkboxes.append(name)
-                if name in edits:
-                    control.texts = edits[name][1]
-                    control.errors = [self.errors[key, name]] if (key, name) in self.errors else []
-            values = _distinct(kind, [*(one.get(name) for one in history), value])
-            was = [review.text(name, one, self.formats) for one in values[: None if name in edits else -1]]
-            is_shown = control is not None and control.widget != "fixed"
-            yield Cell("" if is_shown else review.text(name, value, self.formats), was, control)
+            value, control = row.get(name), None
+            if name in self.editable and is_editable(review, key, name) and values.size(value) <= budget:
+                budget -= values.size(value)
+                control = self._control(key, name, value, f"c-{line}-{number}")
+            earlier = _distinct(review.columns[name], [*(one.get(name) for one in history), value])
+            if name not in edits:
+                earlier.pop()
+            was = [review.text(name, one, self.formats) for one in earlier]
+            if control is not None and control.widget != "fixed":
+                yield Cell("", was, control)
+            else:
+                shown = review.row(key, self.patch).get(name) if name in edits else value
+                yield Cell(review.text(name, shown, self.formats), was, control)
+
+    def _control(self, key: str, column: str, value: Any, name: str) -> Control:
+        control = cell(self.review, key, column, value, self.formats, name)
+        self.draft.controls[name] = (key, column, control.texts)
+        if control.widget == "boolean" and column not in self.draft.checkboxes:
+            self.draft.checkboxes.append(column)
+        if edit := self.draft.cells.get(key, {}).get(column):
+            control.texts = edit[1]
+            control.errors = [self.errors[key, column]] if (key, column) in self.errors else []
+        return control
 
 
-def _distinct(kind: FieldType, values: Sequence[Any]) -> list[Any]:
+def _distinct(kind: FieldType, versions: Sequence[Any]) -> list[Any]:
     return [
-        value for index, value in enumerate(values) if not (index and kind.same(values[index - 1], value))
+        value for index, value in enumerate(versions) if not (index and kind.same(versions[index - 1], value))
     ]
-
-
-def _size(value: Any) -> int:
-    return len(to_text(value).encode(errors="replace"))
-
-
-def _rank(value: Any, is_numeric: bool) -> tuple[Any, ...]:
-    """Order numbers by value, and text so that ``A-9`` comes before ``A-10``."""
-    with suppress(ValueError):
-        if is_numeric:
-            return 0, to_decimal(value)
-    return 1, re.sub(r"\d+", lambda digits: digits[0].zfill(30), to_text(value).casefold())

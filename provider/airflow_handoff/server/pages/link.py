@@ -25,7 +25,7 @@ from airflow_handoff.hitl.token import InvalidLink, LinkClaim
 from airflow_handoff.hitl.votes import current_votes, describe_vote
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import Rate
-from airflow_handoff.server.pages import attachments, entered, forms, view
+from airflow_handoff.server.pages import downloads, entered, forms, saved, view
 from airflow_handoff.server.pages.html import home, page_of, render
 from airflow_handoff.server.pages.localization import formats_of
 from airflow_handoff.server.pages.status import status_of, why_closed
@@ -226,6 +226,7 @@ def _page(request: Request, asked: OpenRequest, link: Opened, status: int = 200,
         token=link.token,
         **rest,
     )
+    status = page.get("http_status", status)
     return render(request, view.template(page), status, page=page, who=link.claim.person.name, by_link=True)
 
 
@@ -275,8 +276,8 @@ async def answer_link(request: Request) -> Response:
     if not answers and await run_in_threadpool(link.has_ended, asked):
         ended = ApiError(410, "This link has expired or was used, or its request has closed.")
         return await run_in_threadpool(_outcome_page, request, asked, link, 410, sent=sent, error=ended)
-    if "download" in sent:
-        return await run_in_threadpool(attachments.download, asked, sent["download"])
+    if "download" in sent and (file := await run_in_threadpool(downloads.file_for, asked, sent)):
+        return file
     if not answers:
         return await run_in_threadpool(_page, request, asked, link, sent=sent)
     only = link.options(asked)
@@ -308,4 +309,5 @@ def _confirm(request: Request, link: Opened, asked: OpenRequest, options: tuple[
     record = records.read_attempt(asked.record.ti_id)
     now = OpenRequest.leniently(record) if record is not None else asked
     notice = {"kind": "good", "title": "Answer saved.", "text": view.confirmation(asked, options)}
+    notice["forget"] = saved.storage_key(asked.record, link.person)
     return _outcome_page(request, now, link, 200, notice=notice)

@@ -24,14 +24,26 @@ from airflow_handoff.hitl.values import shortened
 from airflow_handoff.hitl.verdict import Counted
 from airflow_handoff.hitl.votes import progress
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.pages import attachments, content, forms, stages, summary, timeline, users
+from airflow_handoff.server.pages import (
+    actions,
+    attachments,
+    content,
+    corrections,
+    forms,
+    saved,
+    stages,
+    summary,
+    timeline,
+    users,
+)
 from airflow_handoff.server.pages.draft import Draft
 from airflow_handoff.server.pages.entered import Entered, Unconfirmed, unsent
 from airflow_handoff.server.pages.grid import Grid
 from airflow_handoff.server.pages.html import markdown
 from airflow_handoff.server.pages.retry import Retry
 from airflow_handoff.server.pages.status import Status, final_status, requester, status_of, task_result, verb
-from airflow_handoff.server.services import audit, delegations, files, quorum, superseding, withdrawal
+from airflow_handoff.server.pages.table import index
+from airflow_handoff.server.services import audit, delegations, quorum, superseding, withdrawal
 from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.identity import SignedUser, respondent
@@ -79,12 +91,11 @@ def build(
     if status.kind == "pending":
         page["details"] = list(_details(request, names))
         page |= _pending(request, user, only)
-        return page | _input(
-            page, user, Entered.of(request, sent) if sent else Entered.initial(request, formats), error
-        )
-    if stored.table and (review := files.read_table(request.record, stored.table)):
-        patch = stored.patch or review.patch
-        page |= {"grid": Grid(review, formats, patch, patch, sent=sent or forms.Sent()), "has_rows": True}
+        return page | _input(page, user, formats, sent, error)
+    if stored.table and (table := index.load(request.record, stored.table)):
+        patch = stored.patch or table.review.patch
+        grid = Grid(table, formats, patch, patch, sent=sent or forms.Sent())
+        page |= {"grid": grid, "has_rows": True, "formats": formats} | _filter_errors(grid)
     page["lacks_rows"] = stored.table is not None and "grid" not in page
     return page | _closed_status(request, status, names)
 
@@ -142,7 +153,9 @@ def _closed_status(request: OpenRequest, status: Status, names: users.Names) -> 
             "checking", f"Answered by {names[str(row.responded_by.get('name'))]}, and being validated"
         )
         return {"status": checking, "refresh": int(min(60, max(2, waited / 2)))}
-    return {"status": final_status(request, status, names)}
+    is_final = request.status in (RequestStatus.ANSWERED, RequestStatus.OVER)
+    obsolete = saved.request_key(request.record) if is_final else ""
+    return {"status": final_status(request, status, names), "obsolete_drafts": obsolete}
 
 
 def _error_notice(
@@ -228,44 +241,82 @@ def _at_deadline(request: OpenRequest) -> str:
     return deadlines.of_defaults(row.defaults) if row and is_own else ""
 
 
-def _input(page: dict[str, Any], user: Any, entered: Entered, error: ApiError | None) -> dict[str, Any]:
+def _input(
+    page: dict[str, Any], user: Any, formats: Formats, sent: forms.Sent | None, error: ApiError | None
+) -> dict[str, Any]:
     """Return the form and the table with the user's input, or the summary of it."""
-    request, sent, review, formats = entered.request, entered.sent, entered.review, entered.form.formats
-    state = request.state
-    found: dict[str, Any] = {
-        "form": entered.form,
-        "comment": sent.get("comment", ""),
-        "has_rows": bool(review),
-    }
-    found |= {} if entered.is_current else {"retry": None}  # After a correction, the user must confirm again.
-    found |= {"chosen": sent.getlist("option")} if sent and entered.is_current else {}
-    found |= _input_notice(entered, error) if sent or error else _after_refusal(request, user, entered)
-    found["corrections"] = list(summary.field_corrections(state, formats)) if state else []
-    found["marked"] = {entered.form.row_id(change.path) for _, change in found["corrections"]}
-    found["lacks_rows"] = bool(state and state.table and review is None)
-    found["is_unsent"] = bool(entered.draft) or (entered.needs_summary and review is None)
-    if state and review:
-        found["corrections"] += summary.row_corrections(state, review, formats)
-    # An approver who is asked again must see the reason first.
-    me = respondent(user)
-    own = {
-        vote.respondent.name
-        for vote in (state.earlier if state else ())
-        if vote.respondent and vote.respondent.is_same_as(me)
-    }
-    found["corrections"].sort(key=lambda one: one[0] in own)
-    found["is_asked_again"] = bool(own and state and not state.vote_of(me))
+    request = page["request"]
+    owner = saved.storage_key(request.record, user)
+    if sent and sent.get("go") == "restore":
+        entered, found = _restored(request, formats, sent, owner)
+    elif sent:
+        entered = Entered.of(request, sent)
+        found = _input_notice(entered, error) | actions.perform(entered, read_only=page["read_only"])
+    else:
+        entered = Entered.initial(request, formats)
+        found = _input_notice(entered, error) if error else _after_refusal(request, user, entered)
+    found.setdefault("comment", entered.sent.get("comment", ""))
+    if not entered.is_current:
+        found["retry"] = None  # After a correction, the user must confirm again.
+    elif sent:
+        found["chosen"] = entered.sent.getlist("option")
+    found |= {"form": entered.form, "formats": entered.form.formats, "has_rows": entered.table is not None}
+    found |= corrections.of(entered, respondent(user))
+    found["lacks_rows"] = bool(request.state and request.state.table and entered.table is None)
+    found["is_unsent"] = bool(entered.draft) or (entered.needs_summary and entered.table is None)
     if entered.needs_summary and entered.is_kept and entered.is_valid:
-        found |= {"summary": summary.of(entered, me), "is_refused": error is not None}
-    elif state and review:
-        (patch, errors), by = entered.applied, defaultdict[str, list[str]](list)
-        for name, change in found["corrections"]:
+        found |= {"summary": summary.of(entered, respondent(user)), "is_refused": error is not None}
+    elif entered.table:
+        found["grid"] = _grid(page | found, entered, entered.table)
+        found = _filter_errors(found["grid"]) | found
+    if not page["read_only"] and (copy := entered.saved(owner)):
+        found["saved"] = copy.model_dump()
+    return found | {"draft": entered.draft.sealed() if entered.table else ""}
+
+
+def _restored(
+    request: OpenRequest, formats: Formats, sent: forms.Sent, owner: str
+) -> tuple[Entered, dict[str, Any]]:
+    """Return the input that the browser has kept, and its announcement."""
+    try:
+        entered = Entered.restored(request, saved.Saved.parse(sent.get("saved", ""), owner))
+    except ApiError as error:
+        return Entered.initial(request, formats), {"notice": {"kind": "bad", "title": error.detail}}
+    return entered, actions.restored(entered)
+
+
+def _grid(page: dict[str, Any], entered: Entered, table: index.TableIndex) -> Grid:
+    patch, errors = entered.applied
+    authors = defaultdict[str, list[str]](list)
+    for name, changes, _ in page["corrections"]:
+        for change in changes:
             if name and len(change.path) == 1:
-                by[str(change.path[0])].append(page["names"][name])
-        found["grid"] = Grid(
-            review, formats, entered.current, patch, entered.draft, errors, sent, by, page["read_only"]
-        )
-    return found | {"draft": entered.draft.sealed() if review else ""}
+                authors[str(change.path[0])].append(page["names"][name])
+    return Grid(
+        table,
+        entered.form.formats,
+        entered.current,
+        patch,
+        entered.draft,
+        errors,
+        entered.sent,
+        authors,
+        read_only=page["read_only"],
+        is_refused=page.get("is_action_refused", False),
+    )
+
+
+def _filter_errors(grid: Grid) -> dict[str, Any]:
+    if not grid.selection.errors:
+        return {}
+    lines = [(line, "") for line in grid.selection.errors]
+    notice = {
+        "kind": "bad",
+        "title": "A filter is not valid.",
+        "text": "Correct or remove it.",
+        "lines": lines,
+    }
+    return {"notice": notice, "http_status": 400}
 
 
 def _input_notice(entered: Entered, error: ApiError | None) -> dict[str, Any]:

@@ -53,10 +53,36 @@
   // Links that leave Handoff belong to the surrounding Airflow UI, not to its plugin frame.
   function openOutsideFrame(event) {
     const link = event.target.closest("a[href]");
-    if (!link || (!link.target && link.href.startsWith(`${location.origin}${root.dataset.home}/`))) return;
+    if (!link) return;
+    const staysInside = !link.target && link.href.startsWith(`${location.origin}${root.dataset.home}/`);
+    if (staysInside && !link.matches("[data-download]")) return;
     event.preventDefault();
     const { href, target, rel } = link;
     Object.assign(parent.document.createElement("a"), { href, target, rel }).click();
+  }
+
+  // The frame of older Airflow versions blocks downloads, so the surrounding page submits a copy of the form.
+  function downloadOutsideFrame(event) {
+    const { submitter, target: form } = event;
+    if (event.defaultPrevented || !submitter?.matches("[data-download]")) return;
+    event.preventDefault();
+    const create = (tag, properties) => Object.assign(parent.document.createElement(tag), properties);
+    const action = submitter.hasAttribute("formaction") ? submitter.formAction : form.action;
+    const copy = create("form", { action, method: form.method, hidden: true });
+    for (const [name, value] of new FormData(form, submitter)) {
+      copy.append(create("input", { type: "hidden", name, value }));
+    }
+    parent.document.body.append(copy);
+    copy.submit();
+    copy.remove();
+  }
+
+  // The first button of the form would search instead.
+  function pressOwnButton(event) {
+    const button = event.target.matches("input") && event.target.closest(".action")?.querySelector("button");
+    if (event.key !== "Enter" || !button) return;
+    event.preventDefault();
+    button.click();
   }
 
   function countDown(element) {
@@ -86,9 +112,11 @@
       const partial = [...form.elements].find((control) => control.validity.badInput);
       if (status.isConnected || (partial && event.submitter?.value !== "Reject")) {
         event.preventDefault();
+        partial?.closest("[popover]")?.togglePopover(true);
         partial?.reportValidity();
         return;
       }
+      if (event.submitter?.matches("[data-download]")) return; // The page stays.
       const browses = event.submitter?.name === "go";
       (browses ? form.querySelector(".actions") : event.submitter?.parentElement)?.append(status);
       status.textContent = browses ? "Loading\u2026" : "Sending\u2026";
@@ -96,10 +124,11 @@
     addEventListener("pageshow", () => status.remove());
   }
 
-  // Mark edited cells, move down on Enter, and warn before unsent changes are lost.
+  // Mark edited cells, move down on Enter, and warn before changes are lost that drafts.js could not keep.
   function watchChanges(form) {
     let unsent = "unsent" in form.dataset;
     let submitted = false;
+    const isAtRisk = () => unsent && !("kept" in form.dataset);
     form.addEventListener("input", ({ target }) => {
       const cell = target.closest(".grid td");
       if (!cell) return;
@@ -108,6 +137,7 @@
       else if (form.elements.draft) cell.parentElement.classList.toggle("excluded", target.checked);
       const note = form.querySelector("[data-pending]");
       if (note) note.textContent = "Your changes are not sent yet.";
+      for (const hint of all("[data-if-unsent], [data-if-edited]")) hint.hidden = false;
     });
     form.addEventListener("keydown", (event) => {
       const cell = event.target.matches("input, [data-single-line]") && event.target.closest(".grid td");
@@ -118,7 +148,7 @@
     });
     addEventListener("submit", (event) => { submitted = !event.defaultPrevented; });
     const warn = (event) => {
-      if (unsent && !submitted) event.preventDefault();
+      if (isAtRisk() && !submitted) event.preventDefault();
       submitted = false;
     };
     addEventListener("beforeunload", warn);
@@ -128,7 +158,7 @@
     const confirmLeaving = (event) => {
       const link = event.target.closest("a[href]:not([href^='#'], [target=_blank], [download])");
       // The Requests menu item keeps the frame.
-      if (!unsent || !link || link.pathname.endsWith("/plugin/handoff") || event.ctrlKey || event.metaKey) return;
+      if (!isAtRisk() || !link || link.pathname.endsWith("/plugin/handoff") || event.ctrlKey || event.metaKey) return;
       submitted = parent.confirm("Leave this page? Your changes are not sent yet, and will be lost.");
       if (submitted) return;
       event.preventDefault();
@@ -143,10 +173,11 @@
     });
   }
 
-  // Airflow's frame cannot warn before the Back button discards changes, so say it afterwards.
+  // Without storage, the Back button discards changes. Airflow's frame cannot warn before, so say it afterwards.
   function warnAfterGoingBack() {
     const cell = document.querySelector("#answer .grid td :is(input, select, textarea)");
-    if (!cell || performance.getEntriesByType("navigation")[0]?.type !== "back_forward") return;
+    if (!cell || "kept" in cell.form.dataset) return;
+    if (performance.getEntriesByType("navigation")[0]?.type !== "back_forward") return;
     const notice = Object.assign(document.createElement("p"), {
       className: "notice warning",
       role: "alert",
@@ -170,13 +201,18 @@
   }
 
   if (attempt(storeZone) && "reloadable" in root.dataset) {
+    root.dataset.reloading = "";
     location.reload();
     return;
   }
   cleanUrl();
   attempt(followAirflowTheme);
   root.classList.toggle("embedded", embedded);
-  if (embedded) addEventListener("click", openOutsideFrame);
+  if (embedded) {
+    addEventListener("click", openOutsideFrame);
+    addEventListener("submit", downloadOutsideFrame);
+  }
+  addEventListener("keydown", pressOwnButton);
   addEventListener("keydown", (event) => {
     if (event.key === "Enter" && event.target.matches("[data-single-line]")) event.preventDefault();
   });
@@ -189,7 +225,7 @@
     for (const select of all("[data-submit]")) select.addEventListener("change", () => select.form.requestSubmit());
     // Browsers ignore autofocus in a frame that already has the focus.
     const first = document.querySelector("tr[autofocus][id] :is(input, select, textarea), #notice");
-    (first ?? document.querySelector("[autofocus]"))?.focus();
+    (first ?? document.querySelector("[autofocus]:not([popover] *)"))?.focus();
     if (embedded) warnAfterGoingBack();
   });
 })();

@@ -1,0 +1,65 @@
+"""A copy of a user's unsent changes, which the pages' script keeps in the browser's storage.
+
+It has only row keys and what the user has entered. The digest tells which values the user saw.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from typing import Any
+
+from pydantic import BaseModel, ConfigDict, ValidationError
+
+from airflow_handoff._store.records import RequestRecord
+from airflow_handoff.hitl.question import json_problems
+from airflow_handoff.server.errors import ApiError
+
+
+class Saved(BaseModel):
+    """The stored changes. The browser can alter them, so they are validated like any other input.
+
+    :param owner: The result of :func:`storage_key`.
+    :param cells: The content of each edited control, by row key and column.
+    :param fields: The content of the other edited controls, by name.
+    """
+
+    model_config = ConfigDict(defer_build=True)
+
+    version: int = 1
+    owner: str
+    ti_id: str
+    digest: str
+    locale: str = ""
+    zone: str = ""
+    cells: dict[str, dict[str, list[str]]] = {}
+    excluded: dict[str, str] = {}
+    included: list[str] = []
+    fields: dict[str, list[str]] = {}
+
+    @classmethod
+    def parse(cls, text: str, owner: str) -> Saved:
+        """Read the copy that a browser has sent.
+
+        :raises ApiError: If it is damaged, or belongs to another user or request.
+        """
+        try:
+            found = cls.model_validate_json(text)
+        except ValidationError:
+            found = None
+        if found is None or found.version != 1 or found.owner != owner or json_problems(found.model_dump()):
+            raise ApiError(400, "The unsent changes in this browser could not be read. Enter them again.")
+        return found
+
+
+def request_key(record: RequestRecord) -> str:
+    """Return the prefix of the storage keys of all users for a task instance."""
+    return f"handoff-draft:{_hashed([*record.coordinates[:4], record.iteration])}:"
+
+
+def storage_key(record: RequestRecord, user: Any) -> str:
+    """Return the storage key for one user, who may be logged in or have a signed link."""
+    return request_key(record) + _hashed([str(user.get_id()), *record.coordinates[:4]])
+
+
+def _hashed(parts: list[Any]) -> str:
+    return hashlib.sha256(ascii(parts).encode()).hexdigest()[:20]

@@ -1,0 +1,216 @@
+"""Change all rows that a page has counted, or undo that. Only the user's draft changes."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from msgspec import UNSET
+
+from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.fields.base import Choice, to_json
+from airflow_handoff.hitl.question import MAX_INPUT_BYTES
+from airflow_handoff.hitl.review import MAX_REASON_CHARS, Patch, Review
+from airflow_handoff.hitl.values import input_errors
+from airflow_handoff.server.pages import forms
+from airflow_handoff.server.pages.controls import Control
+from airflow_handoff.server.pages.draft import Draft, cell, is_editable
+from airflow_handoff.server.pages.table import rowsets
+from airflow_handoff.server.pages.table.index import TableIndex
+
+ACTIONS = ("exclude", "include", "set", "undo")
+
+
+class NotApplied(Exception):
+    """Raised if an action cannot be applied. The draft is unchanged."""
+
+
+def count(rows: int) -> str:
+    """Return a number of rows in words."""
+    return "1 row" if rows == 1 else f"{rows:,} rows"
+
+
+def undo_button(index: TableIndex, column: str | None, keys: Iterable[str]) -> str:
+    """Return the value of a button that undoes the changes to a column of some rows, or their exclusion."""
+    number = "" if column is None else list(index.review.columns).index(column)
+    return f"undo:{number}:{rowsets.encode([index.positions[key] for key in keys])}"
+
+
+def value_control(review: Review, column: str, formats: Formats, sent: forms.Sent) -> Control:
+    """Return the input for the new value of a column."""
+    kind = review.columns[column]
+    if kind.control == "boolean":
+        kind = Choice(kind.schema)  # With a checkbox, leaving it alone would mean No.
+    name = f"set-{list(review.columns).index(column)}"
+    control = Control(name, f"New value of {review.labels[column]}", kind, UNSET, True, formats)
+    control.bind(sent)
+    return control
+
+
+def excludable(review: Review, patch: Patch, keys: Iterable[str]) -> list[str]:
+    """Return the rows that can be excluded, or that are excluded but still need a reason."""
+    if not review.table.allow_exclude:
+        return []
+    return [key for key in keys if not patch.excluded.get(key) and review.can_exclude(key)]
+
+
+@dataclass
+class Bulk:
+    """The actions on one user's draft.
+
+    :param current: The patch of the request. *patch* also has the draft.
+    :param other_values: The rest of the answer, which counts toward its size.
+    """
+
+    index: TableIndex
+    formats: Formats
+    draft: Draft
+    current: Patch
+    patch: Patch
+    other_values: Mapping[str, Any]
+
+    def perform(self, sent: forms.Sent) -> tuple[str, str]:
+        """Apply the action that a form names. Return a description, and the button that undoes it.
+
+        :raises NotApplied: If the action is invalid, not allowed or too large.
+        """
+        action, _, argument = sent.get("go", "").partition(":")
+        number, _, bitmap = argument.partition(":")
+        column = {str(index): name for index, name in enumerate(self.index.review.columns)}.get(number)
+        positions = rowsets.decode(
+            bitmap if action == "undo" else sent.get("counted", ""), len(self.index.keys)
+        )
+        keys = [self.index.keys[position] for position in positions]
+        if action == "undo":
+            for key in keys:
+                self.draft.undo(key, column)
+            return f"Undid the change to {count(len(keys))}.", ""
+        if action == "set":
+            return self._set(keys, column, sent)
+        if not self.index.review.table.allow_exclude:
+            raise NotApplied("This request does not allow excluding rows.")
+        return self._exclude(keys, sent.get("reason", "")) if action == "exclude" else self._include(keys)
+
+    def _exclude(self, keys: Sequence[str], reason: str) -> tuple[str, str]:
+        review, reason = self.index.review, " ".join(reason.split())
+        if not reason:
+            raise NotApplied("Enter a reason for excluding these rows.")
+        if len(reason) > MAX_REASON_CHARS:
+            raise NotApplied(f"The reason must have at most {MAX_REASON_CHARS} characters.")
+        keys = excludable(review, self.patch, keys)
+        if not keys:
+            raise NotApplied("None of these rows can be excluded.")
+        if not review.released_keys(Patch({}, {**self.patch.excluded, **dict.fromkeys(keys, reason)})):
+            raise NotApplied("This would exclude all rows. Reject the request instead.")
+        self._check_size(
+            keys,
+            lambda key: _entry_size(key, reason) - _entry_size(key, self.patch.excluded.get(key)),
+            "Narrow the filter or shorten the reason",
+        )
+        for key in keys:
+            self.draft.remember(key, None)
+            self.draft.exclude(key, self.current, reason)
+        return f"Excluded {count(len(keys))}.", undo_button(self.index, None, keys)
+
+    def _include(self, keys: Sequence[str]) -> tuple[str, str]:
+        keys = [key for key in keys if key in self.patch.excluded]
+        if not keys:
+            raise NotApplied("None of these rows is excluded.")
+        for key in keys:
+            self.draft.remember(key, None)
+            self.draft.include(key, self.current)
+        return f"Included {count(len(keys))} again.", undo_button(self.index, None, keys)
+
+    def _set(self, keys: Sequence[str], column: str | None, sent: forms.Sent) -> tuple[str, str]:
+        review = self.index.review
+        if column is None or column not in review.table.editable:
+            raise NotApplied(f"{review.labels[column] if column else 'This column'} cannot be changed.")
+        label, kind = review.labels[column], review.columns[column]
+        entered = value_control(review, column, self.formats, sent)
+        if entered.blank and not kind.nullable:
+            raise NotApplied(f"{label}: Enter a value.")
+        texts = [] if kind.control == "boolean" and entered.texts == ["false"] else entered.texts[-1:]
+        editable = [key for key in keys if is_editable(review, key, column)]
+        if not editable:
+            raise NotApplied(f"{label} cannot be changed in these rows.")
+        value_of = self._parser(column, texts)
+
+        def growth(key: str) -> int:
+            old = self.patch.changes.get(key, {})
+            new = {name: value for name, value in old.items() if name != column}
+            if not kind.same(review.proposed[key].get(column), value_of(key)):
+                new[column] = value_of(key)
+            return _entry_size(key, new or None) - _entry_size(key, old or None)
+
+        self._check_size(editable, growth, "Narrow the filter")
+        changed = [key for key in editable if self._set_cell(key, column, texts, value_of(key))]
+        shown = review.text(column, value_of(editable[0]), self.formats)
+        notice = f"Set {label} to {shown} in {count(len(changed))}."
+        if len(changed) < len(editable):
+            notice += f" {count(len(editable) - len(changed))} already had this value."
+        if len(editable) < len(keys):
+            notice += f" {count(len(keys) - len(editable))} cannot be changed."
+        return notice, undo_button(self.index, column, changed) if changed else ""
+
+    def _parser(self, column: str, texts: list[str]) -> Callable[[str], Any]:
+        """Return a function that reads *texts* as the cell of a row would, and raises if they are invalid."""
+        review, parsed, valid = self.index.review, dict[str, Any](), set[str]()
+
+        def value_of(key: str) -> Any:
+            # The current value settles details such as the number of decimal places.
+            current = review.row(key, self.current).get(column)
+            if (identity := to_json(current)) in parsed:
+                return parsed[identity]
+            control = cell(review, key, column, current, self.formats)
+            control.texts = texts
+            value = control.value()
+            errors = control.errors
+            if not errors and to_json(value) not in valid:
+                errors = [text for _, text in input_errors(review.field(key, column), value, self.formats)]
+            if errors:
+                raise NotApplied(f"{review.labels[column]}: {errors[0][:1].upper()}{errors[0][1:]}.")
+            valid.add(to_json(value))
+            parsed[identity] = value
+            return value
+
+        return value_of
+
+    def _set_cell(self, key: str, column: str, texts: list[str], value: Any) -> bool:
+        """Put a value into the draft, and return whether that has changed anything."""
+        review = self.index.review
+        current = review.row(key, self.current).get(column)
+        is_current = replace(review.columns[column], sample=current).same(current, value)
+        edit = self.draft.cells.get(key, {}).get(column)
+        if (edit is None and is_current) or (edit is not None and edit[1] == texts):
+            return False
+        seen = cell(review, key, column, current, self.formats).texts
+        self.draft.remember(key, column)
+        self.draft.edit(key, column, seen, seen if is_current else texts)
+        return True
+
+    def _check_size(self, keys: Sequence[str], growth: Callable[[str], int], advice: str) -> None:
+        """Raise unless an answer can hold the change to all of these rows."""
+        size = _size({**self.other_values, **self.patch.values()})
+        fitting = 0
+        for number, key in enumerate(keys, 1):
+            size += growth(key)
+            if size <= MAX_INPUT_BYTES and fitting == number - 1:
+                fitting = number
+            if size > 2 * MAX_INPUT_BYTES:
+                break  # Later rows can save no more than the size of the present patch.
+        if size > MAX_INPUT_BYTES:
+            raise NotApplied(
+                f"An answer can hold {MAX_INPUT_BYTES // 1024} KB of changes, so only {fitting:,} of these "
+                f"{len(keys):,} rows fit. {advice}, or reject the request so that its data is corrected."
+            )
+
+
+def _size(value: Any) -> int:
+    return len(json.dumps(value, ensure_ascii=False).encode(errors="replace"))
+
+
+def _entry_size(key: str, value: Any) -> int:
+    """Return the size of an entry of a JSON object. The braces stand in for its separator."""
+    return 0 if value is None else _size({key: value})

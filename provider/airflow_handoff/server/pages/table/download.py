@@ -1,0 +1,42 @@
+"""Download the rows that a page has selected, as CSV or XLSX."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from typing import Any
+
+from starlette.responses import Response
+
+from airflow_handoff import workbook
+from airflow_handoff.server.pages.table.selection import Selection
+from airflow_handoff.server.services import files
+
+#: The file extension for each value of the download buttons.
+FORMATS = {"rows": "csv", "rows.xlsx": "xlsx"}
+
+
+def of(selection: Selection, name: str, wanted: str, unsent: Collection[str] = ()) -> Response:
+    """Return the matches in the order of the page, with their corrections and exclusions.
+
+    :param unsent: The keys of the rows that have changes of the user.
+    """
+    review, patch = selection.rows.review, selection.rows.patch
+    notes: dict[str, Callable[[str], Any]] = {}
+    if review.table.before:
+        notes["(Difference)"] = review.difference
+    if review.table.allow_exclude:
+        notes["(Excluded because)"] = lambda key: (
+            "No reason yet" if patch.excluded.get(key) == "" else patch.excluded.get(key)
+        )
+    if unsent:
+        notes["(Unsent changes)"] = lambda key: "yes" if key in unsent else None
+    columns = {review.labels[column]: kind.schema.get("format") for column, kind in review.columns.items()}
+    keys = (selection.rows.index.keys[position] for position in selection.matches)
+    rows = (
+        {review.labels[column]: value for column, value in review.row(key, patch).items()}
+        | {heading: note(key) for heading, note in notes.items()}
+        for key in keys
+    )
+    write = workbook.as_csv if FORMATS[wanted] == "csv" else workbook.as_xlsx
+    suffix = "" if selection.is_everything else "-matches"
+    return files.download(f"{name}{suffix}.{FORMATS[wanted]}", write(columns | dict.fromkeys(notes), rows))

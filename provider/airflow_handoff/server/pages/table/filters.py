@@ -1,0 +1,197 @@
+"""Filter a table by column. A filter is an operator from a fixed list and up to two values."""
+
+from __future__ import annotations
+
+import operator
+import unicodedata
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from datetime import date
+from decimal import Decimal
+from typing import Any
+
+from airflow_handoff.hitl.fields import CANONICAL, Formats, InvalidInput
+from airflow_handoff.hitl.fields.base import Choice, to_json, to_text
+from airflow_handoff.hitl.fields.numbers import DecimalNumber, format_number
+from airflow_handoff.hitl.fields.temporal import Date
+from airflow_handoff.hitl.text import cut, visible
+from airflow_handoff.server.pages import forms
+from airflow_handoff.server.pages.table import values
+from airflow_handoff.server.pages.table.index import Content, Rows, TableIndex
+
+_EMPTINESS = {"empty": "is empty", "filled": "is not empty"}
+#: The operators for each kind of column, with their labels. The first is the default.
+OPERATORS: dict[Content, dict[str, str]] = {
+    "text": {"contains": "contains", "equals": "is", **_EMPTINESS},
+    "choice": {"equals": "is", **_EMPTINESS},
+    "number": {
+        "above": "is more than",
+        "below": "is less than",
+        "equals": "is",
+        "between": "is between",
+        **_EMPTINESS,
+    },
+    "date": {
+        "equals": "is",
+        "below": "is before",
+        "above": "is after",
+        "between": "is between",
+        **_EMPTINESS,
+    },
+}
+_COMPARISONS = {"equals": operator.eq, "above": operator.gt, "below": operator.lt}
+#: With cents in its sample, this type reads "10,000" as the thousands that the page prints.
+_AMOUNT, _DATE = DecimalNumber({}, sample="0.00"), Date({})
+#: Values are suggested for text columns with up to this many, in tables with up to this many columns.
+_MAX_SUGGESTIONS, _MAX_COLUMNS = 200, 20
+
+
+@dataclass
+class ColumnFilter:
+    """The filter controls of one column, and what the user has entered in them.
+
+    :param number: The position of the column, which its controls are named after.
+    :param texts: The value, and the end of a range.
+    """
+
+    index: TableIndex
+    column: str
+    number: int
+    formats: Formats
+    operator: str = ""
+    texts: tuple[str, str] = ("", "")
+    error: str = field(default="", init=False)
+    _operands: list[Any] = field(default_factory=list, init=False)
+
+    def __post_init__(self) -> None:
+        self.label = self.index.review.labels[self.column]
+        self.content = self.index.contents[self.column]
+        self.operators = OPERATORS[self.content]
+        self.operator = self.operator or next(iter(self.operators))
+        if self.operator != "between":
+            self.texts = ("" if self.operator in _EMPTINESS else self.texts[0], "")
+        try:
+            self._operands = self._parse()
+        except InvalidInput as error:
+            self.error = str(error)
+
+    @classmethod
+    def of(
+        cls, index: TableIndex, column: str, number: int, formats: Formats, sent: forms.Sent
+    ) -> ColumnFilter:
+        """Read a column's filter in a form."""
+        texts = (sent.get(f"f-{number}", "").strip(), sent.get(f"f-{number}-to", "").strip())
+        return cls(index, column, number, formats, sent.get(f"f-{number}-op", ""), texts)
+
+    @property
+    def is_active(self) -> bool:
+        """Whether the user has set this filter, even if it is invalid."""
+        return self.operator in _EMPTINESS or any(self.texts) or bool(self.error)
+
+    def inputs(self) -> list[tuple[str, str]]:
+        """Return the form fields that repeat this filter."""
+        name = f"f-{self.number}"
+        return [(f"{name}-op", self.operator), (name, self.texts[0]), (f"{name}-to", self.texts[1])]
+
+    def _parse(self) -> list[Any]:
+        if self.operator not in self.operators:
+            raise InvalidInput("Choose one of the listed conditions")
+        low, high = (self._operand(text) if text else None for text in self.texts)
+        if low is not None and high is not None and high < low:
+            raise InvalidInput("The end of the range must not be before its start")
+        return [low, high]
+
+    def _operand(self, text: str) -> Any:
+        if self.content == "number":
+            return Decimal(_AMOUNT.parse(text, self.formats))
+        if self.content == "date":
+            return date.fromisoformat(_DATE.parse(text, self.formats))
+        if self.content == "choice" and text not in dict(self.choices):
+            raise InvalidInput("Choose one of the listed values")
+        return text
+
+    @property
+    def choices(self) -> list[tuple[str, str]]:
+        """The control value and the label of each value of a column of choices."""
+        kind = self.index.review.columns[self.column]
+        return kind.choices() if isinstance(kind, Choice) else []
+
+    @property
+    def suggestions(self) -> list[str]:
+        """The values of a text column, if it has few."""
+        if self.content != "text" or len(self.index.review.columns) > _MAX_COLUMNS:
+            return []
+        return self.index.fact(("suggestions", self.column), self._few_values)
+
+    def _few_values(self) -> list[str]:
+        distinct = {one for one in self.index.filled_cells(self.column) if isinstance(one, str)}
+        if len(distinct) > _MAX_SUGGESTIONS:
+            return []
+        return sorted((one for one in distinct if len(one) <= 100), key=values.text_rank)
+
+    @property
+    def description(self) -> str:
+        """The filter in words, with its values as they were understood."""
+        if self.error:
+            return f"{self.label}: invalid filter"
+        low, high = (self._shown(one) for one in self._operands)
+        if self.operator != "between":
+            return f"{self.label} {self.operators[self.operator]} {low}".strip()
+        if low and high:
+            return f"{self.label} is from {low} to {high}"
+        return f"{self.label} is from {low}" if low else f"{self.label} is up to {high}"
+
+    def _shown(self, operand: Any) -> str:
+        if operand is None:
+            return ""
+        if self.content == "number":
+            return format_number(operand, self.formats)
+        if self.content == "date":
+            return _DATE.display(operand.isoformat(), self.formats)
+        return dict(self.choices).get(operand) or f"“{visible(cut(operand, 60))}”"
+
+    def apply(self, rows: Rows, positions: Sequence[int]) -> Sequence[int]:
+        """Return the rows that pass this filter, which must be active and valid."""
+        cells, passes = self._cells(rows), self._test()
+        return [position for position in positions if passes(cells[position])]
+
+    def _cells(self, rows: Rows) -> Sequence[Any]:
+        if self.operator in _EMPTINESS:
+            return rows.column(self.column, values.is_empty)
+        if self.content == "number":
+            return rows.column(self.column, values.number)
+        if self.content == "date":
+            return rows.column(self.column, values.day, self.formats.zone)
+        if self.content == "choice":
+            return rows.column(self.column, to_json)
+        return rows.column(self.column, _loosely if self.operator == "contains" else _exactly)
+
+    def _test(self) -> Callable[[Any], bool]:
+        low, high = self._operands
+        if self.operator in _EMPTINESS:
+            return bool if self.operator == "empty" else operator.not_
+        if self.operator == "contains":
+            part = _loosely(low)
+            return lambda cell: part in cell
+        if self.operator == "between":
+            return lambda cell: (
+                cell is not None and (low is None or low <= cell) and (high is None or cell <= high)
+            )
+        compare = _COMPARISONS[self.operator]
+        operand = _exactly(low) if self.content == "text" else low
+        return lambda cell: cell is not None and compare(cell, operand)
+
+
+def _plain(value: Any) -> str:
+    if isinstance(value, bool):
+        return Choice({}).display(value, CANONICAL)
+    return "" if value is None else to_text(value)
+
+
+def _loosely(value: Any) -> str:
+    return values.folded(_plain(value))
+
+
+def _exactly(value: Any) -> str:
+    """Ignore case but not accents, because Müller and Muller may be two suppliers."""
+    return unicodedata.normalize("NFC", _plain(value)).strip().casefold()

@@ -1,0 +1,26 @@
+"""Encode a set of row positions for a form field. Even 20,000 rows need less than 4 KB."""
+
+from __future__ import annotations
+
+import base64
+import zlib
+from collections.abc import Collection
+
+
+def encode(positions: Collection[int]) -> str:
+    """Return a compressed bitmap."""
+    if not positions:
+        return ""
+    bitmap = bytearray(max(positions) // 8 + 1)
+    for position in positions:
+        bitmap[position // 8] |= 1 << position % 8
+    return base64.urlsafe_b64encode(zlib.compress(bitmap)).decode()
+
+
+def decode(text: str, rows: int) -> list[int]:
+    """Return the positions in a table with this number of rows, or none if the text is invalid."""
+    try:
+        bitmap = zlib.decompressobj().decompress(base64.urlsafe_b64decode(text), rows // 8 + 1)
+    except (ValueError, zlib.error):
+        return []
+    return [index for index in range(min(rows, 8 * len(bitmap))) if bitmap[index // 8] >> index % 8 & 1]

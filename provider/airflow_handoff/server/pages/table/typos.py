@@ -1,0 +1,79 @@
+"""Notice a correction that is not a number or a date, in a text column whose other cells all are."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from datetime import datetime, timezone
+from itertools import islice
+from typing import Any
+
+from airflow_handoff.hitl.review import Patch
+from airflow_handoff.server.pages.controls import quoted
+from airflow_handoff.server.pages.table import values
+from airflow_handoff.server.pages.table.index import TableIndex
+
+
+def _number(separator: str, point: str) -> Callable[[str], object]:
+    return re.compile(rf"[-+]?(\d+|\d{{1,3}}({separator}\d{{3}})+)({point}\d+)?").fullmatch
+
+
+def _date(layout: str) -> Callable[[str], object]:
+    def parse(text: str) -> datetime | None:
+        try:
+            return datetime.strptime(text, layout).replace(tzinfo=timezone.utc)
+        except ValueError:
+            return None
+
+    return parse
+
+
+#: What a column can contain, and a test for one way to write it. The first that fits the column applies.
+_NOTATIONS: tuple[tuple[str, Callable[[str], object]], ...] = (
+    ("number", lambda text: values.number(text) is not None),
+    ("number", _number(",", r"\.")),
+    ("number", _number(r"[.\s']", ",")),
+    ("date", lambda text: values.day(text, timezone.utc)),
+    *(("date", _date(layout)) for layout in ("%d.%m.%Y", "%d/%m/%Y", "%m/%d/%Y", "%d-%m-%Y", "%Y/%m/%d")),
+)
+
+
+def warnings(index: TableIndex, patch: Patch) -> Iterator[tuple[str, str]]:
+    """Yield the key and a warning for each such correction in a row that is released."""
+    review = index.review
+    for key, cells in patch.changes.items():
+        for column, value in cells.items():
+            if key not in patch.excluded and (noun := _expected(index, key, column, value)):
+                yield (
+                    key,
+                    f"{review.labels[column]} is {quoted([value])}, but the other rows have a {noun} there.",
+                )
+
+
+def _expected(index: TableIndex, key: str, column: str, value: Any) -> str | None:
+    """Return what the other cells of the column are, if *value* is not."""
+    kind = index.review.columns.get(column)
+    if kind is None or kind.checked or not isinstance(value, str):
+        return None
+    filled, exceptions = index.fact(("notations", column), lambda: _survey(index, column))
+    proposed = index.review.proposed
+    others = filled - (not values.is_empty(proposed.get(key, {}).get(column)))
+    if not others or (values.is_empty(value) and others < len(proposed) - 1):
+        return None
+    fitting = [notation for notation, keys in zip(_NOTATIONS, exceptions, strict=True) if keys <= {key}]
+    if not fitting:
+        return None
+    noun, test = fitting[0]
+    # Dates such as 01/02/2027 do not tell the order of day and month.
+    tests = [one for _, one in fitting] if noun == "date" else [test]
+    return None if any(one(value) for one in tests) else noun
+
+
+def _survey(index: TableIndex, column: str) -> tuple[int, list[set[str]]]:
+    """Count the filled cells, and return for each notation up to two rows that do not follow it."""
+    cells = {key: row.get(column) for key, row in index.review.proposed.items()}
+    texts = {key: str(value).strip() for key, value in cells.items() if not values.is_empty(value)}
+    exceptions = [
+        set(islice((key for key, text in texts.items() if not test(text)), 2)) for _, test in _NOTATIONS
+    ]
+    return len(texts), exceptions
