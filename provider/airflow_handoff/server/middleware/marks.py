@@ -18,6 +18,7 @@ from anyio import from_thread
 from fastapi import HTTPException
 from starlette.concurrency import run_in_threadpool
 from starlette.requests import Request
+from starlette.responses import JSONResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff._airflow import apiserver
@@ -29,6 +30,7 @@ from airflow_handoff.server.known_dags import KNOWN_DAGS
 from airflow_handoff.server.services import approval_keys
 
 _BULK_RUNS = re.compile(r"/api/v2/dags/([^/]+)/dagRuns$")
+_RUN = re.compile(r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)$")
 #: Marking a run sets the state of these task instances, and skips the ones that have not started.
 _ACTIVE = ("running", "deferred", "awaiting_input", "up_for_reschedule")
 
@@ -47,7 +49,36 @@ async def guard_state_changes(
     with changes.observing(guard):
         if is_bulk:
             receive, send = await _without_denied_runs(guard, is_bulk[1], Request(scope, receive), send)
+        elif guard.marks and (run := _RUN.search(scope["path"])):
+            request = Request(scope, receive)
+            receive = _replaying(await request.body(), request)
+            # Airflow 3.3.1 commits the tasks that it skips before it marks the ones that the guard protects.
+            if await _marks_success(request) and (
+                reason := await run_in_threadpool(guard.run_denial, run[1], run[2])
+            ):
+                await JSONResponse({"detail": reason}, 403)(scope, receive, send)
+                return
         await app(scope, receive, send)
+
+
+async def _marks_success(request: Request) -> bool:
+    """Return whether a request to update a Dag run sets its state to success."""
+    try:
+        content = await request.json()
+    except (ValueError, RecursionError):  # Airflow reports an invalid body.
+        return False
+    mask = request.query_params.getlist("update_mask")
+    return isinstance(content, dict) and content.get("state") == "success" and (not mask or "state" in mask)
+
+
+def _replaying(body: bytes, request: Request) -> Receive:
+    """Return a ``receive`` that delivers *body* in place of the body that was read from *request*."""
+    messages: list[Message] = [{"type": "http.request", "body": body}]
+
+    async def receive() -> Message:
+        return messages.pop() if messages else await request.receive()
+
+    return receive
 
 
 class _Guard:
@@ -58,7 +89,9 @@ class _Guard:
 
     def __init__(self, scope: Scope, *, marks: bool, partial_clears: bool, is_atomic: bool) -> None:
         self.scope, self.marks, self.partial_clears = {**scope}, marks, partial_clears
-        self.is_atomic, self._denial = is_atomic, ""
+        self.is_atomic = is_atomic
+        self._denial = ""
+        self._has_marked = False
         #: Marking a run asks for each of its task instances.
         self._latest_version = functools.cache(dags.read_latest_version)
         self._is_pinned = functools.cache(dags.is_pinned)
@@ -112,7 +145,10 @@ class _Guard:
         """Raise 403 if the user may not mark a task instance as successful."""
         if self.marks and (reason := self.mark_denial(ti)):
             self._denial = reason
+            # The same action may have marked other tasks, for example with Upstream.
+            self.is_atomic = self.is_atomic or self._has_marked
             raise HTTPException(403, reason)
+        self._has_marked = True
 
     def check_commit(self, runs: Sequence[changes.ChangedRun]) -> None:
         """Raise 403 or 409 if a transaction must be rolled back."""
@@ -187,10 +223,7 @@ async def _without_denied_runs(
             errors.clear()
         return json.dumps(content).encode() if errors else body
 
-    messages: list[Message] = [{"type": "http.request", "body": await run_in_threadpool(filtered)}]
-
-    async def receive() -> Message:
-        return messages.pop() if messages else await request.receive()
+    receive = _replaying(await run_in_threadpool(filtered), request)
 
     async def add_errors(reply: BufferedResponse) -> None:
         content = reply.json()
