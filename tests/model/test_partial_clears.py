@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 
 import pytest
+from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import task, task_group
 from tests.model.payments import Payments, invoices, pay, review, step
 
@@ -173,3 +174,27 @@ def test_denied_bulk_mark_changes_only_the_other_runs(airflow):
     )
     pending.answer("approve", "Approve")
     assert pending.paid == [42]
+
+
+def test_shared_empty_operator_can_be_cleared_with_another_branch(airflow):
+    def build():
+        EmptyOperator(task_id="start") >> [
+            step("report"),
+            ApprovalOperator(task_id="approve", subject="Pay?"),
+        ]
+
+    run = Payments(airflow, build)
+    assert run.clear("report", include_upstream=True).status_code == 200
+    assert run.state("approve") == "pending"
+
+
+@pytest.mark.parametrize(("chosen", "status"), [("other", 200), ("approve", 409)])
+def test_input_of_a_branch_can_be_cleared_if_nobody_was_asked(airflow, chosen, status):
+    def build():
+        branch = task.branch(task_id="branch")(lambda: chosen)()
+        step("plan") >> branch >> [step("other"), ApprovalOperator(task_id="approve", subject="Pay?")]
+
+    run = Payments(airflow, build)
+    assert run.clear("plan").status_code == status
+    run.clear("approve")
+    assert run.state("approve") == ("pending" if chosen == "approve" else "skipped")

@@ -37,37 +37,50 @@ def also_needed(graph: Graph, cleared: Collection[Instance], kept: Collection[In
     by_task: dict[str, list[Instance]] = {}
     for one in (*cleared, *kept):
         by_task.setdefault(one.task_id, []).append(one)
-    is_cleared, needed = set(cleared), set[str]()
+    is_cleared = set(cleared)
+    needed: set[str] = set()
     for name in {one.task_id for one in cleared} & graph.nodes.keys():
         source = graph.nodes[name]
-        below = graph.relatives(name, upstream=False)
         reruns = [one for one in by_task[name] if one in is_cleared and one.state is not None]
-        # Airflow adds these to a clear without their downstream tasks.
-        if source.arguments.get("is_setup") or source.arguments.get("is_teardown") or not reruns:
+        if not reruns or _is_exempt(source):
             continue
+        below = graph.relatives(name, upstream=False)
         for decider in (graph.nodes[one] for one in below if graph.nodes[one].kind):
-            between = below & graph.relatives(decider.task_id, upstream=True)
+            between = [graph.nodes[one] for one in below & graph.relatives(decider.task_id, upstream=True)]
             # Instances that share a map index and iteration affect the same requests.
             for rerun in {_scope(source, one): one for one in reruns}.values():
-                requests = [*_affected(source, rerun, decider, by_task)]
-                readers = [
-                    one
-                    for task_id in between
-                    for one in _affected(source, rerun, graph.nodes[task_id], by_task)
-                ]
-                if not approves_something(decider, requests) or _gave_nothing(rerun, [*requests, *readers]):
-                    continue
-                is_open = any(one.state not in _NOT_OPEN for one in requests)
-                for task_id in (decider.task_id, *between) if is_open else between:
-                    affected = [*_affected(source, rerun, graph.nodes[task_id], by_task)]
-                    # A request that opens later, or again, would quote the old results of these tasks.
-                    affected = [one for one in affected if is_open or one.started_at is not None]
-                    affected = [
-                        one for one in affected if task_id not in between or one.state not in _WITHOUT_RESULT
-                    ]
+                for task_id, affected in _outdated(source, rerun, decider, between, by_task):
                     if not _is_renewed(source, graph.nodes[task_id], affected, is_cleared):
                         needed.add(task_id)
     return needed
+
+
+def _is_exempt(source: Node) -> bool:
+    """Airflow adds setups and teardowns to a clear by itself, and an EmptyOperator has no result."""
+    is_empty = source.arguments.get("_is_empty") and not source.kind
+    return bool(source.arguments.get("is_setup") or source.arguments.get("is_teardown") or is_empty)
+
+
+def _outdated(
+    source: Node, rerun: Instance, decider: Node, between: list[Node], by_task: dict[str, list[Instance]]
+) -> Iterator[tuple[str, list[Instance]]]:
+    """Yield the ID of each task up to *decider*, with the instances that have the old result of *rerun*."""
+    requests = [*_affected(source, rerun, decider, by_task)]
+    readers = [(node, [*_affected(source, rerun, node, by_task)]) for node in between]
+    every_reader = [one for _, instances in readers for one in instances]
+    if not approves_something(decider, requests) or _gave_nothing(rerun, [*requests, *every_reader]):
+        return
+    is_open = any(one.state not in _NOT_OPEN for one in requests)
+    if is_open:
+        yield decider.task_id, requests
+    never_asked = bool(requests) and all(one.state == "skipped" and not one.options for one in requests)
+    for node, instances in readers:
+        # The branch that skipped a request keeps skipping it until the branch runs again.
+        if never_asked and node.arguments.get("_can_skip_downstream") and not node.kind:
+            continue
+        # A request that opens later, or again, would quote the old results of these tasks.
+        started = [one for one in instances if is_open or one.started_at is not None]
+        yield node.task_id, [one for one in started if one.state not in _WITHOUT_RESULT]
 
 
 def _scope(source: Node, rerun: Instance) -> tuple[int, int | None]:
