@@ -19,7 +19,9 @@ from airflow_handoff.server.scope import VALIDATED
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
-_CREDENTIALS = frozenset({b"authorization", b"cookie", b"host", b"user-agent", b"x-forwarded-for"})
+#: The headers that describe the caller's body or the response that it wants. All others are forwarded,
+#: because an auth manager can identify the user by any header that a proxy sets.
+_NOT_FORWARDED = (b"accept", b"content-", b"expect", b"if-", b"range", b"transfer-encoding")
 
 
 @dataclass(frozen=True)
@@ -46,7 +48,7 @@ class AirflowClient:
         :param apart: Whether to use a separate event loop, because the call may block its loop.
         """
         body = b"" if patch is None else json.dumps(patch).encode()
-        headers = [(name, value) for name, value in self.scope["headers"] if name.lower() in _CREDENTIALS]
+        headers = [one for one in self.scope["headers"] if not one[0].lower().startswith(_NOT_FORWARDED)]
         headers.append((b"accept", b"application/json"))
         if body:
             headers.append((b"content-type", b"application/json"))
