@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._request.arguments import is_literal
-from airflow_handoff._request.expansion import unmatched_tasks
+from airflow_handoff._request.expansion import unmatched_tasks, unprotected_tasks
 from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import BRANCH
@@ -61,12 +61,31 @@ def warn_about_rejections(task: Operator, given: Mapping[str, Any]) -> None:
             "decision against one item skips all of them. Expand over the same lists in the same order of "
             "arguments, or over the output of @task.approval.",
         )
-    if task.outlets and getattr(getattr(task, "operator_class", task), "kind", None) == "approval":
+    skips_next_tasks = not on_reject or on_reject == "skip"
+    skips_all_levels = given.get("ignore_downstream_trigger_rules")
+    if skips_next_tasks and not skips_all_levels and (message := rejected_items_warning(task)):
+        _warn(task, message)
+    if task.outlets and _is_approval(task):
         _warn(
             task,
             f"The approval {task.task_id!r} has outlets, and emits their asset events after a rejection too. "
             "Move them to a downstream task.",
         )
+
+
+def rejected_items_warning(task: Operator) -> str | None:
+    """Return a warning if later steps run for the items that a mapped approval rejects."""
+    if not _is_approval(task) or not (names := unprotected_tasks(task)):
+        return None
+    return (
+        f"{', '.join(names)} also runs for the items that {task.task_id!r} rejects. Put the approval and all "
+        "steps in one mapped task group with the default trigger rule, or expand each step over the output "
+        "of the previous one."
+    )
+
+
+def _is_approval(task: Operator) -> bool:
+    return getattr(getattr(task, "operator_class", task), "kind", None) == "approval"
 
 
 def _warn(task: Operator, message: str) -> None:

@@ -56,6 +56,34 @@ def unmatched_tasks(task: Any) -> list[str]:
     return sorted(name for name in matcher.downstream if is_unmatched(task.dag.task_dict[name]))
 
 
+def unprotected_tasks(task: Any) -> list[str]:
+    """Return the mapped tasks further downstream that still run for an item that *task* rejects.
+
+    A trigger rule such as ``all_done`` says that the author wants this, so those tasks are not included.
+    """
+    matcher = matcher_of(task)
+    if not matcher.decider.axes:
+        return []
+    items = matcher.items()
+    absent = matcher.absent(matcher.downstream, has_result=not matcher.withholds)
+
+    def runs_for_rejected(other: Any) -> bool:
+        mapping = matcher.mapping_of(other.task_id)
+        parents = other.upstream_task_ids & set(matcher.downstream)
+        if not mapping.axes or other.is_teardown or not any(matcher.mapping_of(one).axes for one in parents):
+            return False
+        is_related = other.task_id in items.related or other.task_id in items.same
+        if other.trigger_rule in NEED_ONE_SUCCESS:
+            return not is_related and not mapping.shares_group_with(matcher.decider)
+        if other.trigger_rule == "all_success":
+            # These parents have instances only for the approved items, so none of them is skipped.
+            return is_related and parents <= absent
+        return bool(other.trigger_rule == "none_failed")
+
+    candidates = set(matcher.downstream) - task.downstream_task_ids - absent
+    return sorted(name for name in candidates if runs_for_rejected(task.dag.task_dict[name]))
+
+
 def _axis(value: Any) -> Axis:
     if isinstance(value, (list, tuple, Mapping)):
         return Axis(items=tuple(value))

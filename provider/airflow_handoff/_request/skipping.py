@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Literal
 
 from airflow_handoff._airflow import plugin_calls
-from airflow_handoff._request.dagchecks import downstream_of
+from airflow_handoff._request.dagchecks import downstream_of, rejected_items_warning
 from airflow_handoff._request.expansion import mapping_of, matcher_of
 from airflow_handoff._request.outcomes import SkipImpossible
 from airflow_handoff._store import keys
@@ -125,6 +125,11 @@ def exclude(
     if comms.is_running(context):
         routing = replace(routing, absent=matcher_of(task).absent(names, has_result=value is not None))
         comms.push_plainly(context["ti"], keys.XCom.ROUTING, routing.serialize())
+        if targets and later_tasks and not all_levels and (warning := rejected_items_warning(task)):
+            log.warning("%s", warning)
+            plugin_calls.add_run_note(
+                context["ti"], text.escaped(f"Item {context['ti'].map_index}: {warning}")
+            )
     skip(task, context, value, targets, routing)
 
 

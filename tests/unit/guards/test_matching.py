@@ -127,13 +127,14 @@ def test_outlet_that_a_rejection_would_emit_is_a_warning(build, warns):
     assert ["after a rejection too" in one for one in parsed(build)[1]] == [True] * warns
 
 
-def test_later_task_is_reported_only_if_it_uses_the_same_lists():
+def test_later_task_skips_all_items_only_if_it_uses_the_same_lists():
     def build():
         load = ask_each(REGIONS) >> each("load", x=REGIONS)
         load >> [pay(ONE, x=REGIONS[::-1]), each("notify", ONE, team=["a", "b", "c"])]
 
-    (warning,) = parsed(build)[1]
-    assert warning.startswith("Dag 'guards': The items of pay cannot")
+    skips_all, runs_all = parsed(build)[1]
+    assert skips_all.startswith("Dag 'guards': The items of pay cannot")
+    assert runs_all.startswith("Dag 'guards': notify also runs for the items")
 
 
 def test_records_of_an_edited_dag_match_only_what_both_match():

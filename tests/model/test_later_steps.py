@@ -1,0 +1,87 @@
+"""A later step runs for a rejected item exactly if Handoff warns about it."""
+
+from __future__ import annotations
+
+import warnings
+
+import pytest
+from airflow.sdk import DAG, task, task_group
+from tests.model.payments import Payments, invoices, pay, review
+
+from airflow_handoff.operators.hitl import ApprovalOperator
+
+ONE = "none_failed_min_one_success"
+
+
+@task
+def backup(value):
+    """Pass the item on."""
+    return value
+
+
+@task
+def copies(values):
+    """Return another list with the same items."""
+    return list(values)
+
+
+def two_steps(rule, *, other_list=False):
+    """Return a builder of ``review >> backup >> pay``, which all expand over lists."""
+
+    def build():
+        items = invoices()
+        ask = ApprovalOperator.partial(task_id="review").expand(subject=items)
+        last = pay.override(trigger_rule=rule).expand(value=copies(items) if other_list else items)
+        ask >> backup.expand(value=items) >> last
+
+    return build
+
+
+def chained():
+    pay.expand(value=backup.expand(value=review.expand(invoice=invoices())))
+
+
+def back_to_the_input():
+    items = invoices()
+    backup.expand(value=review.expand(invoice=items)) >> pay.expand(value=items)
+
+
+def grouped(rule):
+    """Return a builder of a mapped task group."""
+
+    @task_group(prefix_group_id=False)
+    def each(item):
+        ask = ApprovalOperator(task_id="review", subject="Pay?")
+        ask >> backup(item) >> pay.override(trigger_rule=rule)(item)
+
+    return lambda: each.expand(item=invoices())
+
+
+SHAPES = {
+    "each step over the previous output": (chained, True),
+    "group": (grouped("all_success"), True),
+    "group with one success": (grouped(ONE), True),
+    "same list with one success": (two_steps(ONE), True),
+    "other list with one success": (two_steps(ONE, other_list=True), False),
+    "same list with none_failed": (two_steps("none_failed"), False),
+    "group with none_failed": (grouped("none_failed"), False),
+    "input after the approved results": (back_to_the_input, False),
+}
+
+
+@pytest.mark.parametrize("shape", SHAPES)
+def test_warning_matches_what_runs(airflow, shape):
+    build, is_safe = SHAPES[shape]
+    with DAG("parsed") as dag:
+        build()
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        dag.resolve_template_files()
+    warned = any("pay also runs for the items that 'review' rejects" in str(one.message) for one in caught)
+
+    run = Payments(airflow, build)
+    for index, option in enumerate(("Approve", "Reject", "Approve")):
+        run.answer("review", option, index=index)
+    assert sorted(run.paid) == (["A", "C"] if is_safe else ["A", "B", "C"])
+    assert warned != is_safe
+    assert ("pay also runs" in (run.run_note() or "")) != is_safe
