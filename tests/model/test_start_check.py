@@ -570,3 +570,14 @@ def test_task_with_an_outdated_version_is_checked_against_the_dag_that_runs(airf
         session.scalar(select(DagRun).filter_by(dag_id=run.dag_id)).bundle_version = bundle_version
     airflow.execute(ready)
     assert run.paid == paid
+
+
+@pytest.mark.parametrize("has_plugin", [True, False])
+def test_task_warns_if_its_server_does_not_check_starts(airflow, request, monkeypatch, has_plugin):
+    if not has_plugin:
+        request.getfixturevalue("separate_execution_api")
+    messages = []
+    monkeypatch.setattr("airflow_handoff._request.opening.log.warning", messages.append)
+    run = Payments(airflow, lambda: ApprovalOperator(task_id="ask", subject="Pay?") >> pay(1))
+    assert run.state("ask") == "pending"
+    assert ["does not run Handoff's start check" in one for one in messages] == ([] if has_plugin else [True])

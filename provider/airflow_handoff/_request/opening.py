@@ -7,8 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk.timezone import utcnow
 
+from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._request import arguments, assignees, exclusions, files, policy, unanswerable
 from airflow_handoff._request.definition import RequestArguments
+from airflow_handoff.compat import comms
 from airflow_handoff.compat.params import inherited_names
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.state import RequestState
@@ -56,6 +58,8 @@ def new_state(given: RequestArguments, context: Context, *, may_approve: bool) -
         assigned_users=users,
     )
     ti: Any = context["ti"]
+    if may_approve and rules is not BY_RULE:
+        _warn_without_start_check(context)
     state = RequestState(
         approval_key=arguments.key(given.approval_key) if given.approval_key else given.task_id,
         kind=given.kind,
@@ -71,3 +75,15 @@ def new_state(given: RequestArguments, context: Context, *, may_approve: bool) -
         dag_params=inherited_names(context.get("dag")) if given.form and rules is None else (),
     )
     return state.asking(question)
+
+
+def _warn_without_start_check(context: Context) -> None:
+    """The pages and the other guards can work while the server that workers call lacks the plugin."""
+    if not comms.is_running(context) or not context["task"].downstream_task_ids:
+        return
+    if not plugin_calls.checks_starts(context["ti"]):
+        log.warning(
+            "The API server that this worker calls does not run Handoff's start check, so a user can get "
+            "past this request by marking the next task as successful. Install Handoff on that server, start "
+            "it with `--apps all`, and leave [handoff] start_check on."
+        )

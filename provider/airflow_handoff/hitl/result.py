@@ -69,7 +69,8 @@ def _table_summary(table: ShownTable | None, *, with_rows: bool) -> str:
     if with_rows and table.preview_rows < table.released_rows:
         parts.append(
             f"**Only the first {table.preview_rows} rows are shown here.** Open the request from the "
-            "Requests menu to review all of them."
+            "Requests menu to review all of them. If there is no such menu, Handoff's plugin is missing, and "
+            "the other rows cannot be shown."
         )
     return "\n\n".join(filter(None, (*parts, table.preview if with_rows else "")))
 
