@@ -105,7 +105,7 @@ def ask(call: Call) -> Operation[Any]:
     if 300 <= reply.status < 400:
         raise ServerUnreachable(
             f"{call.path} redirects to {reply.location or 'another URL'}. {_CHECK_URL} "
-            "Also check that the token is an Airflow API token.",
+            f"Also check that the token is an Airflow API token. {_LOGIN_PROXY}",
             status=reply.status,
         )
     if 200 <= reply.status < 300 or reply.status == 405:
@@ -141,8 +141,11 @@ def error_of(reply: Reply, call: Call) -> ClientError:
         422: AnswerRejected,
     }
     kind = kinds.get(reply.status, ServerUnreachable)
+    # Airflow and Handoff answer with JSON, and proxies with HTML or text.
+    if reply.status in _PROXY_HINTS and not isinstance(reply.body, Mapping):
+        detail = f"{call.method} {call.path} returned HTTP {reply.status}. {_PROXY_HINTS[reply.status]}"
     # Airflow returns 403 for a malformed token.
-    if (kind is NotAuthenticated and call.path != LOGIN) or detail == "Invalid JWT token":
+    elif (kind is NotAuthenticated and call.path != LOGIN) or detail == "Invalid JWT token":
         detail += " (The token is missing, invalid or expired. Run `handoff login`.)"
     elif kind is NotAllowed and call.path != LOGIN and (call.method == "GET" or detail == "Forbidden"):
         # Keycloak reports an expired session in the same way as a missing permission.
@@ -150,6 +153,14 @@ def error_of(reply: Reply, call: Call) -> ClientError:
     return kind(detail, status=reply.status, body=reply.body, retry_after=reply.retry_after)
 
 
+_LOGIN_PROXY = (
+    "If a login proxy is in front of Airflow, use a token that it accepts (`handoff login --token-command`), "
+    "or exempt /api/v2/ and /handoff/v1/ from its login."
+)
+_PROXY_HINTS = {
+    401: _LOGIN_PROXY,
+    413: "A proxy probably limits the size of requests. For nginx, raise client_max_body_size.",
+}
 #: Fields that mark a 409 response as ambiguous, and the CLI option that resolves each ambiguity.
 _CHOICES = {"dags": "--dag-id", "map_indexes": "--map-index", "task_ids": "the task id as KEY"}
 

@@ -1,0 +1,27 @@
+"""The error for a proxy's response names the likely cause and the setting."""
+
+from __future__ import annotations
+
+import pytest
+
+from airflow_handoff.client.calls import Call, Reply, ask
+from airflow_handoff.client.errors import ClientError
+
+
+@pytest.mark.parametrize(
+    ("reply", "advice"),
+    [
+        (Reply(413, "<html>413 Request Entity Too Large</html>"), "client_max_body_size"),
+        (Reply(401, "<html>401 Authorization Required</html>"), "--token-command"),
+        (Reply(302, "", location="https://login.example.org/"), "--token-command"),
+        (Reply(401, {"detail": "Token Expired"}), "Token Expired (The token is missing"),
+    ],
+)
+def test_error_names_the_cause(reply, advice):
+    """Airflow's own 401 keeps its message."""
+    operation = ask(Call("POST", "/handoff/v1/delegations"))
+    next(operation)
+    with pytest.raises(ClientError) as raised:
+        operation.send(reply)
+    assert advice in str(raised.value)
+    assert "<html>" not in str(raised.value)
