@@ -109,12 +109,13 @@ def get_provider_info() -> dict[str, Any]:
                         "description": (
                             "How long, in seconds, an HTTP request waits until its answer can be saved, "
                             "before it gets status 425. Raise it for users of the Airflow UI, which does "
-                            "not retry, if tasks start slowly. Proxy timeouts must be 15 seconds longer."
+                            "not retry, if tasks start slowly. Proxy timeouts must be 15 seconds longer. "
+                            "If empty, it is 30, or ``settle_seconds`` plus 15 if that is longer."
                         ),
                         "version_added": "0.3.0",
                         "type": "float",
                         "example": "120",
-                        "default": "30",
+                        "default": "",
                     },
                     "notifier_timeout": {
                         "description": (
@@ -190,6 +191,18 @@ def get_provider_info() -> dict[str, Any]:
                         "type": "float",
                         "example": "86400",
                         "default": "604800",
+                    },
+                    "first_login_creates_account": {
+                        "description": (
+                            "Set this to True if your FAB security manager creates an account at a user's "
+                            "first login, so that users without one are notified and can be delegates. It "
+                            "is implied by ``AUTH_USER_REGISTRATION``, and by ``AUTH_REMOTE_USER`` with a "
+                            "custom ``SECURITY_MANAGER_CLASS``."
+                        ),
+                        "version_added": "0.3.0",
+                        "type": "boolean",
+                        "example": None,
+                        "default": "False",
                     },
                     "guards": {
                         "description": (

@@ -38,8 +38,16 @@ def default(name: str) -> str:
 
 def number(name: str) -> float:
     """Read a number in :data:`BOUNDS`, falling back to the default if it is invalid."""
+    value = optional_number(name)
+    return float(default(name)) if value is None else value
+
+
+def optional_number(name: str) -> float | None:
+    """Read a number in :data:`BOUNDS`, or return ``None`` if it is empty or invalid."""
     lowest, highest = BOUNDS[name]
     found = _read(name)
+    if not found and not default(name):
+        return None
     try:
         value = float(found)
     except ValueError:
@@ -47,7 +55,7 @@ def number(name: str) -> float:
     if lowest <= value <= highest:
         return value
     _complain(name, found, f"a number from {lowest:g} to {highest:g}")
-    return float(default(name))
+    return None
 
 
 def switch(name: str) -> bool:
@@ -74,4 +82,5 @@ def _read(name: str) -> str:
 
 @functools.lru_cache(maxsize=64)
 def _complain(name: str, found: str, expected: str) -> None:
-    log.error("[handoff] %s = %s is not %s: %s is used instead", name, found, expected, default(name))
+    used = default(name) or "the default"
+    log.error("[handoff] %s = %s is not %s: %s is used instead", name, found, expected, used)

@@ -66,6 +66,8 @@ def invalid_settings() -> list[str]:
         if name not in declared:
             continue
         value = str(conf.get("handoff", name, fallback=settings.default(name)))
+        if value == settings.default(name):
+            continue
         try:
             fits = lowest <= float(value) <= highest
         except ValueError:

@@ -22,7 +22,9 @@ def test_every_number_has_bounds_and_a_default_within_them(monkeypatch: pytest.M
     """Every boolean option has a valid default too."""
     for name, option in OPTIONS.items():
         monkeypatch.delenv(variable(name), raising=False)
-        if option["type"] == "float":
+        if option["type"] == "float" and not option["default"]:
+            assert settings.optional_number(name) is None
+        elif option["type"] == "float":
             lowest, highest = settings.BOUNDS[name]
             assert lowest <= settings.number(name) == float(option["default"]) <= highest
         elif option["type"] == "boolean":
@@ -30,7 +32,7 @@ def test_every_number_has_bounds_and_a_default_within_them(monkeypatch: pytest.M
     assert {name for name, option in OPTIONS.items() if option["type"] == "float"} == set(settings.BOUNDS)
 
 
-@pytest.mark.parametrize("name", sorted(settings.BOUNDS.keys() & OPTIONS))
+@pytest.mark.parametrize("name", sorted(name for name in settings.BOUNDS if OPTIONS[name]["default"]))
 @pytest.mark.parametrize("value", ["abc", "8s", "nan", "inf", "1e30", "-1", ""])
 def test_invalid_number_uses_default(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, name: str, value: str

@@ -221,7 +221,9 @@ async def test_vote_is_not_stored_if_an_earlier_one_took_a_ticket_after_its_vali
     ("setting", "settle", "in_ui", "in_client"),
     [
         ("30", "8", 30, 30),
-        ("30", "20", 35, 35),
+        ("", "8", 30, 30),
+        ("", "20", 35, 35),
+        ("30", "40", 30, 30),
         ("5", "8", 5, 5),
         ("120", "8", 120, 45),
         ("soon", "8", 30, 30),

@@ -134,7 +134,7 @@ class AnswerService:
     :param settle: The resume delay: how long a task must be suspended before it is answered.
     :param running_wait: Seconds to wait for a task that is about to suspend.
     :param turn: Limits the number of concurrent waiters for row locks.
-    :param configured_wait: ``[handoff] max_answer_wait``, unless it has its default value.
+    :param configured_wait: ``[handoff] max_answer_wait``, if it is set.
     """
 
     settle: timedelta
@@ -146,11 +146,10 @@ class AnswerService:
     @functools.cache
     def configured(cls) -> AnswerService:
         """Return the service of this process, with the settings in ``[handoff]``."""
-        wait = settings.number("max_answer_wait")
         return cls(
             resume_delay(),
             turn=WriteLimiter(1 if answers.is_sqlite() else AT_ONCE),
-            configured_wait=None if wait == float(settings.default("max_answer_wait")) else wait,
+            configured_wait=settings.optional_number("max_answer_wait"),
         )
 
     @property
