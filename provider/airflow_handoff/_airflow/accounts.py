@@ -2,19 +2,26 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import logging
+import os
+import runpy
 from collections.abc import Collection, Mapping
 from datetime import datetime
 from typing import Any, NamedTuple
 
 from airflow_handoff._store import users
+from airflow_handoff.compat import settings
 from airflow_handoff.compat.versions import HAS_DISPLAY_NAMES
 
 log = logging.getLogger(__name__)
 
 _FAB = "airflow.providers.fab.auth_manager."
 _KEYCLOAK = "airflow.providers.keycloak."
+#: Auth managers of managed services that extend FAB under another name.
+_FAB_SUBCLASSES = (".ComposerAuthManager",)
+_AUTH_REMOTE_USER = 3
 
 
 class NoAccount(LookupError):
@@ -113,23 +120,21 @@ def is_newer(user: Any, at: datetime) -> bool:
     return created is not None and _is_after(created, at)
 
 
-def is_successor(user: Any, at: datetime) -> bool:
-    """Like :func:`is_newer`, but false if the account may have been created by its owner's first login."""
-    return is_newer(user, at) and not _registers_users(_manager())
+class Creation(NamedTuple):
+    """When a FAB account was created. Together, the fields identify it even if its ID is reused."""
+
+    id: str
+    created_on: datetime | None
+
+    def is_after(self, at: datetime) -> bool:
+        """Return whether the account was created after *at*."""
+        return self.created_on is not None and _is_after(self.created_on, at)
 
 
-def successors(references: Collection[tuple[str, datetime]]) -> set[tuple[str, datetime]]:
-    """Return the references, each a name and a time, for which :func:`is_successor` is true."""
-    if not references or not has_directory() or _registers_users(_manager()):
-        return set()
-    found = [(Account(*row), at) for row, at in users.created_on({name for name, _ in references}) if at]
-    newer = [(one, at) for one, at in found if _is_after(at, min(when for _, when in references))]
-    return {
-        (name, when)
-        for name, when in references
-        for one, at in newer
-        if _identifies(name, one) and _is_after(at, when)
-    }
+def creations(names: Collection[str]) -> dict[str, Creation]:
+    """Map IDs, usernames and email addresses to the creation of their FAB accounts."""
+    found = [(Account(*row), at) for row, at in users.created_on(names)] if names and has_directory() else []
+    return {name: Creation(one.id, at) for name in names for one, at in found if _identifies(name, one)}
 
 
 def _is_after(created_on: datetime, at: datetime) -> bool:
@@ -137,9 +142,32 @@ def _is_after(created_on: datetime, at: datetime) -> bool:
     return created_on.timestamp() > at.timestamp() + 1
 
 
+def has_self_registration() -> bool:
+    """Return whether FAB's ``AUTH_USER_REGISTRATION`` is enabled."""
+    return bool(_fab_config(_manager()).get("AUTH_USER_REGISTRATION"))
+
+
+def first_login_creates_account() -> bool:
+    """Return whether a user without a FAB account gets one by logging in."""
+    return has_directory() and _registers_users(_manager())
+
+
 def _registers_users(manager: Any) -> bool:
+    return _is_registering(_fab_config(manager))
+
+
+def _is_registering(config: Mapping[str, Any]) -> bool:
+    # Managed services identify users in a proxy, and create their accounts in a custom security manager.
+    is_managed = config.get("AUTH_TYPE") == _AUTH_REMOTE_USER and config.get("SECURITY_MANAGER_CLASS")
+    return bool(
+        config.get("AUTH_USER_REGISTRATION") or is_managed or settings.switch("first_login_creates_account")
+    )
+
+
+def _fab_config(manager: Any) -> Mapping[str, Any]:
+    """Return the content of ``webserver_config.py``, which only an API server loads."""
     app = getattr(manager, "flask_app", None)
-    return app is not None and bool(app.config.get("AUTH_USER_REGISTRATION"))
+    return {} if app is None else app.config
 
 
 def active_users(manager: Any, names: Collection[str]) -> frozenset[str] | None:
@@ -183,6 +211,22 @@ def roles_without_inbox() -> list[str]:
     return sorted(name for name, granted in roles.items() if answers in granted and sees not in granted)
 
 
+def registration_role() -> str | None:
+    """Return the FAB role that a first login grants, if logins create accounts. This works in the CLI."""
+    from airflow.api_fastapi.app import get_auth_manager_cls
+    from airflow.configuration import conf
+
+    if not _fab_base(get_auth_manager_cls()):
+        return None
+    config: Mapping[str, Any] = {}
+    with contextlib.suppress(RuntimeError):  # Only an API server has an auth manager.
+        config = _fab_config(_manager())
+    path = str(conf.get("fab", "config_file", fallback=""))
+    if not config and os.path.isfile(path):
+        config = runpy.run_path(path)
+    return config.get("AUTH_USER_REGISTRATION_ROLE") if _is_registering(config) else None
+
+
 def has_directory() -> bool:
     """Return whether all accounts can be searched."""
     return _fab_base(type(_manager())) is not None
@@ -197,14 +241,16 @@ def ignores_case_on_worker() -> bool:
     """Like :func:`ignores_case`, but from the name of the auth manager, which a worker cannot load."""
     from airflow.configuration import conf
 
-    return str(conf.get("core", "auth_manager", fallback="")).startswith((_FAB, _KEYCLOAK))
+    path = str(conf.get("core", "auth_manager", fallback=""))
+    return path.startswith((_FAB, _KEYCLOAK)) or path.endswith(_FAB_SUBCLASSES)
 
 
 def records_editable_names() -> bool:
     """Return whether Airflow records users under a name that they can edit. This works on workers."""
     from airflow.configuration import conf
 
-    return HAS_DISPLAY_NAMES and "fab" in str(conf.get("core", "auth_manager", fallback="")).lower()
+    path = str(conf.get("core", "auth_manager", fallback=""))
+    return HAS_DISPLAY_NAMES and ("fab" in path.lower() or path.endswith(_FAB_SUBCLASSES))
 
 
 def _manager() -> Any:
@@ -237,9 +283,9 @@ def _compares_ids(manager: Any) -> bool:
 
 
 def _may_register(manager: Any, name: str) -> bool:
-    """Return whether a first login with OAuth or LDAP could create this account."""
+    """Return whether a first login could create this account."""
     if getattr(manager, "flask_app", None) is None:  # Not in an API server, or an older FAB.
-        return "@" in name
+        return "@" in name or (not name.isdecimal() and settings.switch("first_login_creates_account"))
     return not name.isdecimal() and _registers_users(manager)
 
 

@@ -41,6 +41,7 @@ class Variable:
     """Airflow Variables."""
 
     DELEGATIONS = "handoff_delegations"
+    FIRST_LOGINS = "handoff_first_logins"
     REVOKED_LINKS = "handoff_ended_links"
     #: A prefix, followed by a hash of the callback's address.
     EARLY_CALLBACKS = "handoff_callback_"

@@ -21,7 +21,7 @@ from airflow_handoff.hitl.delegation import Delegated
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import NOTIFY, Delegation, RequestState
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.services import identity
+from airflow_handoff.server.services import first_logins, identity
 from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.answer import POLL_INTERVAL, RUNNING_WAIT, wake
 from airflow_handoff.server.services.identity import respondent
@@ -71,6 +71,7 @@ def delegate(
     email = (
         accounts.email_of(user if delegator_id else identity.find_account(Respondent.of(delegator))) or None
     )
+    first_logins.record([delegator, receiver])
     made = Delegated(
         delegator=delegator,
         delegator_id=delegator_id,

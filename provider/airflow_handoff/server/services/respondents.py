@@ -15,7 +15,8 @@ from airflow_handoff.hitl import CALLBACK_ID, delegation, revocations
 from airflow_handoff.hitl.policy import Excluded, Rules, needed_approvals
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.server.services import identity
+from airflow_handoff.hitl.token import LinkClaim
+from airflow_handoff.server.services import first_logins, identity
 from airflow_handoff.server.services.identity import SignedUser, account_of, respondent
 from airflow_handoff.server.services.request import OpenRequest
 
@@ -47,11 +48,20 @@ def link_denial(user: SignedUser, dag_id: str) -> str | None:
             f"This link is disabled because {approver.name} has no active account. If this is a mistake, "
             "contact your Airflow administrator."
         )
-    if claim.made_at is not None and accounts.is_successor(account, claim.made_at):
+    if account is not None and _is_successor(account, claim):
         return f"This link is disabled because it was sent to an earlier account named {approver.name}."
     if account is not None and not apiserver.may_access(account, "PUT", "HITL_DETAIL", dag_id):
         return f"This link is disabled because {approver.name} may not answer requests of the Dag {dag_id}."
     return None
+
+
+def _is_successor(account: Any, claim: LinkClaim) -> bool:
+    """Return whether a link was sent to an earlier account with the same name."""
+    if claim.made_at is None or not accounts.is_newer(account, claim.made_at):
+        return False
+    user = claim.person
+    name = user.id if accounts.find([user.id]) else user.name
+    return bool(first_logins.successors([(name, claim.made_at)]))
 
 
 def may_answer(user: Any, assignees: Iterable[Respondent]) -> bool:
@@ -121,7 +131,7 @@ def read_delegations() -> Delegations:
 def without_inherited(delegations: Delegations) -> Delegations:
     """Drop the delegations from or to a deleted account whose name a new account has taken."""
     dated = {one: {(one.delegator, one.at), (one.receiver, one.at)} for one in delegations if one.at}
-    inherited = accounts.successors(set().union(*dated.values()))
+    inherited = first_logins.successors(set().union(*dated.values()))
     return tuple(one for one in delegations if inherited.isdisjoint(dated.get(one, ())))
 
 
@@ -178,7 +188,12 @@ def _excluding(state: RequestState, more: Iterable[Excluded]) -> RequestState:
 
 
 def unavailable(users: Iterable[Respondent], dag_id: str) -> list[str]:
-    """Return the IDs of the users who must not be sent a Dag's requests, as far as accounts are known."""
+    """Return the IDs of the users who must not be sent a Dag's requests, as far as accounts are known.
+
+    The others are about to get links, so this also records their accounts.
+    """
+    users = list(users)
+    first_logins.record([user.id for user in users])
     found = []
     for user in users:
         try:

@@ -1,0 +1,109 @@
+"""Tell an account that its owner's first login created from one that replaces a deleted account.
+
+Both are newer than the links and delegations that name them, and FAB keeps no trace of a deleted account.
+If logins create accounts, Handoff therefore records which account it has seen under each name.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Collection, Mapping
+from datetime import datetime, timedelta, timezone
+from typing import Literal
+
+from pydantic import BaseModel, ValidationError
+
+from airflow_handoff._airflow import accounts
+from airflow_handoff._store import keys, variables
+
+log = logging.getLogger(__name__)
+
+#: A worker dates a link with its own clock, shortly before it asks about the recipient.
+_TOLERANCE = timedelta(seconds=30)
+
+
+class Holder(BaseModel):
+    """The user of a name.
+
+    :param since: From this time on, the name refers to this user.
+    :param account: Identifies their account, or ``None`` before their first login.
+    """
+
+    since: datetime
+    account: str | None
+
+
+class Holders(BaseModel):
+    """The content of the Variable, by lowercase name."""
+
+    version: Literal[1] = 1
+    names: dict[str, Holder] = {}
+
+
+def record(names: Collection[str]) -> None:
+    """Record the current accounts of users who are about to get a link or a delegation."""
+    names = [name for name in names if not name.isdecimal()]  # An ID never refers to a future account.
+    if names and accounts.first_login_creates_account():
+        _update(names, accounts.creations(names))
+
+
+def successors(references: Collection[tuple[str, datetime]]) -> set[tuple[str, datetime]]:
+    """Return the references, each a name and a time, that were meant for an earlier account of that name.
+
+    This also records the accounts that first logins have created.
+    """
+    created = accounts.creations({name for name, _ in references})
+    newer = {(name, at) for name, at in references if name in created and created[name].is_after(at)}
+    if not newer or not accounts.first_login_creates_account():
+        return newer
+    if (holders := _read()) is None:
+        return newer
+    recorded = {name for name, _ in newer if name.lower() in holders.names}
+    holders = _update(recorded, created) or Holders()
+
+    def is_first_login(name: str, at: datetime) -> bool:
+        if name not in recorded:
+            # Earlier releases recorded nothing, and trusted every new account if users can register.
+            return accounts.has_self_registration() and not name.isdecimal()
+        holder = holders.names.get(name.lower())
+        return holder is not None and holder.since <= at + _TOLERANCE
+
+    return {reference for reference in newer if not is_first_login(*reference)}
+
+
+def _update(names: Collection[str], created: Mapping[str, accounts.Creation]) -> Holders | None:
+    """Store the current account of each name, and return all holders, or ``None`` if they are unreadable."""
+
+    def updated(holders: Holders) -> Holders:
+        current = {
+            name.lower(): _holder(holders.names.get(name.lower()), created.get(name)) for name in names
+        }
+        return Holders(names={**holders.names, **current})
+
+    if (holders := _read()) is None or updated(holders) == holders:
+        return holders
+    variables.change(keys.Variable.FIRST_LOGINS, lambda text: updated(_parse(text)).model_dump_json())
+    return _read()
+
+
+def _holder(known: Holder | None, creation: accounts.Creation | None) -> Holder:
+    account = None if creation is None else f"{creation.id} {creation.created_on}"
+    is_same_user = known is not None and known.account in (None, account)
+    since = known.since if known and is_same_user else datetime.now(timezone.utc)
+    return Holder(since=since, account=account)
+
+
+def _read() -> Holders | None:
+    try:
+        return _parse(variables.stored(keys.Variable.FIRST_LOGINS))
+    except (variables.UnreadableVariable, ValidationError) as error:
+        log.error(
+            "New accounts cannot use earlier links or delegations until Variable %s is repaired: %s",
+            keys.Variable.FIRST_LOGINS,
+            error,
+        )
+        return None
+
+
+def _parse(text: str | None) -> Holders:
+    return Holders.model_validate_json(text) if text else Holders()

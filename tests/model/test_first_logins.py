@@ -1,0 +1,114 @@
+"""A user who has never logged in can answer after their first login. A recreated account inherits nothing."""
+
+from __future__ import annotations
+
+import itertools
+from datetime import timedelta
+
+import pytest
+from airflow.api_fastapi.app import get_auth_manager
+from airflow.models import Variable
+from airflow.providers.fab.auth_manager.models import User
+from airflow.utils.session import create_session
+from tests.model.run import Run
+from tests.model.scenarios import APPROVAL, QUORUM
+
+from airflow_handoff.notifications.smtp import RequestMail
+
+_NUMBERS = itertools.count()
+
+
+@pytest.fixture(params=["remote user", "registration", "setting"])
+def name(request, airflow, monkeypatch):
+    """The name of a user without an account, in a deployment where logins create accounts."""
+    if request.param == "setting":
+        monkeypatch.setenv("AIRFLOW__HANDOFF__FIRST_LOGIN_CREATES_ACCOUNT", "True")
+    elif (app := getattr(get_auth_manager(), "flask_app", None)) is None:
+        pytest.skip("this FAB provider does not expose its configuration")
+    elif request.param == "registration":
+        monkeypatch.setitem(app.config, "AUTH_USER_REGISTRATION", True)
+    else:
+        monkeypatch.setitem(app.config, "AUTH_TYPE", 3)
+        monkeypatch.setitem(app.config, "SECURITY_MANAGER_CLASS", object)
+    name = f"nina{next(_NUMBERS)}"
+    yield name
+    if name in airflow.user_ids:
+        delete_account(airflow, name)
+
+
+def log_in(airflow, name):
+    """Create the account, as the security manager would a little later."""
+    airflow.clock.shift(timedelta(minutes=5))
+    airflow.user_ids[name] = airflow.add_user(name, "User")
+
+
+def delete_account(airflow, name):
+    """Delete the account."""
+    with create_session() as session:
+        session.delete(session.get(User, airflow.user_ids.pop(name)))
+
+
+def ask(airflow, name, scenario=APPROVAL):
+    """Open a request that is assigned to the user and to ada."""
+    notifier = RequestMail(addresses={name: f"{name}@example.org"})
+    run = Run(airflow, scenario, assigned_users=[name, "ada"], notifiers=[notifier])
+    run.advance()
+    return run
+
+
+def test_link_works_after_the_first_login(airflow, name):
+    run = ask(airflow, name)
+    (link,) = run.links(name)
+    assert "Log in to Airflow once" in airflow.call(None, "GET", link).text
+    log_in(airflow, name)
+    assert run.answer(name, channel="link").status_code == 200
+    run.advance()
+    assert run.received
+
+
+@pytest.mark.parametrize("had_account", [True, False])
+def test_recreated_account_inherits_no_link(airflow, name, had_account):
+    if had_account:
+        log_in(airflow, name)
+    run = ask(airflow, name)
+    (link,) = run.links(name)
+    if not had_account:
+        log_in(airflow, name)
+        assert airflow.call(None, "GET", link).status_code == 200
+    delete_account(airflow, name)
+    log_in(airflow, name)
+    page = airflow.call(None, "GET", link)
+    assert (page.status_code, "an earlier account" in page.text) == (403, True)
+
+
+def test_recreated_account_inherits_no_vote(airflow, name):
+    run = ask(airflow, name, QUORUM)
+    log_in(airflow, name)
+    assert run.answer(name).status_code == 200
+    run.advance()
+    delete_account(airflow, name)
+    log_in(airflow, name)
+    assert run.answer(name).status_code == 403
+    assert run.answer(name, channel="link").status_code == 403
+
+
+@pytest.mark.parametrize(("is_recreated", "status"), [(False, 200), (True, 403)])
+def test_delegation_to_a_user_without_an_account(airflow, name, is_recreated, status):
+    run = Run(airflow, APPROVAL, assigned_users=["ada"])
+    run.advance()
+    run.delegate("ada", name)
+    log_in(airflow, name)
+    run.advance()
+    if is_recreated:
+        airflow.call(name, "GET", "/handoff/v1/delegations")
+        delete_account(airflow, name)
+        log_in(airflow, name)
+    assert run.answer(name).status_code == status
+
+
+def test_unreadable_record_admits_no_new_account_by_link(airflow, name):
+    run = ask(airflow, name)
+    log_in(airflow, name)
+    Variable.set("handoff_first_logins", "not JSON")
+    assert airflow.call(None, "GET", run.links(name)[0]).status_code == 403
+    assert run.answer(name).status_code == 200
