@@ -505,6 +505,8 @@ def test_guards_are_checked_with_a_small_dag(monkeypatch, change):
         (True, "False", 404, "guard-off"),
         (False, "True", 404, "guard-off"),
         (False, "True", 502, "start-check-unknown"),
+        (False, "True", 302, "start-check-unknown"),
+        (False, "True", 401, "start-check-unknown"),
     ],
 )
 def test_execution_api_is_asked_for_the_start_check(monkeypatch, has_plugin, setting, status, expected):

@@ -74,6 +74,16 @@ def permissions_by_role() -> dict[str, set[tuple[str, str]]]:
         }
 
 
+def permissions_of(role: str) -> set[tuple[str, str]]:
+    """Return the actions and resources of a role, even if no user has it."""
+    from sqlalchemy import select
+
+    Role = _models().Role
+    with reading() as session:
+        roles = session.scalars(select(Role).where(Role.name == role)).unique()
+        return {(one.action.name, one.resource.name) for found in roles for one in found.permissions}
+
+
 def _models() -> Any:
     return importlib.import_module("airflow.providers.fab.auth_manager.models")
 

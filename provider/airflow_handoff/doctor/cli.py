@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from dataclasses import asdict
 from warnings import catch_warnings, simplefilter
 
@@ -10,6 +11,8 @@ import click
 
 from airflow_handoff.doctor.finding import Finding
 from airflow_handoff.output import json_option, own_output
+
+_DATABASE = "AIRFLOW__DATABASE__SQL_ALCHEMY_CONN"
 
 
 @click.command("doctor")
@@ -31,6 +34,9 @@ def doctor(as_json: bool, no_probe: bool, everything: bool) -> None:
     from airflow_handoff.compat.versions import require_airflow
 
     require_airflow("handoff doctor")
+    if os.environ.get(_DATABASE, "").startswith("airflow-db-not-allowed:"):
+        # In a task, Airflow sets a URL with which it cannot be imported. This one parses, but opens nothing.
+        os.environ[_DATABASE] = f"sqlite:///{os.devnull}/no-database"
     with catch_warnings(), own_output(quiet=True):
         import airflow  # noqa: F401 - it enables deprecation warnings, which its own API server then causes
 

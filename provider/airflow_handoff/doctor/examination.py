@@ -11,7 +11,7 @@ from airflow_handoff._airflow import accounts, assignees
 from airflow_handoff._store import inbox, keys, variables
 from airflow_handoff.compat.versions import HAS_PARAM_SCHEMAS, IS_UNTESTED, LATEST_TESTED
 from airflow_handoff.coordinators.languages import Language
-from airflow_handoff.doctor import deployment, patches, runtimes
+from airflow_handoff.doctor import database, deployment, patches, runtimes
 from airflow_handoff.doctor.finding import Finding
 from airflow_handoff.doctor.imports import check_imports
 from airflow_handoff.doctor.probe import probe
@@ -34,10 +34,9 @@ def configuration() -> tuple[list[Finding], dict[str, Any]]:
     findings += runtimes.queues(routes, coordinators)
     made, problems = runtimes.make("sdk", "coordinators", coordinators)
     handoff_runtimes, more = runtimes.make("handoff", "runtimes", own)
-    return [*findings, *problems, *more, *server(), *requests(), *stored_variables()], {
-        **made,
-        **handoff_runtimes,
-    }
+    findings += [*problems, *more, *server(), *requests(), *stored_variables()]
+    findings += [*database.check_audit_log(), *database.check_registration_role()]
+    return findings, {**made, **handoff_runtimes}
 
 
 def server() -> Iterator[Finding]:
@@ -143,6 +142,7 @@ def examine(*, probing: bool = True, progress: Callable[[str], None] = lambda li
     """
     findings, made = configuration()
     routes, _ = runtimes.load("sdk", "queue_to_coordinator")
+    findings += database.check_access()
     progress("reading task queues")
     findings += runtimes.used_queues(routes, made)
     findings += [*check_imports(), *patches.check_patches(), *patches.check_routes()]

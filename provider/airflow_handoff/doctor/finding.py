@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 Level = Literal["ok", "warning", "error"]
+START_CHECK_REMEDY = "run it with `--apps all`, this version of Handoff and [handoff] start_check = True"
 
 
 @dataclass(frozen=True)

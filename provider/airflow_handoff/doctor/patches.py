@@ -11,6 +11,7 @@ import urllib.request
 from collections.abc import Iterator, Mapping
 from http.client import HTTPException
 from itertools import chain
+from typing import Any
 
 from airflow.sdk import DAG, BaseOperator
 
@@ -20,7 +21,7 @@ from airflow_handoff._airflow.supervisor.native import unmapped_bundles
 from airflow_handoff._airflow.supervisor.probe import incompatibilities
 from airflow_handoff.compat.settings import switch
 from airflow_handoff.doctor import deployment
-from airflow_handoff.doctor.finding import Finding
+from airflow_handoff.doctor.finding import START_CHECK_REMEDY, Finding
 from airflow_handoff.hitl import graph
 from airflow_handoff.hitl.evidence import Decision, Evidence
 from airflow_handoff.hitl.start_check import StartCheck
@@ -105,19 +106,27 @@ def check_execution_api() -> Iterator[Finding]:
     if not url.startswith(("http://", "https://")):
         return
     try:
-        is_active = _status_of(f"{url.rstrip('/')}/{routes.START_CHECK_PROBE}") == 204
+        status = _status_of(f"{url.rstrip('/')}/{routes.START_CHECK_PROBE}")
     except (OSError, ValueError, HTTPException) as error:
         message = f"cannot tell whether this server runs the start check: {error}"
         yield Finding(
             "start-check-unknown", "warning", subject, message, "start it, and run this on a worker"
         )
         return
-    if is_active:
+    if status == 204:
         yield Finding("start-check-active", "ok", subject, "this server runs the start check")
-    else:
+    elif status == 404:
         message = f"this server does not run the start check, so {_PROTECTIONS['start_check']}"
-        advice = "run it with `--apps all`, this version of Handoff and [handoff] start_check = True"
-        yield Finding("guard-off", "warning", subject, message, advice)
+        yield Finding("guard-off", "warning", subject, message, START_CHECK_REMEDY)
+    else:
+        message = f"got status {status}, probably from a login proxy, so the start check cannot be probed"
+        advice = "exempt /execution/ from the proxy's login, or set this option to the API server's own URL"
+        yield Finding("start-check-unknown", "warning", subject, message, advice)
+
+
+class _NoRedirects(urllib.request.HTTPRedirectHandler):
+    def redirect_request(self, *arguments: Any, **options: Any) -> None:
+        """Report the redirect itself, instead of the status of a login page."""
 
 
 def _status_of(url: str) -> int:
@@ -125,8 +134,11 @@ def _status_of(url: str) -> int:
     context = ssl.create_default_context()
     for path in filter(None, (deployment.text("api", name) for name in ("ssl_cert", "ssl_ca_file"))):
         context.load_verify_locations(path)  # Workers trust these too.
+    if certificate := deployment.text("api", "client_ssl_cert"):
+        context.load_cert_chain(certificate, deployment.text("api", "client_ssl_key") or None)
+    opener = urllib.request.build_opener(urllib.request.HTTPSHandler(context=context), _NoRedirects)
     try:
-        with urllib.request.urlopen(url, timeout=10, context=context) as response:  # noqa: S310
+        with opener.open(url, timeout=10) as response:
             return int(response.status)
     except urllib.error.HTTPError as error:
         if error.code >= 500:

@@ -1,0 +1,77 @@
+"""A Dag that checks a deployment on which users have no shell."""
+
+from __future__ import annotations
+
+import logging
+import pkgutil
+from typing import Any
+
+from airflow.sdk import DAG, task
+
+from airflow_handoff._airflow import plugin_calls
+from airflow_handoff.compat.errors import AirflowFailException, AirflowSkipException
+from airflow_handoff.doctor.finding import START_CHECK_REMEDY, Finding
+
+__all__ = ["doctor_dag"]
+
+log = logging.getLogger(__name__)
+
+_LEVELS = {"ok": logging.INFO, "warning": logging.WARNING, "error": logging.ERROR}
+_DESCRIPTION = """\
+Checks this deployment for Handoff. The log of `check_worker` has the results.
+
+The other tasks test the start check: the scheduler starts `must_not_start` although its approval was skipped,
+and the API server must stop it. **These tasks are skipped in a healthy deployment.** Nobody is asked.
+"""
+
+
+def doctor_dag(dag_id: str = "handoff_doctor", **arguments: Any) -> DAG:
+    """Return a Dag that runs the checks of ``handoff doctor`` on a worker, and tests the start check.
+
+    :param arguments: Further arguments of ``DAG``, such as ``schedule`` or ``default_args={"queue": ...}``.
+    """
+    approval = pkgutil.resolve_name("airflow_handoff.operators.hitl:ApprovalOperator")
+    with DAG(dag_id, **{"doc_md": _DESCRIPTION, "tags": ["handoff"], **arguments}) as dag:
+        task(retries=0)(check_worker)()
+        items = task(list_items)()
+        ask = approval.partial(task_id="skipped_approval", pre_execute=_skip).expand(subject=items)
+        # The success of list_items satisfies this trigger rule, so only the start check stops the task.
+        probe = task(trigger_rule="none_failed_min_one_success", retries=0)(must_not_start)
+        ask >> probe.expand(item=items)
+    return dag  # type: ignore[no-any-return]
+
+
+def check_worker(ti: Any = None) -> None:
+    """Log the result of each check, and fail if there is an error."""
+    from airflow_handoff.doctor.examination import examine
+
+    findings = examine(progress=log.info)
+    if not plugin_calls.checks_starts(ti):
+        message = "the server that this worker calls does not run the start check"
+        findings.append(Finding("guard-off", "error", "execution API", message, START_CHECK_REMEDY))
+    for one in findings:
+        log.log(_LEVELS[one.level], "%s", _line(one))
+    if errors := [one for one in findings if one.level == "error"]:
+        raise AirflowFailException("\n".join(map(_line, errors)))
+
+
+def list_items() -> list[str]:
+    """Return the one item of the approval."""
+    return ["Test of the start check"]
+
+
+def must_not_start(item: str) -> None:
+    """Fail, because the start check should have skipped this task."""
+    raise AirflowFailException(
+        "This task started without its approval, so the API server that workers call does not check starts: "
+        f"{START_CHECK_REMEDY}."
+    )
+
+
+def _skip(context: Any) -> None:
+    raise AirflowSkipException("This approval only tests the start check.")
+
+
+def _line(finding: Finding) -> str:
+    advice = f" -> {finding.advice}" if finding.advice else ""
+    return f"{finding.check}  {finding.subject}: {finding.said}{advice}"

@@ -1,0 +1,56 @@
+"""Checks of the metadata database, which tasks cannot read."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import timedelta
+
+from airflow_handoff._airflow import accounts
+from airflow_handoff._store import retention, users
+from airflow_handoff.doctor.finding import Finding
+
+#: A run starts shortly before its first audit log entry, which may be the first of a new deployment.
+_FIRST_ENTRY_DELAY = timedelta(hours=1)
+_MAY_MARK = {("can_edit", "Task Instances"), ("can_edit", "Variables")}
+#: The checks that need the database, by finding.
+_CHECKS = "audit-log-short, registration-role, inbox-hidden, nobody-left, nobody-told and unreadable-variable"
+
+
+def check_access() -> Iterator[Finding]:
+    """List the checks that cannot run in this process."""
+    try:
+        retention.first_log_entry()
+    except Exception:
+        message = f"this process cannot read the database, so these checks did not run: {_CHECKS}"
+        advice = "open /handoff/v1/health on the API server as an Admin"
+        yield Finding("not-checked", "warning", "metadata database", message, advice)
+
+
+def check_audit_log() -> Iterator[Finding]:
+    """Report an audit log that was cleaned while a run with a request is still open."""
+    try:
+        run = retention.oldest_open_run()
+        first_entry = retention.first_log_entry()
+    except Exception:
+        return  # check_access reports this.
+    if run is None or first_entry is None or first_entry <= run.started_at + _FIRST_ENTRY_DELAY:
+        return
+    message = (
+        f"it starts on {first_entry:%Y-%m-%d %H:%M}, but run {run.run_id} of {run.dag_id} has been open "
+        f"since {run.started_at:%Y-%m-%d %H:%M}, so a retry can lose its votes"
+    )
+    advice = "retain the log table for longer than any run stays open"
+    yield Finding("audit-log-short", "warning", "audit log", message, advice)
+
+
+def check_registration_role() -> Iterator[Finding]:
+    """Report that every new user gets a role that may mark approvals as successful."""
+    try:
+        role = accounts.registration_role()
+        permissions = users.permissions_of(role) if role else set()
+    except Exception:
+        return  # check_access reports this.
+    if permissions >= _MAY_MARK:
+        message = "every new user gets this role, which may mark any approval as successful"
+        advice = "set AUTH_USER_REGISTRATION_ROLE to a role that cannot edit Variables, such as User"
+        yield Finding("registration-role", "warning", f"role {role}", message, advice)

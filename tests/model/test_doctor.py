@@ -1,0 +1,60 @@
+"""The doctor's Dag, and its checks of the database."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+from airflow.api_fastapi.app import get_auth_manager
+from airflow.models import Log
+from airflow.utils.session import create_session
+from sqlalchemy import delete
+from tests.model.payments import Payments, step
+
+from airflow_handoff.doctor import examination
+from airflow_handoff.doctor.dag import doctor_dag
+from airflow_handoff.operators.hitl import ApprovalOperator
+
+
+@pytest.mark.parametrize("has_plugin", [True, False])
+def test_dag_proves_the_start_check(airflow, request, monkeypatch, has_plugin):
+    """Without the plugin the probe starts, so it is not the scheduler that stops it."""
+    if not has_plugin:
+        request.getfixturevalue("separate_execution_api")
+    monkeypatch.setattr(examination, "examine", lambda progress: [])  # tests/system/test_managed.py runs it.
+    dag_id = f"doctor_{has_plugin}"
+    airflow.deploy(lambda: doctor_dag(dag_id))
+    path = f"/api/v2/dags/{dag_id}/dagRuns"
+    airflow.call("admin", "POST", path, json={"dag_run_id": "R", "logical_date": None})
+    airflow.advance(dag_id)
+    states = [airflow.task_instance(dag_id, name).state for name in ("check_worker", "must_not_start")]
+    assert states == (["success", "skipped"] if has_plugin else ["failed", "failed"])
+    assert airflow.call("admin", "GET", f"{path}/R").json()["state"] == states[0]
+
+
+def findings(airflow):
+    """Return the codes that the health endpoint reports."""
+    return {one["check"] for one in airflow.call("admin", "GET", "/handoff/v1/health").json()["findings"]}
+
+
+def test_cleaned_audit_log_is_reported(airflow):
+    Payments(airflow, lambda: ApprovalOperator(task_id="ask", subject="Pay?"))
+    airflow.clock.shift(timedelta(hours=2))
+    with create_session() as session:
+        session.execute(delete(Log))
+    Payments(airflow, lambda: step("later"))
+    assert "audit-log-short" in findings(airflow)
+    with create_session() as session:
+        early = Log(event="cli_scheduler")
+        early.dttm -= timedelta(days=9000)
+        session.add(early)
+    assert "audit-log-short" not in findings(airflow)
+
+
+@pytest.mark.parametrize(("role", "is_reported"), [("Op", True), ("User", False)])
+def test_registration_role_that_may_mark_approvals(airflow, monkeypatch, role, is_reported):
+    if (app := getattr(get_auth_manager(), "flask_app", None)) is None:
+        pytest.skip("this FAB provider does not expose its configuration")
+    monkeypatch.setitem(app.config, "AUTH_USER_REGISTRATION", True)
+    monkeypatch.setitem(app.config, "AUTH_USER_REGISTRATION_ROLE", role)
+    assert ("registration-role" in findings(airflow)) == is_reported
