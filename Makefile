@@ -14,6 +14,7 @@ ready = $(1:%=.venv-%/ready)
 ALL := $(call ready,$(VERSIONS))
 FAB := $(call ready,$(VERSIONS:%=%-fab))
 MINIMUM := $(call ready,3.1.0)
+MANAGED := $(call ready,3.3.1-fab)
 EXECUTORS := $(call ready,$(NEWEST)-executors)
 BIN := .venv-$(NEWEST)/bin
 # Tests run in random order; the output shows the seed.
@@ -30,7 +31,7 @@ help: ## List the targets
 
 # -- environments
 
-$(ALL) $(FAB) $(MINIMUM) $(EXECUTORS): .venv-%/ready: pyproject.toml constraints/airflow-%.txt scripts/environment.py
+$(ALL) $(FAB) $(MINIMUM) $(MANAGED) $(EXECUTORS): .venv-%/ready: pyproject.toml constraints/airflow-%.txt scripts/environment.py
 	@$(PYTHON) scripts/environment.py $*
 
 venv: $(call ready,$(AIRFLOW)) ## Create the environment for one Airflow version, such as AIRFLOW=3.1 (default: latest)
@@ -60,7 +61,13 @@ test-system: environments $(call ready,$(NEWEST)-fab) tools executors ## Run sys
 
 test-full: environments $(FAB) $(MINIMUM) tools executors ## Run all tests on all versions, databases and executors
 	@scripts/install-mysql.sh
-	@$(call TOGETHER,3) full-system full-deployments full-unit-$(NEWEST) mysql full-unit full-model
+	@$(call TOGETHER,3) full-system full-deployments full-unit-$(NEWEST) mysql full-unit full-model managed
+
+test-newest: $(call ready,$(NEWEST)) ## Test the newest Airflow on the index, even a pre-release, without constraints
+	@$(BIN)/python scripts/other_airflows.py newest
+
+patch-releases: $(call ready,$(NEWEST)) ## Test the guards on every patch release of Airflow from 3.1.0
+	@$(BIN)/python scripts/other_airflows.py patches
 
 test-language: environments ## Test one language SDK (LANGUAGE=rust|node|java|go|...)
 	@$(BIN)/python $(TESTS) tests -k $(LANGUAGE)
@@ -113,6 +120,11 @@ fab: $(call ready,$(NEWEST)-fab) ## Test roles and accounts with the FAB auth ma
 mysql: $(call ready,$(NEWEST)-fab) ## Run the model-based tests on MySQL
 	@scripts/install-mysql.sh
 	@HANDOFF_DATABASE=mysql .venv-$(NEWEST)-fab/bin/python $(TESTS) -m "not full" tests/model
+
+# Airflow 3.3.1 is also the patch release on which the guards need a workaround.
+managed: $(call ready,$(NEWEST)) $(MANAGED) tools ## Test a configuration like Amazon MWAA's, behind nginx
+	@failed=0; $(BIN)/python $(TESTS) tests/system/test_managed.py || failed=1; \
+	.venv-3.3.1-fab/bin/python $(TESTS) tests/model/test_refusals.py || failed=1; exit $$failed
 
 COVERED = -m coverage run $(TESTS)
 coverage: $(call ready,$(NEWEST)) ## Measure the coverage of the quick unit and in-process tests
@@ -171,7 +183,7 @@ full-model: $(FAB)
 # These tests choose their own database and executor. As above, executors must not be a prerequisite.
 full-deployments: $(ALL) $(FAB) $(MINIMUM) $(EXECUTORS)
 	@scripts/install-kubernetes.sh
-	@$(BIN)/python $(TESTS) -m "not shared" tests/system
+	@$(BIN)/python $(TESTS) -m "not shared" --ignore tests/system/test_managed.py tests/system
 
 # -- docs, releases and benchmarks
 
@@ -203,5 +215,5 @@ bench-answers: environments ## Benchmark answers; see docs/reference/benchmarks.
 
 .PHONY: help venv environments constraints tools executors clean test test-system test-full test-language lint types unit \
 	compat $(COMPAT) inprocess smoke system system-shared system-separate slow fab model model-long model-mutations \
-	compare coverage mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-model docs release check-tag demo features \
+	managed test-newest patch-releases compare coverage mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-model docs release check-tag demo features \
 	$(BENCHMARKS) bench-answers

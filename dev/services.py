@@ -49,7 +49,12 @@ def find_postgres() -> Path | None:
 
 def has_tool(name: str) -> bool:
     """Return whether an optional program, or the ``postgresql`` server, is installed."""
-    return find_postgres() is not None if name == "postgresql" else shutil.which(name) is not None
+    return (find_postgres() if name == "postgresql" else find_tool(name)) is not None
+
+
+def find_tool(name: str) -> str | None:
+    """Return the path of a program. Debian installs servers outside the ``PATH`` of ordinary users."""
+    return shutil.which(name) or shutil.which(name, path="/usr/sbin")
 
 
 class Postgres:

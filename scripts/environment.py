@@ -61,6 +61,18 @@ PINS[_name] = [
     "apache-airflow-providers-edge3>=5",
 ]
 PYTHONS[_name], GROUPS[_name], SEVERAL["executors"] = PYTHONS[NEWEST], ["test"], [_name]
+#: The packages of Amazon MWAA's image for Airflow 3.3.1, for dev/managed.py.
+PINS["3.3.1-fab"] = [
+    "apache-airflow==3.3.1",
+    "apache-airflow-providers-fab==3.8.0",
+    "apache-airflow-providers-celery==3.23.1",
+    "celery[redis]==5.6.3",
+    "fastapi==0.136.3",
+    "gunicorn==26.0.0",
+]
+PYTHONS["3.3.1-fab"] = PYTHONS["3.3"]
+GROUPS["3.3.1-fab"] = ["fab"]
+SEVERAL["managed"] = ["3.3.1-fab"]
 
 
 def main() -> int:

@@ -15,6 +15,7 @@ have promtool || wanted="$wanted prometheus"  # Evaluates the dashboard's querie
 have chromium || wanted="$wanted chromium"
 have chromedriver || wanted="$wanted chromium-driver"
 have ssconvert || wanted="$wanted gnumeric"  # Opens the XLSX export.
+have nginx || [ -x /usr/sbin/nginx ] || wanted="$wanted nginx-light"  # The proxy of dev/managed.py.
 Rscript -e 'library(jsonlite)' >/dev/null 2>&1 || wanted="$wanted r-base-core r-cran-jsonlite"  # The R recipe.
 [ -n "$wanted" ] || exit 0
 

@@ -1,0 +1,126 @@
+"""Handoff on an Airflow that is configured like a managed service: ``make managed``."""
+
+from __future__ import annotations
+
+import hashlib
+import html
+import json
+import re
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import httpx
+import pytest
+from dev.managed import ManagedStack
+
+from tests.system.keys import LINK_KEY
+from tests.unit.notifications.receivers import mail_server, smtp_environment
+
+pytestmark = [pytest.mark.full, pytest.mark.needs("postgresql", "redis-server", "nginx")]
+FOLDER = Path(__file__).with_name("dags")
+PROGRAM = Path(__file__).parents[1] / "languages" / "python" / "managed.py"
+COORDINATOR = {
+    "classpath": "airflow_handoff.coordinators.PythonCoordinator",
+    "kwargs": {"python_executable": sys.executable, "module": str(PROGRAM)},
+}
+
+
+@pytest.fixture(scope="module")
+def emails():
+    """The port of a mail server, and its messages."""
+    with mail_server() as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def managed(emails):
+    """The deployment. gunicorn replaces its workers during the tests."""
+    env = {
+        **smtp_environment(emails[0]),
+        "AIRFLOW__HANDOFF__SECRET_KEY": LINK_KEY,
+        "AIRFLOW__SDK__COORDINATORS": json.dumps({"python": COORDINATOR}),
+        "AIRFLOW__SDK__QUEUE_TO_COORDINATOR": '{"default": "python"}',
+    }
+    with ManagedStack(FOLDER, env=env, dag_files=["managed.py"], refresh_interval=60) as stack:
+        stack.wait_dag("table")
+        yield stack
+
+
+def vote(managed, dag_id, run_id, task_id, user):
+    """Approve, and repeat the answer only while the server asks for that."""
+
+    def send():
+        response = managed.answer(dag_id, run_id, task_id, "Approve", user=user)
+        return None if response.status_code == 425 else response
+
+    response = managed.until(f"the vote of {user}", send, timeout=420)
+    assert response.status_code == 200, response.text
+
+
+def test_table_with_a_large_attachment_and_a_first_login(managed, emails):
+    """nina has no account when the request opens. Every call passes nginx's limit of 1 MB."""
+    managed.client("alice")
+    run_id = managed.trigger("table")
+    managed.wait_tasks("table", run_id, {"review": "awaiting_input"})
+    (email,) = [one for one in emails[1] if "nina@" in one["To"]]
+    link = re.search(r"http\S+/handoff/link\?\S+", email.get_body("plain").get_content())[0]
+    with httpx.Client(timeout=120, trust_env=False) as anonymous:
+        assert "Log in to Airflow once" in anonymous.get(link).text
+        managed.client("nina")
+        page = anonymous.get(link)
+        assert page.status_code == 200, page.text
+        address = re.search(r'href="([^"]+)"[^>]*>(?:\s|<[^>]+>)*contract\.bin', page.text)[1]
+        attachment = anonymous.get(page.url.join(html.unescape(address))).content
+    for user in ("nina", "alice"):
+        vote(managed, "table", run_id, "review", user)
+    assert managed.wait_run("table", run_id) == "success"
+    assert len(attachment) == 5_000_000
+    assert managed.xcom("table", run_id, "pay") == [2000, hashlib.sha256(attachment).hexdigest()]
+
+
+def test_no_vote_is_lost_while_workers_are_replaced(managed):
+    """The votes wait in the workers for their turn. A refused Mark Success before them skips nothing."""
+    users = [
+        f"voter{number}" for number in range(9)
+    ]  # With the resume delay, they outlast a refresh interval.
+    for user in users:
+        managed.client(user)
+    run_id = managed.trigger("votes")
+    managed.wait_tasks("votes", run_id, {"ask": "awaiting_input"})
+    marked = managed.client(users[0]).patch(f"/api/v2/dags/votes/dagRuns/{run_id}", json={"state": "success"})
+    assert marked.status_code == 403
+    workers = managed.api_workers()
+    with ThreadPoolExecutor(len(users)) as pool:
+        votes = [pool.submit(vote, managed, "votes", run_id, "ask", user) for user in users]
+        for one in votes:
+            one.result()
+    assert not workers <= managed.api_workers(), "no worker was replaced during the votes"
+    assert managed.wait_run("votes", run_id) == "success"
+    assert managed.xcom("votes", run_id, "publish") == "published"
+    assert len(managed.xcom("votes", run_id, "ask", key="votes")) == len(users)
+
+
+def test_non_python_tasks_need_no_further_queue(managed):
+    """The stub uses the queue ``default``. The doctor also runs in a BashOperator."""
+    run_id = managed.trigger("programs")
+    assert managed.wait_run("programs", run_id) == "success", managed.describe("programs", run_id)
+    assert managed.xcom("programs", run_id, "as_stub") == [2, 4, 6]
+    assert managed.xcom("programs", run_id, "as_runtime") == [3, 6, 9]
+    assert "not-checked" in managed.task_log("programs", run_id, "doctor")
+
+
+def test_doctor_dag_detects_a_server_without_the_plugin(managed):
+    """It succeeds first. This test comes last, because it changes the deployment."""
+    run_id = managed.trigger("handoff_doctor")
+    assert managed.wait_run("handoff_doctor", run_id) == "success", managed.describe("handoff_doctor", run_id)
+    log = managed.task_log("handoff_doctor", run_id, "check_worker")
+    assert "start-check-active" in log
+    assert "not-checked" in log
+
+    managed.use_execution_api_without_plugin()
+    run_id = managed.trigger("handoff_doctor")
+    assert managed.wait_run("handoff_doctor", run_id) == "failed"
+    for task_id in ("check_worker", "must_not_start"):
+        index = 0 if task_id == "must_not_start" else -1
+        assert "--apps all" in managed.task_log("handoff_doctor", run_id, task_id, map_index=index)
