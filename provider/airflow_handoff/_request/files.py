@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from airflow_handoff._store import formats, keys
+from airflow_handoff._store.file_parts import joined
 from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.files import (
@@ -20,20 +21,30 @@ from airflow_handoff.hitl.files import (
 from airflow_handoff.hitl.question import json_problems
 
 _MAX_NAME_CHARS = 200
+#: The Base64 characters in one XCom. By default, nginx accepts 1 MB, and MySQL sorts rows of 256 KB.
+_PART_CHARS = 100_000
 
 
 def push(ti: Any, name: str, content: bytes, *, is_table: bool = False) -> File:
     """Store a file. The plugin copies tables and small attachments to the audit log."""
     file = File.of(name, content)
-    value = {"version": formats.FILE.version, "data": packed(content), "is_table": is_table}
-    comms.push_plainly(ti, keys.XCom.FILE + file.sha256, value)
+    data = packed(content)
+    parts = [data[start : start + _PART_CHARS] for start in range(0, len(data), _PART_CHARS)]
+    first = {"version": 1, "data": parts[0], "is_table": is_table}
+    if len(parts) > 1:
+        first |= {"version": formats.FILE.version, "parts": len(parts)}
+    for number, part in enumerate(parts[1:], 1):
+        value = {"version": formats.FILE.version, "data": part}
+        comms.push_plainly(ti, keys.file_part(file.sha256, number), value)
+    # The first part comes last, because the plugin reads the whole file when it sees that one.
+    comms.push_plainly(ti, keys.file_part(file.sha256, 0), first)
     return file
 
 
 def pull(ti: Any, file: File) -> bytes | None:
-    """Return a file that this attempt has stored, or ``None`` if it was deleted or changed."""
-    stored = comms.pull_plainly(ti, keys.XCom.FILE + file.sha256)
-    return unpacked(str(stored.get("data")), file.sha256) if isinstance(stored, Mapping) else None
+    """Return a file that this attempt has stored, or ``None`` if a part of it was deleted or changed."""
+    data = joined(lambda number: comms.pull_plainly(ti, keys.file_part(file.sha256, number)))
+    return unpacked(data, file.sha256)
 
 
 def attach(ti: Any, attachments: Any) -> tuple[File, ...]:

@@ -5,12 +5,11 @@ The content is compressed and in Base64. Callers must verify its hash.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from airflow.models.log import Log
 from airflow.utils.session import create_session
 
-from airflow_handoff._store import audit_log, entries, formats, keys, xcoms
+from airflow_handoff._store import audit_log, entries, keys, xcoms
+from airflow_handoff._store.file_parts import joined
 from airflow_handoff._store.records import RequestRecord, TaskKey
 
 #: The Base64 characters in one entry, which must fit MySQL's ``TEXT`` column.
@@ -19,9 +18,8 @@ _PART_CHARS = 60_000
 
 def from_xcom(record: RequestRecord, sha256: str) -> str:
     """Return a file that an attempt has pushed, or an empty string."""
-    stored = xcoms.read_xcoms_of([record], keys.XCom.FILE + sha256).get(record.coordinates)
-    formats.FILE.check(stored)
-    return str(stored.get("data")) if isinstance(stored, Mapping) else ""
+    stored = xcoms.read_by_prefix(record, keys.file_part(sha256, 0))
+    return joined(lambda number: stored.get(keys.file_part(sha256, number)))
 
 
 def from_audit_log(task_key: TaskKey, sha256: str) -> str:

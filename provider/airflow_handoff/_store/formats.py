@@ -52,4 +52,6 @@ OUTCOME = Format("outcome XCom", 1)
 #: ``hitl/evidence.py`` derives it for records that lack it.
 ROUTING = Format("routing XCom", 2)
 ITEMS = Format("items XCom", 1)
-FILE = Format("file XCom", 1)
+#: Version 2 has the number of its ``parts``, of which the others are further XComs. It is written only for a
+#: file that has more than one.
+FILE = Format("file XCom", 2)

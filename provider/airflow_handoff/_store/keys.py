@@ -56,7 +56,7 @@ class XCom:
     PENDING_RESULT = "handoff_result"
     #: The rows that the pending result replaces.
     BEFORE = "handoff_before"
-    #: A prefix, followed by the SHA-256 of a table or an attachment.
+    #: A prefix, followed by the SHA-256 of a table or an attachment. See :func:`file_part`.
     FILE = "handoff_file_"
     VOTES = "votes"
     #: The digest of the question that these votes are for.
@@ -116,6 +116,11 @@ _DIRECT = {*CALLS, *(key for name, key in vars(XCom).items() if name.isupper())}
 def bypasses_xcom_backend(key: str) -> bool:
     """Return whether an XCom is read and written without a custom XCom backend."""
     return key in _DIRECT or any(prefix.endswith("_") and key.startswith(prefix) for prefix in _DIRECT)
+
+
+def file_part(sha256: str, number: int) -> str:
+    """Return the key of the XCom that has one part of a file. They are numbered from 0."""
+    return f"{XCom.FILE}{sha256}_{number}" if number else f"{XCom.FILE}{sha256}"
 
 
 def created_at(ids: Iterable[object]) -> datetime:

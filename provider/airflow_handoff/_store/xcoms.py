@@ -55,6 +55,22 @@ def read_xcoms_of(records: Collection[RequestRecord], key: str) -> dict[TaskKey,
     return {task_keys[ti_id]: _decoded(value) for ti_id, value in fetch(query.where(stored.key == key))}
 
 
+def read_by_prefix(record: RequestRecord, prefix: str) -> dict[str, Any]:
+    """Read the serialized XComs of one task instance whose keys start with *prefix*, by key."""
+    stored: Any = XComModel
+    query = select(stored.key, stored.value).where(stored.key.startswith(prefix, autoescape=True))
+    if HAS_REGIONS:
+        query = query.where(stored.task_instance_id == UUID(record.ti_id))
+    else:
+        query = query.where(
+            stored.dag_id == record.dag_id,
+            stored.run_id == record.run_id,
+            stored.task_id == record.task_id,
+            stored.map_index == record.coordinates.map_index,
+        )
+    return {key: _decoded(value) for key, value in fetch(query)}
+
+
 def read_indexes(dag_id: str, run_id: str, task_id: str, key: str) -> list[int]:
     """Return the map indexes of a task that have an XCom, in the order in which Airflow expands over them."""
     query = _xcoms(key).where(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping, Sequence
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
@@ -22,7 +23,11 @@ def send(message: Any) -> Any:
 def status_of(error: Exception) -> int | None:
     """Return the HTTP status with which a request of the task was refused, if that is what *error* means."""
     detail = getattr(getattr(error, "error", None), "detail", None)
-    return detail.get("status_code") if isinstance(detail, Mapping) else None
+    if not isinstance(detail, Mapping):
+        return None
+    # If the response is not JSON, as from a proxy, the supervisor passes on only the HTTP client's message.
+    quoted = re.search(r"error '(\d{3}) ", str(detail.get("message")))
+    return detail.get("status_code") or (int(quoted[1]) if quoted else None)
 
 
 def is_running(context: Any) -> bool:

@@ -51,8 +51,10 @@ def keep_pushed(record: RequestRecord, sha256: str, pushed: Any) -> None:
     """Copy a file that a task has pushed to the audit log, if it is a table or a small attachment."""
     if not settings.switch("audit_snapshots") or not isinstance(pushed, Mapping):
         return
-    data = str(pushed.get("data"))
-    if (pushed.get("is_table") or len(data) <= _MAX_KEPT_CHARS) and unpacked(data, sha256) is not None:
+    if "is_table" not in pushed:  # The task pushes the first part, which has this key, after the others.
+        return
+    data = files.from_xcom(record, sha256) if "parts" in pushed else str(pushed.get("data"))
+    if (pushed["is_table"] or len(data) <= _MAX_KEPT_CHARS) and unpacked(data, sha256) is not None:
         _copy_once(record, sha256, data)
 
 
