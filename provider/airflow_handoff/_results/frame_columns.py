@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import hashlib
 from dataclasses import dataclass
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Any, NoReturn
 
 import pandas as pd  # type: ignore[import-untyped]
+from pydantic_core import to_json
 
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields.registry import column_type
@@ -141,6 +143,13 @@ def rows_from(columns: dict[str, list[Any]], count: int) -> list[dict[str, Any]]
     if not columns:
         return [{} for _ in range(count)]
     return [dict(zip(columns, cells, strict=True)) for cells in zip(*columns.values(), strict=True)]
+
+
+def fingerprint(frame: Any) -> str:
+    """Return a hash of a frame's content. Its Parquet file also depends on the versions of libraries."""
+    columns = {column.name: column.values() for column in columns_of(frame)}
+    numbers = frame.index.tolist() if has_row_numbers(frame) else None
+    return hashlib.sha256(to_json([columns, numbers], serialize_unknown=True)).hexdigest()
 
 
 def has_row_numbers(frame: Any) -> bool:

@@ -280,9 +280,10 @@ def _digest(value: Any, *, computed: bool) -> str:
 
 
 def _encoded(value: Any) -> Any:
-    """Return the content of a DataFrame, because its Parquet file also names the versions of libraries."""
     if is_frame(value):
-        return to_json({"rows": value, "index": list(map(str, value.index))})
+        from airflow_handoff._results.frame_columns import fingerprint  # It imports pandas.
+
+        return fingerprint(value)
     return comms.encoded(value)
 
 

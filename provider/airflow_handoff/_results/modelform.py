@@ -196,7 +196,8 @@ def register_model(model: type) -> None:
 def register_rows(annotation: Any) -> None:
     """Like :func:`register_model`, for the models and dataclasses in an annotation such as ``list[Row]``."""
     is_class = isinstance(annotation, type) and get_origin(annotation) is None
-    if is_class and (is_model(annotation) or is_dataclass(annotation)) and "." not in annotation.__qualname__:
+    is_record = is_model(annotation) or bool(is_dataclass(annotation))
+    if is_class and is_record and "." not in annotation.__qualname__:
         allow_deserialization(annotation)
     for inner in get_args(annotation):
         register_rows(inner)

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
 
 from airflow_handoff._results import corrections, display, transport
 from airflow_handoff._results.table import Table
 from airflow_handoff._results.table_release import PatchedTable
-from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff._results.values import is_frame
 from airflow_handoff.hitl.fields import field_type
 from airflow_handoff.hitl.question import FormField, field_name
 from airflow_handoff.hitl.review import Patch, Review, Row
@@ -25,9 +25,9 @@ class Release:
     """
 
     result: Any
-    diff: Mapping[str, Any] = field(default_factory=dict)
-    table: PatchedTable | None = None
-    rows: Mapping[str, Row] = field(default_factory=dict)
+    diff: Mapping[str, Any]
+    table: PatchedTable | None
+    rows: Mapping[str, Row]
 
 
 @dataclass(frozen=True, eq=False)
@@ -53,12 +53,12 @@ class PendingResult:
         :raises ValueError: If they are invalid, or one would be lost or changed on the way.
         """
         if not self.fields and self.table is None:
-            return Release(self.result)
+            return Release(self.result, {}, None, {})
         patched = self._patched(values)
         old_fields = self._by_field(self.result)
         old_values = self._form_values(self.result)
         final, rows = self._corrected(values, patched)
-        read = final if final is self.result else _read_back(final)
+        read = final if final is self.result else _read_back(final, rows, patched)
 
         new_values = self._form_values(read)
         for key, value in corrections.entered(self.result, values, self.fields).items():
@@ -69,7 +69,7 @@ class PendingResult:
                 )
         diff = _differences(old_fields, self._by_field(read))
         if patched is None:
-            return Release(final, diff)
+            return Release(final, diff, None, {})
         released = patched.verified(rows, final, read)
         return Release(
             final, _with_rows(diff, patched.cell_changes(released), patched.table), patched, released
@@ -115,11 +115,17 @@ class PendingResult:
         return corrections.form_values(result, self.fields, self.table.field if self.table else None)
 
 
-def _read_back(final: Any) -> Any:
-    try:
-        return transport.check_round_trip(final, "the corrected result")
-    except InvalidQuestion as error:
-        raise ValueError(str(error)) from error
+def _read_back(final: Any, rows: Any, patched: PatchedTable | None) -> Any:
+    """Return a corrected result as a task reads it. Airflow's serializer is too slow to pass every row."""
+    what = "the corrected result"
+    if patched is None or is_frame(rows):
+        return transport.check_round_trip(final, what)
+    field = patched.table.field
+    if field is None:
+        return patched.read_back(rows)
+    if isinstance(final, Mapping):
+        return {**transport.check_round_trip({**final, field: []}, what), field: patched.read_back(rows)}
+    return transport.check_round_trip(final, what)  # A model or a dataclass can change any of its rows.
 
 
 def _differences(old: Mapping[str, Any], new: Mapping[str, Any]) -> dict[str, Any]:

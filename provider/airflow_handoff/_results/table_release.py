@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from airflow_handoff._results import corrections, masking, table_files
+from airflow_handoff._results import corrections, masking, table_files, transport
 from airflow_handoff._results.rows import Rows, Selected
 from airflow_handoff._results.table import Table, adapted
 from airflow_handoff.hitl.fields.base import to_json
@@ -52,6 +52,14 @@ class PatchedTable:
         :raises ValueError: If a row does not accept a correction.
         """
         return self.table.rows.select(self._selection, self.table.old_rows)
+
+    def read_back(self, rows: Sequence[Any]) -> list[Any]:
+        """Return the value of :meth:`rows` as a task reads it. Unchanged rows were checked before asking."""
+        read = list(rows)
+        for position, one in enumerate(self._selection):
+            if one.cells or one.old_position is not None:
+                read[position] = transport.check_round_trip(rows[position], f"row {one.key!r}")
+        return read
 
     def verified(self, rows: Any, final: Any, read: Any) -> dict[str, Row]:
         """Return the released rows as JSON values, under the keys of the patch.

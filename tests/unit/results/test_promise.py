@@ -7,6 +7,7 @@ import enum
 import json
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
+from typing import TypedDict
 
 import pytest
 import time_machine
@@ -41,7 +42,8 @@ def test_a_value_that_changes_on_each_read_is_not_asked_about(driver):
 def test_a_correction_that_changes_on_each_read_is_refused(driver):
     """Zero stays zero, so nothing shows before the correction that the class is unfit."""
     approval = Approval(driver, [Taxed("A", Decimal(0))], list[Taxed], **TABLE)
-    assert "column 'amount'" in approval.approve(row_changes={"A": {"amount": "100"}}).refusal
+    refusal = approval.approve(row_changes={"A": {"amount": "100"}}).refusal
+    assert all(fact in refusal for fact in ("row 'A'", "'amount'", "119.00"))
 
 
 class Credit(BaseModel):
@@ -417,6 +419,21 @@ def test_a_key_of_the_result_does_not_erase_an_xcom(driver):
     assert approval.xcom("excluded") == 5
     assert [one["key"] for one in approval.xcom("handoff_excluded")] == ["B"]
     assert "multiple_outputs=False" in Approval(driver, {"handoff": 1}, dict).problem
+
+
+class Open(TypedDict):
+    """The annotation that the manual shows."""
+
+    id: str
+    discount: Decimal | None
+    due: date | None
+
+
+def test_an_annotation_decides_what_the_values_cannot(driver):
+    """An empty column takes an amount, and a full one can be emptied."""
+    approval = Approval(driver, [{"id": "A", "discount": None, "due": date(2027, 1, 4)}], list[Open], **TABLE)
+    approval.approve(row_changes={"A": {"discount": "2.5", "due": None}})
+    assert approval.released == [{"id": "A", "discount": Decimal("2.5"), "due": None}]
 
 
 def test_the_columns_to_sum_must_exist(driver):
