@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shlex
 import shutil
+import sqlite3
 import subprocess
 import sys
+from contextlib import closing
 from datetime import date
+from decimal import Decimal
 from pathlib import Path
 
+import pandas
+import pyarrow
 import pytest
+from airflow.sdk import DAG, task
 
 from airflow_handoff.testing.human import Human
 
@@ -76,6 +83,43 @@ def test_documented_table(tmp_path: Path) -> None:
         (tmp_path / name).write_text(text)
     done = run(tmp_path, "pytest", "-q", "-p", "no:cacheprovider")
     assert "1 passed" in done.stdout, done.stdout + done.stderr
+
+
+def test_documented_frame(human: Human, tmp_path: Path) -> None:
+    """An empty cell is filled in."""
+    (path := tmp_path / "readings.py").write_text(files_of("hitl/data-review.md")["readings.py"])
+    human.will("review", "Approve", changes={"M-1 / 2027-01-05T00:00:00": {"kwh": 10}})
+    assert human.run(path).xcom("load") == 19.5
+
+
+@pytest.mark.parametrize("library", ["Polars", "Arrow"])
+def test_documented_conversions(human: Human, library: str) -> None:
+    """Integers with missing values, dates and decimals keep their types."""
+    polars = pytest.importorskip("polars", reason="Only the newest environment has it.")
+    rows = [
+        {"id": 1, "units": None, "due": date(2027, 1, 4), "amount": Decimal("1250.50")},
+        {"id": 2, "units": 2**60 + 1, "due": None, "amount": Decimal("7.00")},
+    ]
+    page = (ROOT / "docs" / "hitl/data-review.md").read_text()
+    (recipe,) = re.findall(rf"^\| {library} \| `(.*)` \|$", page, re.MULTILINE)
+    names = {"frame": polars.DataFrame(rows), "table": pyarrow.Table.from_pylist(rows), "pd": pandas}
+    with DAG("converted") as dag:
+        task.approval(task_id="review", row_key="id", edit=True)(lambda: eval(recipe, names))()
+    human.will("review", "Approve", changes={1: {"units": 3, "amount": Decimal("1200.5")}})
+    released = human.run(dag).xcom("review")
+    rows[0] |= {"units": 3, "amount": Decimal("1200.50")}
+    assert pyarrow.Table.from_pandas(released).to_pylist() == rows
+
+
+def test_documented_query(human: Human, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The operator returns tuples."""
+    pytest.importorskip("airflow.providers.sqlite", reason="Only the newest environment has it.")
+    with closing(sqlite3.connect(tmp_path / "erp.db")) as database:
+        database.execute("create table invoices as select 'A' as number, 12.5 as amount union select 'B', 7")
+    monkeypatch.setenv("AIRFLOW_CONN_ERP", json.dumps({"conn_type": "sqlite", "host": f"{tmp_path}/erp.db"}))
+    (path := tmp_path / "open_items.py").write_text(files_of("hitl/data-review.md")["open_items.py"])
+    human.will("review", "Approve", exclude={"B": "Paid"})
+    assert human.run(path).xcom("review") == [{"number": "A", "amount": 12.5}]
 
 
 def test_documented_commands(project: Path) -> None:

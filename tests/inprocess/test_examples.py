@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from decimal import Decimal
 from pathlib import Path
 
 import pytest
+import sqlalchemy
+from dev.services import Postgres
 
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.testing.human import Human
@@ -50,6 +53,32 @@ def test_expense_receipt(human: Human) -> None:
     human.will("manager_approval", "Approve")
     run = human.run(EXAMPLES / "expense_receipt.py", instead={"receipt": "No. 7", "copy": "No. 7"})
     assert run.xcom("accounting_post") == "posted: No. 7"
+
+
+@pytest.mark.needs("postgresql")
+def test_staged_repair(human: Human, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Of 200,000 prices, 40 are converted and 2 removed. The approver corrects one and keeps two."""
+    fill = """
+        create table prices (sku text primary key, price numeric(12, 2), valid_from date not null);
+        insert into prices select 'S' || n, case when n % 100000 = 1 then null when n % 5000 = 0 then 123450
+        else 10 + n % 90 end, date '2027-01-01' + n % 30 from generate_series(1, 200000) n
+    """
+    with Postgres() as server:
+        url = server.create("warehouse")
+        monkeypatch.setenv("AIRFLOW_CONN_WAREHOUSE", url.replace("postgresql+psycopg2", "postgres"))
+        engine = sqlalchemy.create_engine(url)
+        with engine.begin() as connection:
+            connection.execute(sqlalchemy.text(fill))
+        kept = {"S10000": "Really that expensive", "S1": "Still sold"}
+        human.will("review", "Approve", changes={"S5000": {"price": Decimal("99.90")}}, exclude=kept)
+        run = human.run(EXAMPLES / "staged_repair.py")
+        assert (run.errors, run.xcom("publish")) == ({}, 41)
+        with engine.connect() as connection:
+            prices = dict(connection.execute(sqlalchemy.text("select sku, price from prices")).all())
+    assert len(prices) == 199_999
+    assert [prices[f"S{n}"] for n in (1, 2, 5000, 10000, 15000)] == [
+        *(None, 12, Decimal("99.90"), 123450, Decimal("1234.50"))
+    ]
 
 
 def test_data_repair(human: Human) -> None:
