@@ -35,7 +35,7 @@ MUTATIONS = {
     "one-round-too-many": ("state.round < rules.max_rounds", "state.round <= rules.max_rounds"),
     "comment-not-required": ('if rules.comment == "required":', "if False:"),
     "delegate-votes-twice": ("on_behalf_of=delegator))", "on_behalf_of=None))"),
-    "changed-result-released": ("if state.held is not None and _bound(result) != state.held:", "if False:"),
+    "changed-result-released": ("if expected is not None and found != expected:", "if False:"),
     # The guards
     "user-may-mark-success": (
         "return self.user is not None and apiserver.may_edit_variable(self.user, keys.Variable.DELEGATIONS)",
@@ -75,16 +75,54 @@ _TABLES = ("tests/unit/guards",)
 _STARTS = ("tests/model/test_start_check.py", "-k")
 _FAILURES = ("tests/model/test_guard_failures.py", "-k")
 _ROWS = ("tests/model/test_generated_tables.py", "-m", "not full")
+_CLASSES = ("tests/unit/results/test_generated_rows.py", "-m", "not full")
+_FRAMES = ("tests/unit/results/test_frames.py", "-m", "not full", "-k", "as_it_was_shown")
+_PROMISE = ("tests/unit/results/test_promise.py",)
 #: Mutations that particular tests must notice, with the arguments for pytest.
 TESTS = {
     # Tables
     "excluded-change-released": (
-        "(old if key in patch.excluded else proposed)[key]",
-        "{**old, **proposed}[key]",
+        "Selected(key, position, self._old_positions[key], {})",
+        "Selected(key, position, self._old_positions[key] if position is None else None, {})",
         _ROWS,
     ),
     "draft-drops-earlier-changes": ("{key: dict(row) for key, row in current.changes.items()}", "{}", _ROWS),
-    "proposed-rows-exported": ('store("released.json", _dumps(rows))', 'files["released"]', _ROWS),
+    "proposed-rows-exported": (
+        "if list(rows.values()) != list(self.review.proposed.values()):",
+        "if False:",
+        _ROWS,
+    ),
+    # Results
+    "result-not-compared": ("if difference is not None:", "if False:", _CLASSES),
+    "alias-not-written": ("if keys.reads_what_it_writes(cls):", "if True:", _CLASSES),
+    "serialization-alias-ignored": (
+        "return field.serialization_alias or field.alias",
+        "return field.alias",
+        _CLASSES,
+    ),
+    "correction-under-shown-key": (
+        "keys.as_input(cls, {**edited, **(rows or {})})",
+        "edited | (rows or {})",
+        _CLASSES,
+    ),
+    "calculated-field-passed": ("or all(field.init for field in fields)", "or True", _CLASSES),
+    "input-ignores-serializer": ("if any(_is_rewritten(model, name, cell)", "if any(False", _CLASSES),
+    "frame-renumbered": (
+        "else frame.iloc[positions]",
+        "else frame.iloc[positions].reset_index(drop=True)",
+        _FRAMES,
+    ),
+    "frame-keeps-types-of-before": (
+        "restored = self._with_these_types(old)",
+        "restored = old.value.astype(object)",
+        _FRAMES,
+    ),
+    "lost-correction-accepted": ("return kind.same(released, old) and", "return False and", _PROMISE),
+    "correction-not-read-back": (
+        "read = final if final is self.result else",
+        "read = final if True else",
+        _PROMISE,
+    ),
     # Matching items
     "swapped-literals-match": ("by_length <= 1", "True", _TABLES),
     "moved-literals-match": (" and not any(moved)", "", _TABLES),

@@ -58,7 +58,9 @@ def test_a_damaged_part_is_detected(airflow, damage):
     else:
         with create_session() as session:
             session.execute(delete(XCOM).where(XCOM.key == key))
-    assert run.send("ada").json()["code"] == "file_missing"
+    response = run.send("ada")
+    assert response.status_code == 409
+    assert "scan.pdf" in response.text
     assert run.paid == []
 
 
