@@ -62,12 +62,13 @@ def _add_requests(db: Connection, other_rows: int) -> None:
     clone(db, "hitl_detail", "n WHERE t.ti_id = n.original", ti_id="n.id", **changes)
     of_task = "n WHERE t.task_instance_id = n.original"
     clone(db, "xcom_v2", of_task, id="gen_random_uuid()", task_instance_id="n.id")
+    # Each request gets its own body, so that no cache helps.
     # Insert in time order, so that Handoff's entries are scattered through the table as they are in practice.
     log = f"""
         INSERT INTO log (dttm, dag_id, run_id, task_id, map_index, try_number, event, owner, extra,
                          task_instance_id)
         SELECT dttm - age, n.dag_id, n.run_id, task_id, -1, 1, event, owner,
-               replace(extra, original::text, n.id::text), n.id
+               replace(replace(extra, original::text, n.id::text), 'Item 0:', 'Order ' || i || ':'), n.id
         FROM log t, {of_task} AND event LIKE 'handoff%'
         UNION ALL
         SELECT now() - age, dag_id, run_id, 'step_' || k % {TASKS}, -1, 1, 'success', 'airflow',

@@ -16,7 +16,7 @@ from airflow.models.log import Log
 from airflow.models.taskinstance import TaskInstance as TI
 from airflow.utils.session import create_session
 from cryptography.fernet import InvalidToken
-from sqlalchemy import and_, func, null, or_, select
+from sqlalchemy import ARRAY, Integer, Text, and_, func, literal, null, or_, select, tuple_
 
 from airflow_handoff._store import entries
 from airflow_handoff._store.entries import Details, Unreadable
@@ -204,7 +204,7 @@ def read_audit(
 
 def read_of_tasks(tasks: Iterable[Task], events: Sequence[str]) -> list[Line]:
     """Read all entries of *events* for some task instances, oldest first."""
-    found = [line for same in _batches(tasks, events) for line in read_where(same)]
+    found = [line for same in _batches(tasks, events) for line in _fetch_lines(_select_lines().where(same))]
     return sorted(found, key=lambda entry: (entry.when, entry.id))
 
 
@@ -237,12 +237,21 @@ def followed_by_failure(lines: Sequence[Line]) -> set[int]:
 def _batches(tasks: Iterable[Task], events: Sequence[str]) -> Iterator[Any]:
     """Yield conditions that together match the entries of *events* for some task instances."""
     columns = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
-    listed = list(set(tasks))
+    # As a function of the column, the event does not tempt the database to use its index.
+    is_wanted = func.lower(Log.event).in_(events)
+    left = set(tasks)
+    if dialect() == "postgresql" and (complete := {task for task in left if None not in task}):
+        # Building and planning a long condition would take longer than reading the entries.
+        types = (Text, Text, Text, Integer)
+        values = zip(*complete, strict=True)
+        arrays: list[Any] = [literal(list(one), ARRAY(kind)) for one, kind in zip(values, types, strict=True)]
+        yield tuple_(*columns).in_(select(*map(func.unnest, arrays))) & is_wanted
+        left -= complete
+    listed = list(left)
     # SQLite uses no index for a list of tuples, and limits the depth of an expression.
     for start in range(0, len(listed), 200):
         same = (and_(*map(operator.eq, columns, task)) for task in listed[start : start + 200])
-        # As a function of the column, the event does not tempt the database to use its index.
-        yield or_(*same) & func.lower(Log.event).in_(events)
+        yield or_(*same) & is_wanted
 
 
 def read_stored(dag_id: str | None, after: int, limit: int) -> list[Mapping[str, Any]]:
@@ -262,11 +271,18 @@ def read_stored(dag_id: str | None, after: int, limit: int) -> list[Mapping[str,
 def read_where(*conditions: Any, limit: int | None = None, offset: int = 0) -> list[Line]:
     """Read the entries that match SQL conditions, oldest first."""
     page = select(Log.id).where(*conditions).order_by(Log.dttm, Log.id).limit(limit).offset(offset).subquery()
+    lines = _fetch_lines(_select_lines().join(page, page.c.id == Log.id))
+    return sorted(lines, key=lambda entry: (entry.when, entry.id))
+
+
+def _select_lines() -> Any:
     task = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number)
     query = select(Log.dttm, Log.event, Log.owner, *task, Log.extra, _audited_iteration(), Log.id)
-    rows = fetch(query.join(page, page.c.id == Log.id).execution_options(include_all_attempts=True))
-    lines = (LogEntry[Details](when or datetime.now(timezone.utc), *rest) for when, *rest in rows)
-    return sorted(lines, key=lambda entry: (entry.when, entry.id))
+    return query.execution_options(include_all_attempts=True)
+
+
+def _fetch_lines(query: Any) -> list[Line]:
+    return [LogEntry(when or datetime.now(timezone.utc), *rest) for when, *rest in fetch(query)]
 
 
 def _audited_iteration() -> Any:

@@ -102,8 +102,13 @@ def is_storable(column: Any, text: str) -> bool:
 
 def contains(column: Any, text: str) -> Any:
     """Match a case-insensitive substring."""
-    from sqlalchemy import false, or_
+    from sqlalchemy import false, func, or_
 
+    if dialect() == "postgresql" and text.isascii():
+        # ILIKE is slow, because it converts every character by the database's locale. It is needed only
+        # for the planner, which would expect a third of the rows to match the first condition.
+        position = func.strpos(func.lower(column.collate("C")), text.lower())
+        return (position > 0) & column.icontains(text, autoescape=True)
     # SQLite ignores the case of ASCII letters only.
     spellings = _cases(text) if dialect() == "sqlite" and not text.isascii() else (text,)
     matches = (column.icontains(one, autoescape=True) for one in spellings)

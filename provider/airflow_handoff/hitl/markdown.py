@@ -139,6 +139,16 @@ def _annotate_tables(tokens: Sequence[Token]) -> None:
             column += 1
 
 
+#: A line that starts with a word, does not number a list, and has no character that can begin inline markup.
+#: An underscore within a word cannot.
+_LINE = r"(?!\d+[.)](?!\S))[^\W_](?:[^\x00-\x1f\\*_`~\[<&]|& |(?<=[^\W_])_+(?=[^\W_]))*(?<!\s)"
+_PARAGRAPH = rf"{_LINE}(?:\n{_LINE})*"
+#: Two lists with a blank line between them would be rendered as one.
+_LIST = rf"- {_LINE}(?:\n- {_LINE})*(?!\n\n- )"
+#: Paragraphs and simple lists, which read the same as plain text.
+_WITHOUT_MARKUP = re.compile(rf"(?:(?:{_PARAGRAPH}|{_LIST})(?:\n\n(?=.)|\Z))+")
+
+
 def as_text(text: str | None, limit: int | None = MAX_CHARS, *, aligned: bool = True) -> str:
     """Render up to *limit* characters of Markdown as plain text.
 
@@ -146,6 +156,9 @@ def as_text(text: str | None, limit: int | None = MAX_CHARS, *, aligned: bool = 
     """
     if not text:
         return ""
+    # Parsing takes a hundred times as long, and an export converts the body of every request.
+    if _WITHOUT_MARKUP.fullmatch(plain := text[:limit].strip("\n")):
+        return plain
     from markdown_it.tree import SyntaxTreeNode
 
     tokens = _parser().parse(text[:limit])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timezone
 from decimal import Context, Decimal
@@ -35,9 +35,6 @@ _ABOUT = {
     "requests": "Requests",
     "undecided": "Requests without a decision",
 }
-#: The columns that only count their items, which have sheets of their own.
-_COUNTS = ("changes", "tables")
-_TIMES = frozenset(name for name, column in COLUMNS.items() if column.is_time)
 #: What the task has calculated is not the work of the approver.
 _NO_AUTHOR: dict[str, Cell] = {"who": "", "for_whom": "", "comment": ""}
 
@@ -89,17 +86,14 @@ class Export:
     def add(self, entries: Iterable[Mapping[str, Any]]) -> None:
         """Append entries of ``/v1/audit?full=true&rows=true``. Times may be text or ``datetime``."""
         for entry in entries:
-            changes = entry.get("changes") or ()
-            tables = [table for table in entry.get("tables") or () if table["rows"]]
             cells = {name: _cell(name, entry.get(name)) for name in COLUMNS}
-            cells["changes"] = len(changes) or ""
-            cells["tables"] = sum(len(table["rows"]) for table in tables) or ""
             self._decisions.append(cells.values())
             self._gaps.update(_gaps_of(entry))
-            for change in changes:
+            for change in entry.get("changes") or ():
                 self._add_change(change, cells)
-            for table in tables:
-                self._add_rows(table, cells)
+            for table in entry.get("tables") or ():
+                if table["rows"]:
+                    self._add_rows(table, cells)
 
     def describe(self, about: Mapping[str, Any], warnings: Sequence[str]) -> None:
         """Add a last sheet with the filters and control totals, which show whether anything is missing."""
@@ -176,20 +170,37 @@ def _gaps_of(entry: Mapping[str, Any]) -> Iterator[str]:
         yield "Decisions without a recorded outcome"
 
 
+def _time(value: str | datetime) -> Cell:
+    return in_utc(to_python(value, "date-time")).replace(microsecond=0)
+
+
+def _files(files: Iterable[Mapping[str, Any]]) -> Cell:
+    return "\n".join(f"{one['name']} ({one['size']} bytes, SHA-256 {one['sha256']})" for one in files)
+
+
+_FORMATTERS: dict[str, Callable[[Any], Cell]] = {
+    **{name: _time for name, column in COLUMNS.items() if column.is_time},
+    "channel": channels.label,
+    "map_index": lambda index: "" if index == -1 else index,
+    "files": _files,
+    # These have sheets of their own.
+    "changes": lambda changes: len(changes) or "",
+    "tables": lambda tables: sum(len(table["rows"]) for table in tables) or "",
+}
+
+
 def _cell(name: str, value: Any) -> Cell:
     """Format a field of a decision or a change."""
-    if value is None or name in _COUNTS:
+    if value is None:
         return ""
+    if name in _FORMATTERS:
+        return _FORMATTERS[name](value)
+    if isinstance(value, str):
+        return value
     if isinstance(value, bool):
         return "yes" if value else "no"
-    if isinstance(value, int):
-        return "" if name == "map_index" and value == -1 else value
-    if name in _TIMES:
-        return in_utc(to_python(value, "date-time")).replace(microsecond=0)
-    if isinstance(value, str):
-        return channels.label(value) if name == "channel" and value else value
-    if name == "files":
-        return "\n".join(f"{one['name']} ({one['size']} bytes, SHA-256 {one['sha256']})" for one in value)
+    if isinstance(value, int | float):
+        return value
     if isinstance(value, list):
         return " | ".join(map(str, value))
     return json.dumps(value, ensure_ascii=False) if value else ""

@@ -78,29 +78,38 @@ class _Progress:
         self._book = book
         self._requests = 0
         self._undecided = 0
+        self._checked = set[str]()
+        self._audited = set[str]()
+        #: The Dags of which the user sees only their own answers.
         self._withheld = set[str]()
         self._unreadable = list[Line]()
         #: The decisions of tasks with several attempts, each of which the history may list.
         self._repeatable = set[int]()
 
     def write(self, batch: history.Batch) -> None:
-        audited, others = audit.readable(self._user, {dag_id for dag_id, _ in batch.requests})
+        self._authorize({dag_id for dag_id, _ in batch.requests})
         lines = {
             line.id: line for _, entries in batch.requests for line in entries if line.event in effects.EVENTS
         }
-        visible = audit.visible(lines.values(), self._name, audited, others)
+        visible = audit.visible(lines.values(), self._name, self._audited, self._withheld)
         new = [line for line in visible if line.id not in self._repeatable]
         repeated = _with_several_attempts(batch.related)
         written = {line.id for line in visible if line.id in self._repeatable}
-        for line, row in decisions.described(new, effects.of_tasks(batch.related), others, rows=True):
+        for line, row in decisions.described(new, effects.of_tasks(batch.related), self._withheld, rows=True):
             if row is not None:
                 self._book.add([row])
                 written.add(line.id)
         self._repeatable |= {line.id for line in new if line.id in written and line.task in repeated}
         self._unreadable += only(new, Unreadable)
-        self._withheld |= others
         self._requests += len(batch.requests)
         self._undecided += sum(written.isdisjoint(line.id for line in own) for _, own in batch.requests)
+
+    def _authorize(self, dag_ids: set[str]) -> None:
+        if new := dag_ids - self._checked:
+            audited, others = audit.readable(self._user, new)
+            self._checked |= new
+            self._audited |= audited
+            self._withheld |= others
 
     def finish(self, filters: Filters) -> None:
         about = {

@@ -21,8 +21,10 @@ from airflow_handoff.server.services.request import OpenRequest
 
 #: Counting stops here, because an exact count would scan the whole audit log.
 MAX_COUNT = 200
-#: The number of requests that an export finds at a time, and of those whose entries it holds in memory.
-_BATCH, _ENTRY_BATCH = 10_000, 400
+#: The number of requests that an export finds at a time.
+_BATCH = 10_000
+#: The number of those whose entries it holds in memory. More would cause full garbage collections.
+_ENTRY_BATCH = 50
 _CLOCK_SLACK = timedelta(seconds=1)
 
 
@@ -130,6 +132,8 @@ def exported(user: Any, filters: inbox.Filters) -> Iterator[Batch]:
         allowed = [key for key in keys if key.dag_id in readable]
         for start in range(0, len(allowed), _ENTRY_BATCH):
             yield _batch_of(allowed[start : start + _ENTRY_BATCH])
+        if len(keys) < _BATCH:
+            return
         # The next batch starts at the same time, which other requests may share.
         last = keys[-1].at
         seen = {key[:4] for key in keys if key.at == last} | (seen if last == filters.since else set())

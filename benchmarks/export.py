@@ -1,0 +1,138 @@
+"""Compare the XLSX export with XlsxWriter, and the history search with Airflow's: ``make bench-export``.
+
+The database is that of ``scale.py``: 50,000 requests of two years, each with two approvals.
+"""
+
+from __future__ import annotations
+
+import argparse
+import functools
+import json
+import os
+import re
+import statistics
+import sys
+import tempfile
+import time
+import zipfile
+from collections.abc import Iterator
+from datetime import datetime, timedelta, timezone
+from pathlib import Path
+from typing import IO, Any
+from xml.etree import ElementTree
+
+import xlsxwriter
+
+ROOT = Path(__file__).resolve().parents[1]
+sys.path.insert(0, str(ROOT))
+
+from benchmarks.aged_database import multiply  # noqa: E402
+from benchmarks.scale import ANSWERED, DAYS, PAGES, ROUNDS, Server, cpu_seconds, seed  # noqa: E402
+from dev.services import Postgres  # noqa: E402
+from dev.stack import Stack  # noqa: E402
+
+RESULT = ROOT / "benchmarks" / "results" / "export.json"
+EXPORT_TARGET = 2
+SEARCH_TARGET = 3
+#: The day from which spreadsheets count.
+_EPOCH = datetime(1899, 12, 30)
+Row = list[tuple[int, Any]]
+
+
+def read_cells(file: IO[bytes]) -> Iterator[Row]:
+    """Yield the column and the value of the cells in each row of the sheet Decisions."""
+    with zipfile.ZipFile(file) as book, book.open("xl/worksheets/sheet1.xml") as sheet:
+        for _, element in ElementTree.iterparse(sheet):
+            if element.tag.endswith("}row"):
+                yield [_cell(cell) for cell in element]
+                element.clear()
+
+
+def _cell(cell: ElementTree.Element) -> tuple[int, Any]:
+    letters = reversed(cell.attrib["r"].rstrip("0123456789"))
+    column = sum(26**place * (ord(letter) - ord("A") + 1) for place, letter in enumerate(letters)) - 1
+    text = "".join(cell.itertext())
+    if cell.get("t") == "inlineStr":
+        return column, text
+    return column, _EPOCH + timedelta(days=float(text)) if column == 0 else int(text)
+
+
+def xlsxwriter_seconds(rows: list[Row]) -> float:
+    """Return the CPU time in which XlsxWriter writes these cells, with the export's options and formats."""
+    began = time.process_time()
+    with tempfile.TemporaryFile() as file, xlsxwriter.Workbook(file, {"constant_memory": True}) as book:
+        sheet = book.add_worksheet()
+        writers = {
+            str: (sheet.write_string, book.add_format({"num_format": "@"})),
+            int: (sheet.write_number, book.add_format({"num_format": "0"})),
+            datetime: (sheet.write_datetime, book.add_format({"num_format": "yyyy-mm-dd hh:mm:ss"})),
+        }
+        for number, row in enumerate(rows):
+            for column, value in row:
+                write, style = writers[type(value)]
+                write(number, column, value, style)
+    return round(time.process_time() - began, 2)
+
+
+def measure_export(server: Server, days: int) -> dict[str, Any]:
+    """Export from the History page, and then write the same cells with XlsxWriter alone."""
+    since = f"{datetime.now(timezone.utc) - timedelta(days=days):%Y-%m-%d}"
+    server.restart()
+    idle_memory = server.peak_memory()
+    with tempfile.TemporaryFile() as file:
+
+        def download() -> None:
+            url = f"/handoff/history/export?since={since}"
+            with server.stack.client().stream("GET", url, timeout=None) as reply:
+                file.writelines(reply.raise_for_status().iter_bytes())
+
+        database = functools.partial(cpu_seconds, [server.database_pid], download, 0)
+        parts: list[float] = []
+        api_server = cpu_seconds([server.stack.pids["api-server"]], lambda: parts.append(database()), 0)
+        rows = list(read_cells(file))
+    return {
+        "rows": len(rows) - 1,
+        "api_server": api_server,
+        "database": parts[0],
+        "xlsxwriter": xlsxwriter_seconds(rows),
+        "idle_memory": idle_memory,
+        "peak_memory": server.peak_memory(),
+    }
+
+
+def measure_search(server: Server) -> dict[str, float]:
+    """Search all dates for a word that no request contains, alternately in the history and in Airflow."""
+    client = server.stack.client("alice")
+    samples: dict[str, list[float]] = {"search_all": [], "airflow_search": []}
+    for _ in range(ROUNDS):
+        for name, values in samples.items():
+            values.append(cpu_seconds(server.pids, lambda: client.get(PAGES[name]).raise_for_status()))  # noqa: B023
+    return {name: round(statistics.mean(values), 3) for name, values in samples.items()}
+
+
+def main() -> None:
+    """Run the benchmark and save the results."""
+    argparse.ArgumentParser(description=__doc__).parse_args()
+    model = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())[:1]
+    dags = ROOT / "benchmarks" / "dags"
+    with Postgres() as database:
+        url = database.create("airflow")
+        with Stack("3.4", dags, database=url, dag_files=["scale.py"], verbose=print) as stack:
+            seed(stack)
+            server = Server(stack, int((database.home / "data" / "postmaster.pid").read_text().split()[0]))
+            print(f"adding {ANSWERED:,} answered requests", flush=True)
+            multiply(url, "answered", range(ANSWERED), days=DAYS)
+            results = {
+                "machine": ", ".join([*model, f"{os.cpu_count()} cores"]),
+                "airflow": "3.4",
+                "export_target": EXPORT_TARGET,
+                "search_target": SEARCH_TARGET,
+                "exports": [measure_export(server, days) for days in (DAYS // 10, DAYS + 1)],
+                **measure_search(server),
+            }
+    print(json.dumps(results, indent=2))
+    RESULT.write_text(json.dumps(results, indent=2) + "\n")
+
+
+if __name__ == "__main__":
+    main()
