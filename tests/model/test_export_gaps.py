@@ -295,3 +295,21 @@ def test_stored_entries_need_the_audit_permission_and_include_deleted_dags(airfl
         cursor = page["next_cursor"]
     assert (found.count(("handoff_answer", run.dag_id)), found.count(("handoff_delegation", None))) == (2, 1)
     assert run.dag_id in dict(exported(run)["About"])["Incomplete"]
+
+
+def test_secrets_are_masked_in_the_changes_unless_the_dag_exempts_them(airflow):
+    rows = [{"id": "a", "api_key": 1234, "token_count": 5}, {"id": "b", "api_key": 5678, "token_count": 6}]
+    result = {"rows": rows, "tokens_used": "few"}
+    exempt = ["rows.token_count", "tokens_used"]
+    run = Review(
+        airflow, result, row_key="rows.id", edit=["rows.token_count"], allow_exclude=True, not_secret=exempt
+    )
+    run.approve("ada", row_changes={"a": {"token_count": 7}}, excluded_rows={"b": "Test"})
+    sheets = exported(run)
+    assert changes(sheets, "Row", "Column", "Before", "After") == [
+        ("a", "token_count", 5, 7),
+        ("b", "id", "b", None),
+        ("b", "api_key", "***", None),
+        ("b", "token_count", 6, None),
+    ]
+    assert json.loads(records(sheets["Decisions"])[0]["Values"]) == {"tokens_used": "few"}

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
-from airflow_handoff.hitl.correction import Action, Correction
+from airflow_handoff.hitl.correction import MASK, Action, Correction
 from airflow_handoff.hitl.fields import FieldType, Formats, tables, type_of
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.display import defaults
@@ -221,7 +221,9 @@ class Review:
             else:
                 expected = {**self.proposed[key], **self.patch.changes.get(key, {})}
             for column, kind in self.columns.items() if row != expected else ():
-                if not kind.same(expected.get(column), row.get(column)):
+                # The patch has what an approver entered, which may be masked in the released row.
+                is_masked = MASK in to_text(row.get(column))
+                if not is_masked and not kind.same(expected.get(column), row.get(column)):
                     yield self._correction("calculated", key, column, expected.get(column), row.get(column))
 
     def _correction(

@@ -21,7 +21,7 @@ from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.errors import ApiError, ProblemResponse
 from airflow_handoff.server.limits import Limits
 from airflow_handoff.server.middleware import airflow_ui
-from airflow_handoff.server.services import audit, shown_question
+from airflow_handoff.server.services import masking, shown_question
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.validation import Submission
 
@@ -85,7 +85,7 @@ def _record_refusal(request: Request, user: Any, body: bytes) -> None:
         region = records.Region.of(request.query_params)
         record = records.read_request(dag_id, run_id, task_id, int(index), region)
         about = record or TaskKey(dag_id, run_id, task_id, int(index))
-        values = audit.masked({name: sent[name] for name in names})
+        values = masking.masked({name: sent[name] for name in names})
         details = entries.AirflowAnswer(**values, map_index=int(index), refused=True)
         who = str(user.get_name())
         audit_log.append(details, about, who, apiserver.display_name(user))

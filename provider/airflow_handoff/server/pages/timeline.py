@@ -19,7 +19,7 @@ from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Vote, comment_in
 from airflow_handoff.hitl.review import Patch
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.server.pages.status import requester, verb
-from airflow_handoff.server.services import audit, changes, effects, files, snapshots
+from airflow_handoff.server.services import audit, changes, effects, files, masking, snapshots
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.runs import Outcome, outcomes_of
 
@@ -290,12 +290,13 @@ def _comparison(request: OpenRequest, lines: Sequence[Line], outcome: Outcome, f
     table = _table_of(request, lines, outcome)
     read = functools.cache(lambda: files.read_table(request.record, table) if table else None)
     form = request.question.form if request.record.row else {}
+    redact = masking.for_result(request.state.result if request.state else None)
 
     def compare(changed: Mapping[str, Any]) -> list[display.Change]:
         before, after = ({name: pair[side] for name, pair in changed.items()} for side in (0, 1))
         old, new = Patch.of(before), Patch.of(after)
         others = {name: value for name, value in before.items() if not (table and name in PATCH_FIELDS)}
-        found = display.changes(form, others, after, formats, audit.masked)
+        found = display.changes(form, others, after, formats, redact)
         review = read() if old != new else None
         return found + ([one.shown(formats) for one in review.changes(old, new)] if review else [])
 

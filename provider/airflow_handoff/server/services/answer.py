@@ -35,7 +35,7 @@ from airflow_handoff.hitl.votes import progress, tally
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import WriteLimiter
-from airflow_handoff.server.services import audit, other_providers, recording, telemetry
+from airflow_handoff.server.services import masking, other_providers, recording, telemetry
 from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.identity import SignedUser
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
@@ -392,7 +392,9 @@ def _valid_answer(
     details = recording.answer_details(request, given, decided, is_delayed=ticket is not None)
     logged: list[entries.Answer | entries.AirflowAnswer] = [details]
     if not isinstance(given.user, SignedUser):
-        logged.append(entries.AirflowAnswer(**audit.masked(given.values), map_index=request.record.map_index))
+        logged.append(
+            entries.AirflowAnswer(**masking.masked(given.values), map_index=request.record.map_index)
+        )
     if state is not None:
         # The task cannot ask the auth manager, and delegations may change before it resumes.
         admitted = () if was_admitted(state, user) else (user.id,)

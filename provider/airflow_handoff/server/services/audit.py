@@ -16,11 +16,10 @@ from airflow_handoff._store import audit_log, entries, history, keys
 from airflow_handoff._store.audit_log import D, Line, LogEntry
 from airflow_handoff._store.inbox import Filters
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff.compat import secrets
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Audit, AuditEntry, StoredEntries, StoredEntry
-from airflow_handoff.server.services import snapshots
+from airflow_handoff.server.services import masking, snapshots
 from airflow_handoff.server.services.identity import require_session
 
 ANSWER, _OUTCOME = keys.Event.ANSWER, keys.Event.OUTCOME
@@ -96,7 +95,7 @@ def unreadable(line: LogEntry[entries.Unreadable]) -> str:
 
 def masked(values: Mapping[str, Any]) -> dict[str, Any]:
     """Mask known secrets and the values of fields with sensitive names."""
-    return dict(secrets.redacted_on_server(dict(values)))
+    return masking.masked(values)
 
 
 def read(user: Any, query: AuditQuery) -> Audit:

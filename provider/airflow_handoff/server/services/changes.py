@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from itertools import groupby
 from typing import Any
@@ -17,8 +17,9 @@ from airflow_handoff.hitl.fields import FieldType, display, type_of
 from airflow_handoff.hitl.fields.containers import Record
 from airflow_handoff.hitl.question import PATCH_FIELDS
 from airflow_handoff.hitl.review import Patch, Review
+from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.text import titled, visible
-from airflow_handoff.server.services import audit, files, snapshots
+from airflow_handoff.server.services import files, masking, snapshots
 from airflow_handoff.server.services.request import OpenRequest
 
 #: Longer lists are kept as a file, because the entry must also hold the answer.
@@ -31,12 +32,15 @@ def add_to(details: entries.Answer, request: OpenRequest, values: Mapping[str, A
     form = request.question.form
     shown = display.defaults(form)
     fields = {name: value for name, value in shown.items() if not (table and name in PATCH_FIELDS)}
-    found = [cell for one in between(form, fields, values, audit.masked) for cell in _of_field(one)]
+    result = request.state.result if request.state else None
+    found = [
+        cell for one in between(form, fields, values, masking.for_result(result)) for cell in _of_field(one)
+    ]
     old = Patch.of(shown)
     new = Patch.of({**shown, **values})
     if table and old != new and (review := files.read_table(request.record, table)):
         for one in review.changes(old, new):
-            found += [_masked(cell) for cell in _of_table(review, one, old, new)]
+            found += _masked(_of_table(review, one, old, new), table, result.not_secret if result else ())
     listed = [one.model_dump(mode="json", exclude_defaults=True) for one in found]
     if len(text := json.dumps(listed)) > MAX_CHARS:
         details.changes_file = snapshots.stored_file(
@@ -121,13 +125,15 @@ def _cell(one: Correction) -> ChangedValue:
     )
 
 
-def _masked(cell: ChangedValue) -> ChangedValue:
-    """Mask the values that an approver has entered in a table."""
-    name = cell.column or ""
-    cell.before = audit.masked({name: cell.before})[name]
-    cell.after = audit.masked({name: cell.after})[name]
-    cell.reason = audit.masked({"reason": cell.reason})["reason"]
-    return cell
+def _masked(cells: list[ChangedValue], table: ShownTable, not_secret: Collection[str]) -> list[ChangedValue]:
+    """Mask what approvers have entered for one correction. The task has masked the other values."""
+    reason = masking.masked({"reason": cells[0].reason})["reason"]
+    for cell in cells:
+        cell.reason = reason
+        if cell.column is not None and cell.column in table.editable:
+            cell.before = masking.masked_cell(cell.column, cell.before, not_secret)
+            cell.after = masking.masked_cell(cell.column, cell.after, not_secret)
+    return cells
 
 
 def _of_field(one: Correction) -> Iterator[ChangedValue]:

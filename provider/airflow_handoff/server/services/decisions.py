@@ -15,7 +15,7 @@ from airflow_handoff._store.keys import Event
 from airflow_handoff.hitl.export import RECORDED
 from airflow_handoff.hitl.markdown import as_text
 from airflow_handoff.server.models import Audit, AuditDecision
-from airflow_handoff.server.services import audit, changes, effects, snapshots
+from airflow_handoff.server.services import audit, changes, effects, masking, snapshots
 from airflow_handoff.server.services.effects import Effect
 
 #: A page with released rows ends once it has this many.
@@ -146,7 +146,7 @@ def _release(
 
 def _submitted(values: Mapping[str, Any], own: entries.Snapshot | None) -> dict[str, Any]:
     """Return what the user sent, for an entry that has no other values."""
-    return audit.masked(values) if values and not (own and own.table) else {}
+    return masking.masked(values) if values and not (own and own.table) else {}
 
 
 def _add_rows_and_changes(row: Row, line: Line, released: entries.Snapshot | None) -> bool:

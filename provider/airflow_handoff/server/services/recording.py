@@ -20,7 +20,7 @@ from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import COMMENT, REJECT, Question, Respondent, comment_in, without_comment
 from airflow_handoff.hitl.state import RequestState, ShownResult
 from airflow_handoff.hitl.verdict import Accepted, Counted, Decision
-from airflow_handoff.server.services import audit, changes, effects, snapshots
+from airflow_handoff.server.services import audit, changes, effects, masking, snapshots
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.validation import Submission
 
@@ -59,7 +59,7 @@ def answer_details(
         details.on_behalf_of = _user(delegator)
     if isinstance(decided, Counted):
         details.level = decided.vote.level
-        details.changed = _changed_fields(decided)
+        details.changed = _changed_fields(decided, state.result if state else None)
     is_rejection = tuple(given.chosen_options) == (REJECT,)
     if settings.switch("audit_snapshots") and not is_rejection and not (state and state.callback):
         changes.add_to(details, request, final)
@@ -78,13 +78,13 @@ def _delegator(state: RequestState | None, user: Respondent, decided: Decision |
     return found.on_behalf_of if isinstance(found, MayAnswer) else None
 
 
-def _changed_fields(decided: Counted) -> dict[str, Any]:
+def _changed_fields(decided: Counted, result: ShownResult | None) -> dict[str, Any]:
     # The values before a correction are part of the question, so they count as a snapshot.
     if not settings.switch("audit_snapshots"):
         return {}
-    changed = audit.masked(to_jsonable_python(decided.vote.changed))
+    changed = masking.for_result(result)(to_jsonable_python(decided.vote.changed))
     # Two copies of a long list would displace the rest on MySQL.
-    return changed if len(json.dumps(changed)) <= changes.MAX_CHARS else {}
+    return dict(changed) if len(json.dumps(changed)) <= changes.MAX_CHARS else {}
 
 
 def record_request(record: RequestRecord) -> None:

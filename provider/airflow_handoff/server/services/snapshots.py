@@ -9,7 +9,6 @@ from typing import Any
 from airflow_handoff._store import dags
 from airflow_handoff._store.entries import AboutRequest, Answer, Snapshot, StoredFile, StoredTable
 from airflow_handoff._store.records import RequestRecord, TaskKey
-from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.export import AuditTable
 from airflow_handoff.hitl.fields import Formats, display
@@ -20,7 +19,7 @@ from airflow_handoff.hitl.question import COMMENT, PATCH_FIELDS, FormField, Ques
 from airflow_handoff.hitl.result import by_field
 from airflow_handoff.hitl.state import ShownResult, ShownTable
 from airflow_handoff.hitl.values import shortened
-from airflow_handoff.server.services import files
+from airflow_handoff.server.services import files, masking
 
 #: The size limits of the subject, of the body, and of the values as JSON.
 MAX_SUBJECT_CHARS, MAX_BODY_CHARS, MAX_VALUES_CHARS = 500, 4_000, 16_000
@@ -40,9 +39,8 @@ def of(
     :param values: The submitted form values.
     """
     form, types = _values_of(record, question, values, result)
-    shown = secrets.redacted_on_server(
-        {"subject": question.subject, "body": _audited_body(record, question), "values": form}
-    )
+    shown = masking.masked({"subject": question.subject, "body": _audited_body(record, question)})
+    shown["values"] = masking.for_result(result)(form)
     snapshot = of_files(result.table if result else None, attachments)
     snapshot.subject = shortened(shown["subject"], MAX_SUBJECT_CHARS)
     snapshot.body = shortened(shown["body"], MAX_BODY_CHARS)
@@ -153,15 +151,22 @@ def searchable(record: RequestRecord, snapshot: Snapshot) -> Snapshot:
     if not (snapshot.file or snapshot.table):
         return snapshot
     keys = shown_table(snapshot.table).key_columns if snapshot.table else ()
-    cells = list[Any]()
-    for table in released(record, snapshot) or ():
-        columns = sorted(table.columns, key=lambda name: name not in keys)
-        cells += (row[name] for name in columns for row in table.rows if row.get(name) is not None)
-    text = json.dumps(" ".join(dict.fromkeys(map(str, cells))))
     room = max(0, _MAX_SNAPSHOT_BYTES - len(json.dumps(as_json(snapshot))))
+    cells: dict[str, None] = {}
+    for cell in _cells(released(record, snapshot) or (), keys):
+        cells[cell] = None
+        if 2 * len(cells) > room:  # Each needs at least one character and a space.
+            break
+    text = json.dumps(" ".join(cells))
     found = snapshot.model_copy()
     found.cells = json.loads(text if len(text) <= room else f'"{text[1:room].rpartition(" ")[0]}"')
     return found
+
+
+def _cells(tables: Sequence[AuditTable], keys: Sequence[str]) -> Iterator[str]:
+    for table in tables:
+        for name in sorted(table.columns, key=lambda name: name not in keys):
+            yield from (str(row[name]) for row in table.rows if row.get(name) is not None)
 
 
 def as_json(snapshot: Snapshot) -> dict[str, Any]:
