@@ -60,6 +60,7 @@ test-system: environments $(call ready,$(NEWEST)-fab) tools executors ## Run sys
 		$(filter-out compat-$(OLDEST),$(COMPAT))
 
 test-full: environments $(FAB) $(MINIMUM) tools executors ## Run all tests on all versions, databases and executors
+	@scripts/install-tools.sh --full
 	@scripts/install-mysql.sh
 	@$(call TOGETHER,3) full-system full-deployments full-unit-$(NEWEST) mysql full-unit full-model managed
 
@@ -205,7 +206,7 @@ features: environments ## Record feature test results for each Airflow version a
 	@$(BIN)/handoff capabilities matrix
 
 BENCHMARKS := bench-hitl bench-language bench-sdks bench-capabilities bench-taskflow bench-runtime bench-telemetry \
-	bench-native-dags bench-inbox bench-tables bench-scale bench-middleware
+	bench-native-dags bench-inbox bench-tables bench-table-page bench-export bench-scale bench-middleware
 $(BENCHMARKS): environments
 	@$(BIN)/python benchmarks/$(subst -,_,$(@:bench-%=%)).py
 

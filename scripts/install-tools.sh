@@ -17,6 +17,9 @@ have chromedriver || wanted="$wanted chromium-driver"
 have ssconvert || wanted="$wanted gnumeric"  # Opens the XLSX export.
 have nginx || [ -x /usr/sbin/nginx ] || wanted="$wanted nginx-light"  # The proxy of dev/managed.py.
 Rscript -e 'library(jsonlite)' >/dev/null 2>&1 || wanted="$wanted r-base-core r-cran-jsonlite"  # The R recipe.
+if [ "${1:-}" = "--full" ]; then  # Only `make test-full` needs these.
+    have soffice || wanted="$wanted libreoffice-calc"
+fi
 [ -n "$wanted" ] || exit 0
 
 give_up() {

@@ -48,14 +48,15 @@ def main() -> int:
     else:
         versions = names
     failed = False
-    for version in versions:
-        with tempfile.TemporaryDirectory(prefix="handoff-airflow-") as folder:
+    # One environment serves all releases, so that unchanged packages are not compiled again.
+    with tempfile.TemporaryDirectory(prefix="handoff-airflow-") as folder:
+        for version in versions:
             passed, output = check_release(version, Path(folder), is_newest=is_newest)
-        lines = output.strip().splitlines()
-        if not passed:
-            print("\n".join(lines[-_SHOWN_LINES:]), file=sys.stderr, flush=True)
-        print(f"Airflow {version}: {'ok' if passed else 'FAILED'} ({lines[-1]})", flush=True)
-        failed = failed or not passed
+            lines = output.strip().splitlines()
+            if not passed:
+                print("\n".join(lines[-_SHOWN_LINES:]), file=sys.stderr, flush=True)
+            print(f"Airflow {version}: {'ok' if passed else 'FAILED'} ({lines[-1]})", flush=True)
+            failed = failed or not passed
     return int(failed)
 
 
@@ -78,14 +79,14 @@ def check_release(version: str, folder: Path, *, is_newest: bool) -> tuple[bool,
     if problem := install(version, folder, bounds=[] if is_newest else bounds_of(version)):
         return False, f"{problem}\ncannot be installed"
     programs = folder / "venv" / "bin"
-    environment = {**os.environ, "AIRFLOW_HOME": str(folder / "home"), "HANDOFF_DATABASE": "sqlite"}
+    environment = {**os.environ, "AIRFLOW_HOME": str(folder / version), "HANDOFF_DATABASE": "sqlite"}
 
     def run(*command: str | Path) -> subprocess.CompletedProcess[str]:
         return subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
 
     doctor = run(programs / "handoff", "doctor", "--no-probe")
     tests = NEWEST_TESTS if is_newest else GUARD_TESTS
-    options = ("-q", "-m", "not full", "--tb=short", "--show-capture=no", "--disable-warnings")
+    options = ("-q", "-m", "not full", "--tb=short", "--show-capture=no", "--maxfail=3", "--disable-warnings")
     pytest = run(programs / "python", "-m", "pytest", *options, *dict.fromkeys(tests))
     if doctor.returncode or "unreviewed-route" in doctor.stdout:
         return False, f"{pytest.stdout}{doctor.stdout}{doctor.stderr}\nthe doctor found an incompatibility"
@@ -95,14 +96,16 @@ def check_release(version: str, folder: Path, *, is_newest: bool) -> tuple[bool,
 def bounds_of(version: str) -> list[str]:
     """Return the upper bounds without which an older release does not start."""
     minor = ".".join(version.split(".")[:2])
-    pins = PINS["3.1.0"] if minor == "3.1" else PINS.get(minor, [])
+    pins = PINS.get(minor, [])
+    if minor == "3.1" and f"apache-airflow=={version}" not in pins:
+        pins = [*PINS["3.1.0"], "flask-jwt-extended<4.7.2"]  # Later versions need a later PyJWT.
     return [pin for pin in pins if not pin.startswith("apache-airflow")]
 
 
 def install(version: str, folder: Path, *, bounds: list[str]) -> str | None:
-    """Create ``venv`` in a folder, and return the error if that fails."""
+    """Create or update ``venv`` in a folder, and return the error if that fails."""
     venv = folder / "venv"
-    created = ask_uv("venv", "--python", sys.executable, venv)
+    created = ask_uv("venv", "--allow-existing", "--python", sys.executable, venv)
     if created.returncode:
         return created.stderr
     # The metapackage is sometimes published after the others.
@@ -114,7 +117,7 @@ def install(version: str, folder: Path, *, bounds: list[str]) -> str | None:
     # A pre-release pins other pre-releases, which uv accepts only if all are allowed.
     prereleases = [] if is_supported_patch(version) else ["--prerelease", "allow"]
     done = ask_uv(
-        *("pip", "install", "--python", venv, "--override", override, *prereleases),
+        *("pip", "install", "--exact", "--upgrade", "--python", venv, "--override", override, *prereleases),
         *("--editable", f".[{','.join(EXTRAS)}]", "--group", "fab", f"{CORE}=={version}", *bounds),
     )
     return done.stderr if done.returncode else None
