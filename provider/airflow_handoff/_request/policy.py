@@ -100,10 +100,7 @@ def written(policy: ApprovalPolicy | None, arguments: Mapping[str, Any]) -> Writ
     fields = {**named, **plain}
     comment = comment_mode(fields.pop("comment", None))
     hours = _business_hours(fields.pop("business_hours", None))
-    called = {name: fields.pop(name) for name in _CALLED if name in fields}
-    for name in ("approve_if", "resolver"):
-        if callable(fields.get(name)) or isinstance(fields.get(name), Mapping):
-            called[name] = fields.pop(name)
+    called = _pop_callables(fields)
     steps: tuple[EscalationStep, ...] = ()
     if "escalation" in fields:
         steps = _several(
@@ -112,12 +109,8 @@ def written(policy: ApprovalPolicy | None, arguments: Mapping[str, Any]) -> Writ
         fields["escalation"] = [
             {"after": step.after, "users": step.users, "exclusive": step.exclusive} for step in steps
         ]
-    if isinstance(groups := fields.get("groups"), Mapping):
-        # In the short form {"finance": 2}, the resolver provides the members.
-        groups = [Group(name=name, users=f"group:{name}", required=n) for name, n in groups.items()]
-    if groups is not None:
-        wrong = '"groups" must be a list of Group or a mapping of names to counts'
-        fields["groups"] = [dataclasses.asdict(group) for group in _several(groups, Group, wrong)]
+    if fields.get("groups") is not None:
+        fields["groups"] = _groups(fields["groups"])
     for name in called.keys() - {"revise", "approve_if", "resolver"}:
         called[name] = notifiers(called[name], name)
     called |= _subscriptions(called)
@@ -125,6 +118,23 @@ def written(policy: ApprovalPolicy | None, arguments: Mapping[str, Any]) -> Writ
         return None
     own = (None if step.notifiers is None else notifiers(step.notifiers, "notifiers") for step in steps)
     return Written(fields, called, tuple(own), hours)
+
+
+def _pop_callables(fields: dict[str, Any]) -> dict[str, Any]:
+    """Remove and return the fields that are called instead of rendered."""
+    called = {name: fields.pop(name) for name in _CALLED if name in fields}
+    for name in ("approve_if", "resolver"):
+        if callable(fields.get(name)) or isinstance(fields.get(name), Mapping):
+            called[name] = fields.pop(name)
+    return called
+
+
+def _groups(given: Any) -> list[dict[str, Any]]:
+    if isinstance(given, Mapping):
+        # In the short form {"finance": 2}, the resolver provides the members.
+        given = [Group(name=name, users=f"group:{name}", required=n) for name, n in given.items()]
+    wrong = '"groups" must be a list of Group or a mapping of names to counts'
+    return [dataclasses.asdict(group) for group in _several(given, Group, wrong)]
 
 
 def _subscriptions(called: Mapping[str, Any]) -> dict[str, tuple[Any, ...]]:

@@ -71,14 +71,7 @@ def ended(
         return
     ti: Any = context["ti"]
     now = datetime.now(timezone.utc)
-    answered = None if answer is None or timedout else answer.responded_at
-    resumed = traces.current()
-    # On Airflow 3.1, the task process has no span to link to.
-    links = [] if resumed is None else [found for found in dict.fromkeys((state.asked_in, resumed)) if found]
-    carrier = getattr(ti, "context_carrier", None)
-    if not carrier and resumed is None and state.asked_in:
-        # Airflow 3.1 passes no span if the task resumes before the scheduler has seen it defer.
-        carrier = {"traceparent": state.asked_in}
+    carrier, links = _parent_and_links(ti, state)
     span = traces.begin(
         SPAN,
         carrier=carrier,
@@ -101,11 +94,24 @@ def ended(
         detail = _DETAILS.get(event.name)
         attributes = {detail: event.detail} if detail and event.detail else {}
         traces.event(span, event.name, attributes, event.at)
-    if answered is not None:
+    answered = None if answer is None or timedout else answer.responded_at
+    if answer is not None and answered is not None:
         waited = (answered - asked.at).total_seconds()
-        channel = (answer.channel if answer else None) or state.channel or "airflow"
+        channel = answer.channel or state.channel or "airflow"
         traces.event(
             span, "answered", {"handoff.channel": channel, "handoff.waited_seconds": waited}, answered
         )
     traces.event(span, "resumed", {}, now)
     traces.end(span, at=now, error=error)
+
+
+def _parent_and_links(ti: Any, state: RequestState) -> tuple[Any, list[str]]:
+    """Return the carrier of the request's parent span, and the spans of the task that it links to."""
+    carrier = getattr(ti, "context_carrier", None)
+    if (resumed := traces.current()) is not None:
+        return carrier, [found for found in dict.fromkeys((state.asked_in, resumed)) if found]
+    # On Airflow 3.1, the task process has no span to link to. It does not even get a parent if it resumes
+    # before the scheduler has seen it defer.
+    if not carrier and state.asked_in:
+        carrier = {"traceparent": state.asked_in}
+    return carrier, []

@@ -74,14 +74,21 @@ def manifest_problems(data: Mapping[str, Any]) -> Iterator[str]:
             yield _describe_error(".".join(map(str, one.absolute_path)), one)
     dags = data.get("dags")
     for dag_id, entry in dags.items() if isinstance(dags, Mapping) else ():
-        if isinstance(entry, Mapping) and entry.keys().isdisjoint(_DAG_NAMES):  # its keys are tasks
-            for key in (key for key, value in entry.items() if isinstance(value, list)):
+        if isinstance(entry, Mapping):
+            yield from _dag_problems(dag_id, entry)
+
+
+def _dag_problems(dag_id: str, entry: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the mistakes in a Dag's entry that the schema cannot express."""
+    if entry.keys().isdisjoint(_DAG_NAMES):  # Its keys are tasks.
+        for key, value in entry.items():
+            if isinstance(value, list):
                 yield f"dags.{dag_id}.{key}: unexpected list{_suggestion(key, _DAG_NAMES)}"
-        elif isinstance(entry, Mapping) and isinstance(entry.get("tasks"), list):
-            for task in entry.get("task_options") or ():
-                if task not in entry["tasks"]:
-                    hint = did_you_mean(task, entry["tasks"], or_list=True, cutoff=0.5)
-                    yield f"dags.{dag_id}.task_options: the Dag has no task {task!r}{hint}"
+    elif isinstance(entry.get("tasks"), list):
+        for task in entry.get("task_options") or ():
+            if task not in entry["tasks"]:
+                hint = did_you_mean(task, entry["tasks"], or_list=True, cutoff=0.5)
+                yield f"dags.{dag_id}.task_options: the Dag has no task {task!r}{hint}"
 
 
 def _describe_error(where: str, error: Any) -> str:

@@ -70,9 +70,7 @@ def eligibility(
     if state.policy is not None and (reason := state.policy.excludes(user)):
         return MayNot(reason, "excluded")
     if admitted is None:
-        # Airflow's row still lists a delegate after the delegation has expired.
-        expired = user.is_one_of(open_to(state)) and not user.is_one_of(open_to(state, now))
-        admitted = was_admitted(state, user) and not expired
+        admitted = _is_still_admitted(state, user, now)
     if not admitted:
         names = ", ".join(other.name for other in open_to(state, now))
         return MayNot(f"{user.name} is not assigned to this request. Assignees: {names}.", "not_assigned")
@@ -81,13 +79,21 @@ def eligibility(
     able = [one for one, objection in objections.items() if objection is None]
     if not able:
         return next(filter(None, objections.values()))
-    if not delegators:
-        return MayAnswer()
-    # A delegate updates their existing vote, or else votes for a delegator who has not voted.
+    return MayAnswer(_represented(state, user, able)) if delegators else MayAnswer()
+
+
+def _is_still_admitted(state: RequestState, user: Respondent, now: datetime) -> bool:
+    # Airflow's row still lists a delegate after the delegation has expired.
+    expired = user.is_one_of(open_to(state)) and not user.is_one_of(open_to(state, now))
+    return was_admitted(state, user) and not expired
+
+
+def _represented(state: RequestState, user: Respondent, able: list[Respondent]) -> Respondent:
+    """Choose a delegator: the one of the delegate's existing vote, or else one who has not voted."""
     own = state.vote_of(user)
     again = [delegator for delegator in able if own is not None and own.on_behalf_of == delegator]
     free = [delegator for delegator in able if state.vote_of(delegator) is None]
-    return MayAnswer([*again, *_most_needed_first(state, free), *able][0])
+    return [*again, *_most_needed_first(state, free), *able][0]
 
 
 def _most_needed_first(state: RequestState, delegators: Sequence[Respondent]) -> list[Respondent]:

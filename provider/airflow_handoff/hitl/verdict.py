@@ -181,50 +181,59 @@ def after(state: RequestState, decided: Decision, now: datetime) -> RequestState
 
     The caller sets the fields that depend on side effects: ``row_people`` and ``asked_at``.
     """
-    changed: dict[str, Any] = {}
-    happened: tuple[EventName, object, datetime | None] | None = None
     match decided:
         case Refused():
-            given = decided.answer or Answer(chosen_options=())
-            who, at = given.respondent, given.responded_at
-            # Airflow 3.1 and 3.2 accept any string. Storing an unserializable one would fail the task.
-            options = tuple(text[:200] for text in given.chosen_options[:20] if not json_problems(text))
-            invalid = InvalidAnswer(reasons=decided.reasons, chosen_options=options, respondent=who, at=at)
-            changed = {"refused": (*state.refused, invalid)}
-            if who is not None:  # Notify the respondent that the request is pending again.
-                # An assignee is usually listed by name, and answers with the ID of their account.
-                ids = {*who.known_by, *(slot.id for slot in state.slots_of(who))} & state.notified.keys()
-                changed["notified"] = state.notified | dict.fromkeys(ids, "")
-            happened = ("refused", "in_task", at)
+            answer = decided.answer or Answer(chosen_options=())
+            state = _after_refusal(state, decided.reasons, answer)
+            return _traced(state, "refused", "in_task", answer.responded_at or now)
         case Counted():
-            changed = {"votes": decided.votes}
-            happened = ("voted", decided.vote.channel or "airflow", decided.vote.responded_at)
-            if isinstance(decided, Corrected):
-                # Votes on the previous values do not count for the corrected ones.
-                earlier = (vote for vote in state.votes if vote not in decided.votes)
-                changed["earlier"] = (*state.earlier, *earlier)
-                changed["result"] = state.result and state.result.model_copy(update={"is_outdated": True})
-                state = state.asking(state.question.filled_in(without_comment(decided.vote.params_input)))
-            elif isinstance(decided, Revised) and decided.question is not None:
-                changed = {"votes": (), "earlier": (*state.earlier, *decided.votes), "round": state.round + 1}
-                changed |= {"level": 0, "reminders": 0, "asked_at": None}
-                state = state.asking(decided.question)
-            else:
-                # A correction outlives its vote, which is the only record of its author.
-                replaced = (vote for vote in state.votes if vote.changed and vote not in decided.votes)
-                changed["earlier"] = (*state.earlier, *replaced)
+            vote = decided.vote
+            state = _after_vote(state, decided)
+            return _traced(state, "voted", vote.channel or "airflow", vote.responded_at or now)
         case Escalate():
-            changed = {"level": decided.level, "reminders": decided.reminders}
-            happened = ("escalated", decided.level, now)
+            state = state.model_copy(update={"level": decided.level, "reminders": decided.reminders})
+            return _traced(state, "escalated", decided.level, now)
         case Remind():
-            changed = {"reminders": decided.reminders}
-            happened = ("reminded", decided.reminders, now)
+            state = state.model_copy(update={"reminders": decided.reminders})
+            return _traced(state, "reminded", decided.reminders, now)
         case TimedOut():
-            happened = ("timed_out", "", now)
-    # A request has events only if tracing was enabled when it was created.
-    if happened and state.events:
-        name, detail, at = happened
-        state = state.with_event(Event(at=at or now, name=name, detail=str(detail)))
+            return _traced(state, "timed_out", "", now)
+    return state
+
+
+def _traced(state: RequestState, name: EventName, detail: object, at: datetime) -> RequestState:
+    """Add an event. A request has events only if tracing was enabled when it was created."""
+    return state.with_event(Event(at=at, name=name, detail=str(detail))) if state.events else state
+
+
+def _after_refusal(state: RequestState, reasons: tuple[str, ...], answer: Answer) -> RequestState:
+    who = answer.respondent
+    # Airflow 3.1 and 3.2 accept any string. Storing an unserializable one would fail the task.
+    options = tuple(text[:200] for text in answer.chosen_options[:20] if not json_problems(text))
+    invalid = InvalidAnswer(reasons=reasons, chosen_options=options, respondent=who, at=answer.responded_at)
+    changed: dict[str, Any] = {"refused": (*state.refused, invalid)}
+    if who is not None:  # Notify the respondent that the request is pending again.
+        # An assignee is usually listed by name, and answers with the ID of their account.
+        ids = {*who.known_by, *(slot.id for slot in state.slots_of(who))} & state.notified.keys()
+        changed["notified"] = state.notified | dict.fromkeys(ids, "")
+    return state.model_copy(update=changed)
+
+
+def _after_vote(state: RequestState, decided: Counted) -> RequestState:
+    discarded = [vote for vote in state.votes if vote not in decided.votes]
+    changed: dict[str, Any] = {"votes": decided.votes}
+    if isinstance(decided, Corrected):
+        # Votes on the previous values do not count for the corrected ones.
+        changed["earlier"] = (*state.earlier, *discarded)
+        changed["result"] = state.result and state.result.model_copy(update={"is_outdated": True})
+        state = state.asking(state.question.filled_in(without_comment(decided.vote.params_input)))
+    elif isinstance(decided, Revised) and decided.question is not None:
+        changed = {"votes": (), "earlier": (*state.earlier, *decided.votes), "round": state.round + 1}
+        changed |= {"level": 0, "reminders": 0, "asked_at": None}
+        state = state.asking(decided.question)
+    else:
+        # A correction outlives its vote, which is the only record of its author.
+        changed["earlier"] = (*state.earlier, *(vote for vote in discarded if vote.changed))
     return state.model_copy(update=changed)
 
 
@@ -232,28 +241,13 @@ def after(state: RequestState, decided: Decision, now: datetime) -> RequestState
 
 
 def _count(state: RequestState, rules: Rules, vote: Vote) -> Decision:
-    user, owner = vote.respondent or vote.counts_for, vote.counts_for
-    known = state.vote_of(user) or state.vote_of(owner)
-    if known is not None:
-        by_another = not (known.respondent or owner).is_same_as(user)
-        if by_another and vote.on_behalf_of is not None:
-            return Refused((f"{counting.describe_vote(state, owner)}",), "voted")
-        # An approver may vote again with different values.
-        is_identical = known.chosen_options == vote.chosen_options and (
-            not vote.approved or _agree(vote, known)
-        )
-        if is_identical:
-            return Refused((f"{counting.describe_vote(state, user)}",), "voted")
-    others = [
-        other for other in state.votes if other is not state.vote_of(owner) and not _replaces(vote, other)
-    ]
+    if refusal := _repeated(state, vote):
+        return refusal
+    replaced = state.vote_of(vote.counts_for)
+    others = [other for other in state.votes if other is not replaced and not _replaces(vote, other)]
     retained = others
     if vote.approved:
-        form = without_comment(state.question.form)
-        shown = {name: to_jsonable_python(field.value) for name, field in form.items()}
-        given = vote.params_input
-        changed = {name: (value, given[name]) for name, value in shown.items() if given[name] != value}
-        vote = vote.model_copy(update={"changed": changed})
+        vote = _with_changes(state, vote)
         # Discard approvals of different values, and rejections of values that were just corrected.
         retained = [
             other for other in others if (_agree(vote, other) if other.approved else not vote.changed)
@@ -266,6 +260,30 @@ def _count(state: RequestState, rules: Rules, vote: Vote) -> Decision:
     if counting.is_exhausted(rules, votes, vote.level):
         return Rejected(vote, votes, exhausted=True)
     return Corrected(vote, votes) if vote.changed or retained != others else Counted(vote, votes)
+
+
+def _repeated(state: RequestState, vote: Vote) -> Refused | None:
+    """Refuse a vote that was already cast. An approver may vote again with different values."""
+    owner = vote.counts_for
+    user = vote.respondent or owner
+    known = state.vote_of(user) or state.vote_of(owner)
+    if known is None:
+        return None
+    by_another = not (known.respondent or owner).is_same_as(user)
+    if by_another and vote.on_behalf_of is not None:
+        return Refused((counting.describe_vote(state, owner),), "voted")
+    if known.chosen_options == vote.chosen_options and (not vote.approved or _agree(vote, known)):
+        return Refused((counting.describe_vote(state, user),), "voted")
+    return None
+
+
+def _with_changes(state: RequestState, vote: Vote) -> Vote:
+    """Record the form values that an approval has corrected."""
+    form = without_comment(state.question.form)
+    shown = {name: to_jsonable_python(field.value) for name, field in form.items()}
+    given = vote.params_input
+    changed = {name: (value, given[name]) for name, value in shown.items() if given[name] != value}
+    return vote.model_copy(update={"changed": changed})
 
 
 def closed_options(state: RequestState, user: Respondent, delegator: Respondent | None) -> tuple[str, ...]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import warnings
 from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 from airflow_handoff.compat.versions import require_airflow
 
@@ -248,40 +248,60 @@ class HITLOperator(BaseOperator):
             name: value for name, value in locals().items() if name in FIELDS and value is not None
         }
         super().__init__(**kwargs)
-        templated: Any = (
-            subject,
-            body,
-            options,
-            [defaults] if isinstance(defaults, str) else defaults,
-            approval_key,
-        )
-        self.subject, self.body, self.options, self.defaults, self.approval_key = templated
+        # Until they are rendered, these can also be templates or the results of upstream tasks.
+        self.subject = cast("str", subject)
+        self.body = cast("str | None", body)
+        self.options = cast("Sequence[str]", options)
+        self.defaults = [defaults] if isinstance(defaults, str) else cast("Sequence[str] | None", defaults)
+        self.approval_key = cast("str | None", approval_key)
         self.multiple = multiple
-        # A list in default_args is meant for another operator, such as Slack's.
-        shared: Any = (kwargs.get("default_args") or {}).get("attachments")
-        if attachments is not None and not (shared == attachments and isinstance(shared, list)):
-            self.attachments, self._has_attachments = attachments, True
+        self._set_attachments(attachments, kwargs.get("default_args") or {})
         self.assigned_users = [assigned_users] if isinstance(assigned_users, Mapping) else assigned_users
         self._has_assignees = assigned_users is not None
         self.response_timeout = response_timeout
         if self.execution_timeout is not None and response_timeout is None:
             self._move_execution_timeout()
-        #: The unresolved policy. If ``None``, the first answer decides.
-        self._policy = (
-            policies.written(policy, policy_arguments) if policy is not None or policy_arguments else None
-        )
-        #: The templated fields of the policy.
-        self.policy = self._policy.fields if self._policy else {}
-        mode = policy.comment if comment is None and policy is not None else comment
-        #: Whether the Airflow UI shows a comment field, and when a comment is required.
-        self.comment, self.comment_mode = bool(mode), mode if isinstance(mode, str) else None
-        self.signed_links, self.note_on_run = signed_links, note_on_run
+        self._set_policy(policy, policy_arguments, comment)
+        self.signed_links = signed_links
+        self.note_on_run = note_on_run
         if not isinstance(signed_links, bool):
             raise InvalidQuestion(f'"signed_links" must be True or False, got {signed_links!r}.')
         self.notifiers: list[Notifier] = [*policies.notifiers(notifiers)] if notifiers else []
         self._set_form(params, self._given_params)  # type: ignore[attr-defined]
+        self._withhold_templated_params(self._given_params)  # type: ignore[attr-defined]
+        self.hitl_summary_extra: dict[str, Any] = {}
+        self.validate_options()
+        self.validate_params()
+        self.validate_defaults()
+        # A subclass may have replaced the checks of the options and defaults.
+        others = {name: value for name, value in vars(self).items() if name != "options"}
+        arguments.check_literals(self.kind, others, self.form, self._policy)
+
+    def _set_attachments(
+        self, attachments: types.Attachments | None, default_args: Mapping[str, Any]
+    ) -> None:
+        shared = default_args.get("attachments")
+        # A list in default_args is meant for another operator, such as Slack's.
+        is_for_another = isinstance(shared, list) and shared == cast("Any", attachments)
+        if attachments is not None and not is_for_another:
+            self.attachments = attachments
+            self._has_attachments = True
+
+    def _set_policy(
+        self, policy: ApprovalPolicy | None, given: Mapping[str, Any], comment: bool | CommentMode | None
+    ) -> None:
+        #: The unresolved policy. If ``None``, the first answer decides.
+        self._policy = policies.written(policy, given) if policy is not None or given else None
+        #: The templated fields of the policy.
+        self.policy = self._policy.fields if self._policy else {}
+        mode = policy.comment if comment is None and policy is not None else comment
+        #: Whether the Airflow UI shows a comment field.
+        self.comment = bool(mode)
+        #: When a comment is required.
+        self.comment_mode = mode if isinstance(mode, str) else None
+
+    def _withhold_templated_params(self, own: frozenset[str]) -> None:
         #: Fields with templated defaults. Values from ``expand`` are never rendered.
-        own: frozenset[str] = self._given_params  # type: ignore[attr-defined]
         self._templated = [
             field.name
             for field in self.form.values()
@@ -291,13 +311,6 @@ class HITLOperator(BaseOperator):
         for name in self._templated:
             # The template may refer to the Dag run's param of the same name.
             del self.params[name]
-        self.hitl_summary_extra: dict[str, Any] = {}
-        self.validate_options()
-        self.validate_params()
-        self.validate_defaults()
-        # A subclass may have replaced the checks of the options and defaults.
-        others = {name: value for name, value in vars(self).items() if name != "options"}
-        arguments.check_literals(self.kind, others, self.form, self._policy)
 
     # -- Parse-time validation
 
@@ -497,7 +510,9 @@ class HITLOperator(BaseOperator):
         :raises HumanTimeout: If the request timed out and there are no defaults.
         :raises ValueError: If called outside a running task with an invalid answer.
         """
-        self._bypassed, self._routing = not self._routing, False
+        # A subclass that calls HITLOperator.execute_complete directly skips no tasks.
+        self._bypassed = not self._routing
+        self._routing = False
         if not comms.is_running(context):
             from airflow_handoff.operators import direct
 

@@ -74,27 +74,35 @@ def find_by_key(user: Any, ref: RequestPath) -> OpenRequest:
     run = _find_run(user, ref.run)
     if not apiserver.may_access(user, "PUT", "HITL_DETAIL", run.dag_id):
         raise ApiError(403, f"You may not answer requests of {run.dag_id}.")
-    known, key = asked_in(run), ref.key
-    # If several tasks share a key, the task ID selects one.
-    asked = [one.request for one in known if one.key == key] or [
-        one.request for one in known if one.request.record.task_id == key
-    ]
-    if asked and ref.iteration is not None:
+    asked = _requests_with_key(run, ref.key)
+    if ref.iteration is not None:
         asked = [request for request in asked if request.record.iteration == ref.iteration]
         if not asked:
-            raise ApiError(404, f"Request {key} does not exist in iteration {ref.iteration}.")
+            raise ApiError(404, f"Request {ref.key} does not exist in iteration {ref.iteration}.")
     # In a loop, use the latest iteration.
-    asked = list({(one.record.task_id, one.record.map_index): one for one in asked}.values())
-    found = [request for request in asked if ref.map_index in (None, request.record.map_index)]
+    latest = {(one.record.task_id, one.record.map_index): one for one in asked}
+    return _only_instance(list(latest.values()), ref.key, ref.map_index)
+
+
+def _requests_with_key(run: records.RunRecord, key: str) -> list[OpenRequest]:
+    """Return at least one request. If several tasks share a key, the task ID selects one."""
+    known = asked_in(run)
+    by_key = [one.request for one in known if one.key == key]
+    by_task = [one.request for one in known if one.request.record.task_id == key]
+    if by_key or by_task:
+        return by_key or by_task
+    if key in approval_keys.of_dag(run.dag_id, None).values():
+        raise ApiError(404, f"Request {key} has not been created yet.")
+    keys = ", ".join(sorted({one.key for one in known})) or "none"
+    raise ApiError(404, f"This run has no request {key}. Existing requests: {keys}.")
+
+
+def _only_instance(asked: list[OpenRequest], key: str, map_index: int | None) -> OpenRequest:
+    found = [request for request in asked if map_index in (None, request.record.map_index)]
     indexes = sorted(request.record.map_index for request in found or asked)
-    if asked and not found:
+    if not found:
         instances = "is not mapped: omit map_index" if indexes == [-1] else "has no such map index"
         raise ApiError(404, f"Request {key} {instances}.", map_indexes=indexes)
-    if not found:
-        if key in approval_keys.of_dag(run.dag_id, None).values():
-            raise ApiError(404, f"Request {key} has not been created yet.")
-        keys = ", ".join(sorted({one.key for one in known})) or "none"
-        raise ApiError(404, f"This run has no request {key}. Existing requests: {keys}.")
     if len(tasks := sorted({request.record.task_id for request in found})) > 1:
         text = f"Several tasks have the key {key}. Use a task ID instead: {', '.join(tasks)}."
         raise ApiError(409, text, task_ids=tasks)
