@@ -11,13 +11,10 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from datetime import date
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
-
-if TYPE_CHECKING:
-    from airflow_handoff.hitl.question import Question
 
 #: The prefixes of the formulas. Requests with a result or files use the second. Older digests have none.
 V2, V3 = "v2:", "v3:"
@@ -31,7 +28,7 @@ _ASKED: dict[str, Any] = {
 _EXACT = 2**53
 
 
-def of_question(question: Question, result_digest: str | None = None) -> str:
+def of_question(question: BaseModel, result_digest: str | None = None) -> str:
     """Return the digest of a question and of the result pending approval, if there is one.
 
     :param result_digest: The digest of that result, from :func:`of_value`.
@@ -40,7 +37,7 @@ def of_question(question: Question, result_digest: str | None = None) -> str:
     return V2 + _sha256(_plain(asked if result_digest is None else {**asked, "held": result_digest}))
 
 
-def of_content(question: Question, result_digest: str | None, files: Sequence[tuple[str, str]]) -> str:
+def of_content(question: BaseModel, result_digest: str | None, files: Sequence[tuple[str, str]]) -> str:
     """Return the digest of a question, its result and its files. It does not depend on any layout.
 
     :param question: Its body must be the Dag's own text, and not a presentation of the result.
@@ -50,7 +47,7 @@ def of_content(question: Question, result_digest: str | None, files: Sequence[tu
     return V3 + _sha256(_plain({**asked, "held": result_digest, "files": files}))
 
 
-def names(digest: str, question: Question, result_digest: str | None = None) -> bool:
+def names(digest: str, question: BaseModel, result_digest: str | None = None) -> bool:
     """Return whether *digest* matches *question* under any formula.
 
     The unprefixed formulas do not cover *result_digest*.

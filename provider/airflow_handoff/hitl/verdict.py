@@ -271,9 +271,9 @@ def _repeated(state: RequestState, vote: Vote) -> Refused | None:
         return None
     by_another = not (known.respondent or owner).is_same_as(user)
     if by_another and vote.on_behalf_of is not None:
-        return Refused((counting.describe_vote(state, owner),), "voted")
+        return Refused((str(counting.describe_vote(state, owner)),), "voted")
     if known.chosen_options == vote.chosen_options and (not vote.approved or _agree(vote, known)):
-        return Refused((counting.describe_vote(state, user),), "voted")
+        return Refused((str(counting.describe_vote(state, user)),), "voted")
     return None
 
 

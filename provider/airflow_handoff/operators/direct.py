@@ -2,23 +2,50 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 from airflow_handoff._request import arguments
 from airflow_handoff._request.assignees import people
 from airflow_handoff.hitl.events import answer_from
-from airflow_handoff.hitl.question import Question
-from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.question import Answer, FormField, Question
+from airflow_handoff.hitl.state import Kind, RequestState
 from airflow_handoff.hitl.verdict import Refused, validate_answer
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
-    from airflow_handoff.operators.hitl import HITLOperator
+
+class Operator(Protocol):
+    """What :func:`complete` needs from a ``HITLOperator``."""
+
+    kind: ClassVar[Kind]
+    task_id: str
+    subject: str
+    options: Sequence[str]
+    multiple: bool
+    approval_key: str | None
+    assigned_users: Any
+    form: dict[str, FormField]
+    hitl_summary_extra: dict[str, Any]
+
+    def process_trigger_event_error(self, event: dict[str, Any]) -> None:
+        """Raise the exception for an error event."""
+
+    def validate_chosen_options(self, chosen_options: list[str]) -> None:
+        """Raise if an option is invalid."""
+
+    def validate_params_input(self, params_input: Mapping[str, Any]) -> None:
+        """Raise if a form value is invalid."""
+
+    def _store_values(self, values: Mapping[str, Any], /) -> None:
+        """Copy form values to the task's params."""
+
+    def _follow(self, context: Context, state: RequestState, answer: Answer, value: Any, /) -> None:
+        """Skip the tasks that the answer excludes."""
 
 
-def complete(task: HITLOperator, context: Context, event: Mapping[str, Any]) -> Any:
+def complete(task: Operator, context: Context, event: Mapping[str, Any]) -> Any:
     """Handle *event* like the standard operator, without pushing XComs or suspending.
 
     :raises ValueError: If the answer is invalid, because there is no request to reopen.

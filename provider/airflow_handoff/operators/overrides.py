@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from airflow.sdk import Param
 
@@ -19,10 +19,23 @@ from airflow_handoff.hitl.question import COMMENT, FormField
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
-    from airflow_handoff.operators.hitl import HITLOperator
+
+class Operator(Protocol):
+    """What this module needs from a ``HITLOperator``."""
+
+    form: dict[str, FormField]
+    params: ParamsDict
+    comment: bool
+
+    @property
+    def serialized_params(self) -> Mapping[str, Any]:
+        """The form as Airflow stores it."""
+
+    def get_dag(self) -> Any:
+        """Return the task's Dag."""
 
 
-def from_params(task: HITLOperator, context: Context, templated: Collection[str]) -> dict[str, FormField]:
+def from_params(task: Operator, context: Context, templated: Collection[str]) -> dict[str, FormField]:
     """Return the form with the changes that Dag code has made to ``params`` since the constructor ran."""
     conf = getattr(context.get("dag_run"), "conf", None) or {}
     current = arguments.form_fields(task.params, given=task.form, dag=task.get_dag())
@@ -40,9 +53,10 @@ def from_params(task: HITLOperator, context: Context, templated: Collection[str]
     return form
 
 
-def from_serialized_params(task: HITLOperator) -> dict[str, FormField]:
+def from_serialized_params(task: Operator) -> dict[str, FormField]:
     """Return the form that ``serialized_params`` describes, while ``params`` has the complete fields."""
-    defaults, known = task.params, task.form
+    defaults = task.params
+    known = task.form
     task.params = ParamsDict(
         {name: Param(one.value, one.description, schema=one.schema) for name, one in known.items()}
     )
