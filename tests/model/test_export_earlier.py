@@ -22,7 +22,13 @@ from tests.unit.spreadsheets import read_sheets, records
 FIXTURES = Path(__file__).parents[1] / "upgrade_fixtures"
 RECORDED = Path(__file__).with_name("earlier_exports.json")
 #: One database of each release.
-RELEASES = {"769aa2f": "3.1", "d1a843a": "3.4", "71488e8": "0.2.0", "698f95c9": "698f95c9-3.4"}
+RELEASES = {
+    "769aa2f": "3.1",
+    "d1a843a": "3.4",
+    "71488e8": "0.2.0",
+    "698f95c9": "698f95c9-3.4",
+    "12108e0c": "0.3.0",
+}
 COLUMNS = ("run_id", "task_id", "map_index", "try_number", "event", "owner", "owner_display_name", "extra")
 
 

@@ -59,10 +59,11 @@ class Book:
         sheet = self._book.add_worksheet(title)
         sheet.set_column(0, 0, 56)
         sheet.set_column(1, 1, 100, self._format("General", align="left"))
-        wrapped = self._format("@", text_wrap=True)
+        wrapped = self._format("@", text_wrap=True, valign="top")
         for row, (label, value) in enumerate(lines):
             self._write_text(sheet, row, 0, label, self._format("@", valign="top"))
             if isinstance(value, str):
+                sheet.set_row(row, 15 * (1 + len(value) // 100))  # Not every program fits a row to its text.
                 self._write_text(sheet, row, 1, value, wrapped)
             else:
                 self._write_value(sheet, row, 1, value, align="left")
@@ -78,7 +79,7 @@ class Book:
     def _write_value(self, sheet: Any, row: int, column: int, value: Cell, **style: str) -> None:
         if isinstance(value, date):
             code = "yyyy-mm-dd hh:mm:ss" if isinstance(value, datetime) else "yyyy-mm-dd"
-            sheet.write_datetime(row, column, value, self._format(code, align="left"))
+            sheet.write_datetime(row, column, value, self._format(code, align="left", indent=1))
         elif isinstance(value, bool):
             sheet.write_boolean(row, column, value)
         else:
