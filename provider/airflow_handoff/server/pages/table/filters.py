@@ -145,7 +145,9 @@ class ColumnFilter:
         if operand is None:
             return ""
         if self.content == "number":
-            return format_number(operand, self.formats)
+            # The column may have IDs or years.
+            number = Decimal(int(operand)) if operand == int(operand) else operand
+            return format_number(number, self.formats, grouped=abs(number) >= 10_000)
         if self.content == "date":
             return _DATE.display(operand.isoformat(), self.formats)
         return dict(self.choices).get(operand) or f"“{visible(cut(operand, 60))}”"

@@ -95,9 +95,9 @@ def _date_parts(pattern: str, locale: str) -> Iterator[str]:
     for kind, token in tokenize_pattern(pattern.rstrip(".")):
         if kind == "chars":
             # Between two numbers, the separator is required: "1 2 2027" is three words.
-            gap = "[ .,/-]*" if "MMM" in pattern else "[./-] ?"
+            gap = r"\W*" if "MMM" in pattern else r"[^\w\s]+ ?"
             words = re.findall(r"\w+", values.folded(str(token)))
-            yield "[ .,]*".join(["", *words, ""]) if words else gap
+            yield r"\W*".join(["", *words, ""]) if words else gap
         elif token[0] == "d":
             yield r"(?P<day>[0-9]{1,2})(?![0-9])"
         elif token[0] == "y":
