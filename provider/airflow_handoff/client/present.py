@@ -97,20 +97,29 @@ def detail(request: Request, url: str) -> None:
         *(("warning", warning) for warning in request.warnings),
     ]
     if request.response_received:
-        who = request.responded_by or {}
-        rows += [
-            ("answered", " | ".join(request.chosen_options or ())),
-            ("by", who.get("name") or who.get("id") or "default (timed out)"),
-            ("at", times.local(request.responded_at)),
-            *(("input", f"{name} = {typed.shown(value)}") for name, value in request.params_input.items()),
-        ]
+        rows += _answer(request)
     for name, value in rows:
         if value is not None:
             first, *more = plain(str(value)).split("\n")
             click.echo(
                 "\n".join([f"{name + ':':<10}{first}", *(f"{'':<10}{line}".rstrip() for line in more)])
             )
-    for name, field in {} if request.response_received else request.form.items():
+    if not request.response_received:
+        _print_fields(request)
+
+
+def _answer(request: Request) -> list[tuple[str, Any]]:
+    who = request.responded_by or {}
+    return [
+        ("answered", " | ".join(request.chosen_options or ())),
+        ("by", who.get("name") or who.get("id") or "default (timed out)"),
+        ("at", times.local(request.responded_at)),
+        *(("input", f"{name} = {typed.shown(value)}") for name, value in request.params_input.items()),
+    ]
+
+
+def _print_fields(request: Request) -> None:
+    for name, field in request.form.items():
         value, described = field.get("value"), field.get("description") or ""
         now = "" if value in (None, "") else f"  default {typed.shown(value)}"
         summary = f"  --set {name}=<{typed.describe_input(field.get('schema'), value)}>{now}  {described}"

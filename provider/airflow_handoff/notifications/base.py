@@ -185,11 +185,9 @@ class RequestNotifier(BaseNotifier):
             self.log.warning("No notification was sent because no assignee has an address.")
             if readers(context) or not request_of(context).notified:
                 heard.setdefault("", "no assignee has an address")
-        failed, permanent, signed = (
-            list[str](),
-            True,
-            [notification for notification in found if notification.signed],
-        )
+        failed: list[str] = []
+        permanent = True
+        signed = [notification for notification in found if notification.signed]
         destinations = {*self.addresses.values(), *(notification.address for notification in signed)}
         reached = self.reached(destinations) if signed else {}
         for notification in (one for one in found if not self._is_repeat(one, request_of(context))):
@@ -202,11 +200,7 @@ class RequestNotifier(BaseNotifier):
                 ):
                     threads[notification.address] = begun
             except Exception as error:
-                name = notification.person.name if notification.person else "a shared address"
-                why = reason(error)
-                trace = None if isinstance(error, EXPLAINED) else error
-                self.log.warning("%s could not be notified: %s", name, why, exc_info=trace)
-                failed.append(f"{name} ({why})")
+                failed.append(self._log_failure(notification, error))
                 permanent = permanent and isinstance(error, NotSent) and error.permanent
                 heard.setdefault(
                     notification.person.id if notification.person else notification.address, failed[-1]
@@ -220,6 +214,14 @@ class RequestNotifier(BaseNotifier):
                 f"{len(failed)} of {len(found)} could not be notified: {', '.join(failed)}.",
                 permanent=permanent,
             )
+
+    def _log_failure(self, notification: Notification, error: Exception) -> str:
+        """Log a failed delivery, and return its recipient and the reason."""
+        name = notification.person.name if notification.person else "a shared address"
+        why = reason(error)
+        trace = None if isinstance(error, EXPLAINED) else error
+        self.log.warning("%s could not be notified: %s", name, why, exc_info=trace)
+        return f"{name} ({why})"
 
     def update(self, context: Context) -> None:
         """Update the messages that were already sent. Called only if ``updates_messages`` is set."""

@@ -273,9 +273,7 @@ def build_notifications(
     state, at, destinations = request_of(context), now or datetime.now(timezone.utc), addresses or {}
     whom = readers(context, at) if people is None else dict.fromkeys(map(Respondent.of, people), "")
     builder = _Builder(context, state, base_url, at)
-    keys = LinkKeys.parse(secrets.link_keys()) if signed and state.signed_links else None
-    for key in keys.keys if keys else ():
-        secrets.mask(key)
+    keys = _masked_keys() if signed and state.signed_links else None
     found = [builder.build(None, task_key, None) for task_key in shared]
     # Explicit recipients of unsigned notifications do not need an account.
     gone = _left(context, tuple(whom)) if keys or people is None else ()
@@ -287,14 +285,25 @@ def build_notifications(
                 "Not notifying %s because there is no active account with this ID or name.", recipient.name
             )
             continue
-        address = destinations.get(recipient.id) or destinations.get(recipient.name)
-        for one in (recipient, Respondent.of(mail)) if address_of else ():
-            address = address or address_of(one)
-        address = address or emails.get(recipient.id)
+        address = _address(recipient, mail, destinations, address_of) or emails.get(recipient.id)
         # Avoid a duplicate if the requester is also an assignee under another name.
         if address and (builder.is_open or address not in [notification.address for notification in found]):
             found.append(builder.build(recipient, address, keys))
     return found
+
+
+def _masked_keys() -> LinkKeys:
+    keys = LinkKeys.parse(secrets.link_keys())
+    for key in keys.keys:
+        secrets.mask(key)
+    return keys
+
+
+def _address(recipient: Respondent, mail: str, addresses: Mapping[str, str], address_of: Any) -> str | None:
+    address = addresses.get(recipient.id) or addresses.get(recipient.name)
+    for one in (recipient, Respondent.of(mail)) if address_of else ():
+        address = address or address_of(one)
+    return address
 
 
 def _account_emails(context: Context, recipients: Sequence[Respondent]) -> Mapping[str, str]:
@@ -356,20 +365,9 @@ class _Builder:
         may = eligibility(state, person, self._now, admitted=True) if person and self.is_open else MayAnswer()
         delegator = may.on_behalf_of if isinstance(may, MayAnswer) else None
         is_open = self.is_open and isinstance(may, MayAnswer)
-        link, by_option, signed = page, {}, False
-        if person is not None and keys is not None and is_open:
-            link, signed = self._signed(keys, person, None), True
-            if not question.multiple:
-                by_option = {option: self._signed(keys, person, option) for option in question.options}
-        mark, news = content.describe(state, self._event, delegator or person, self._now)
-        if person is not None:
-            news = (*undone.sentences(state, person, names_rows=not result.is_withheld(state)), *news)
-        if person is not None and not self.is_open:
-            news = (*news, *content.final_changes(state, self._event))
-        if delegator is not None and self._note:
-            news = (*news, f"Note: {self._note}")
-        if isinstance(may, MayNot):
-            news = (*news, may.reason)
+        link, by_option = self._links(keys, person) if keys is not None and person and is_open else (page, {})
+        signed = link != page
+        mark, news = self._news(person, may)
         omission = content.omission(state, shows_form=person is not None) if self.is_open else ""
         facts = {
             **task_key,
@@ -422,6 +420,27 @@ class _Builder:
             logical_date=self._logical_date,
             omission=omission,
         )
+
+    def _links(self, keys: LinkKeys, person: Respondent) -> tuple[str, dict[str, str]]:
+        """Return a signed link to the request, and one for each option."""
+        question = self._state.question
+        options = () if question.multiple else question.options
+        return self._signed(keys, person, None), {one: self._signed(keys, person, one) for one in options}
+
+    def _news(self, person: Respondent | None, may: MayAnswer | MayNot) -> content.Description:
+        """Describe the event to one recipient."""
+        state = self._state
+        delegator = may.on_behalf_of if isinstance(may, MayAnswer) else None
+        mark, news = content.describe(state, self._event, delegator or person, self._now)
+        if person is not None:
+            news = (*undone.sentences(state, person, names_rows=not result.is_withheld(state)), *news)
+        if person is not None and not self.is_open:
+            news = (*news, *content.final_changes(state, self._event))
+        if delegator is not None and self._note:
+            news = (*news, f"Note: {self._note}")
+        if isinstance(may, MayNot):
+            news = (*news, may.reason)
+        return mark, news
 
     def _signed(self, keys: LinkKeys, recipient: Respondent, option: str | None) -> str:
         ends = self._now + timedelta(seconds=settings.number("link_lifetime"))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime, time
 from typing import TYPE_CHECKING, Any
 
@@ -55,7 +55,8 @@ def omission(state: RequestState, *, shows_form: bool) -> str:
     if result.is_withheld(state):
         return "This message does not show the result. Open the request to review it."
     if state.files:
-        what = " or ".join([*["rows"] * bool(state.table), *["attachments"] * bool(state.attachments)])
+        parts = {"rows": state.table, "attachments": state.attachments}
+        what = " or ".join(name for name, part in parts.items() if part)
         return f"This message does not include the {what}. Open the request to review them."
     return INCOMPLETE if result.only_in_form(state) and not shows_form else ""
 
@@ -76,12 +77,17 @@ def form_values(state: RequestState, event: Mapping[str, Any]) -> str:
     if shown and repeats_result and not is_open:
         parts[:0] = result.rendered(shown, _FORMATS), result.table_and_files(state)
     elif repeats_result and omitted:
-        names = (name for name in _without_patch(state, form) if name in omitted)
-        labels = [escaped(field_type(form[name]).label(name)) for name in names]
-        parts.append(f"You can correct: {', '.join(labels)}.")
+        parts.append(_correctable(state, omitted))
     if any(parts) and event.get("outcome") in APPROVED:
         parts.insert(0, "### Approved values")
     return "\n\n".join(filter(None, parts))
+
+
+def _correctable(state: RequestState, fields: Collection[str]) -> str:
+    form = state.question.form
+    names = (name for name in _without_patch(state, form) if name in fields)
+    labels = [escaped(field_type(form[name]).label(name)) for name in names]
+    return f"You can correct: {', '.join(labels)}."
 
 
 def final_changes(state: RequestState, event: Mapping[str, Any]) -> list[str]:
@@ -107,7 +113,8 @@ def _without_patch(state: RequestState, values: Mapping[str, Any]) -> dict[str, 
 
 def _first(changes: Sequence[str]) -> list[str]:
     more = len(changes) - MAX_CHANGES
-    return [cut(one, 500) for one in changes[:MAX_CHANGES]] + [f"And {more:,} more."] * (more > 0)
+    lines = [cut(one, 500) for one in changes[:MAX_CHANGES]]
+    return [*lines, f"And {more:,} more."] if more > 0 else lines
 
 
 def describe(
@@ -120,14 +127,9 @@ def describe(
     so_far = (votes.sentence,) if votes and state.votes else ()
     if event["event"] == "reminded":
         return "Reminder", ("This request is still waiting for an answer.", *so_far)
-    eligible = at_level(state.policy, state.level) if state.policy and state.level else ()
-    if state.policy and eligible and not (user and user.is_one_of(at_level(state.policy, 0))):
-        if user and user.is_one_of(eligible):
-            return "Your turn", ("This request was escalated to you.", *so_far)
-        return "Escalated", (
-            f"This request was escalated to {listed([one.name for one in eligible])}.",
-            *so_far,
-        )
+    if escalation := _escalation(state, user):
+        mark, sentence = escalation
+        return mark, (sentence, *so_far)
     invalid = state.refused[-1] if state.refused else None
     if invalid and user and invalid.respondent and invalid.respondent.is_same_as(user):
         # A validator's message may quote the result.
@@ -137,6 +139,16 @@ def describe(
     if (changed := authors.described(state, _FORMATS, secrets.redacted, hidden)) or state.round > 1:
         return "Changed", (*_first(changed), *_change_request(state), *so_far)
     return "", so_far
+
+
+def _escalation(state: RequestState, user: Respondent | None) -> tuple[str, str] | None:
+    """Return the label and the sentence for an escalation, unless *user* was assigned from the start."""
+    eligible = at_level(state.policy, state.level) if state.policy and state.level else ()
+    if not state.policy or not eligible or (user and user.is_one_of(at_level(state.policy, 0))):
+        return None
+    if user and user.is_one_of(eligible):
+        return "Your turn", "This request was escalated to you."
+    return "Escalated", f"This request was escalated to {listed([one.name for one in eligible])}."
 
 
 def _closing(state: RequestState, event: Mapping[str, Any]) -> Description | None:

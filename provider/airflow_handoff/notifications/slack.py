@@ -159,11 +159,7 @@ class RequestSlackMessage(RequestNotifier):
         # A truncated request must be read on its page, so that nothing is approved unseen.
         is_complete = len(body) <= MAX_TEXT and (is_custom or len(subject) <= MAX_HEADER)
         is_complete = is_complete and notification.body == whole.body
-        if state.result is not None:  # The modal shows the form's part of it.
-            shows_result = notification.body_text in body or notification.body in body
-            is_complete = is_complete and shows_result and not is_withheld(state)
-        fits = slack.can_answer(state) and not slack.shows_secret(state.question, secrets.redacted)
-        if self.interactive and notification.is_open and is_complete and fits:
+        if self.interactive and is_complete and _can_answer(state, notification, body):
             links["elements"][:-1] = _answer_buttons(state) if answerable else []
         if len(json.dumps([*content, links], ensure_ascii=False)) > MAX_BLOCKS:
             del links["elements"][:-1]
@@ -188,6 +184,16 @@ class RequestSlackMessage(RequestNotifier):
         except SlackApiError as error:
             code = str(error.response.get("error") or "an error")[:100]
             raise NotSent(f"Slack returned {code}", permanent=code in _PERMANENT) from None
+
+
+def _can_answer(state: RequestState, notification: Notification, body: str) -> bool:
+    """Return whether a request can be answered in Slack, from a message with this text."""
+    if state.result is not None:  # The modal shows the form's part of it.
+        shows_result = notification.body_text in body or notification.body in body
+        if not shows_result or is_withheld(state):
+            return False
+    fits = slack.can_answer(state) and not slack.shows_secret(state.question, secrets.redacted)
+    return notification.is_open and fits
 
 
 def blocks(letter: Notification, subject: str) -> list[dict[str, Any]]:

@@ -13,9 +13,9 @@ from airflow_handoff.hitl.fields import Formats, display, tables, type_of
 from airflow_handoff.hitl.fields.containers import ListOf, Record
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.markdown import MAX_CHARS
-from airflow_handoff.hitl.question import APPROVE, COMMENT, PATCH_FIELDS, field_name
+from airflow_handoff.hitl.question import APPROVE, COMMENT, PATCH_FIELDS, FormField, field_name
 from airflow_handoff.hitl.review import Patch
-from airflow_handoff.hitl.state import ShownResult, ShownTable
+from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.server.pages.controls import Form, Table
 from airflow_handoff.server.pages.html import markdown
 from airflow_handoff.server.pages.status import Status
@@ -66,30 +66,45 @@ def of(request: OpenRequest, status: Status, formats: Formats, *, has_table: boo
     if state is not None and (shown := state.result) is not None:
         if not is_pending and values != display.defaults(form):
             shown = shown.model_copy(update={"is_outdated": True})
-        calculated = _calculated_columns(shown, form, formats) if is_pending else {}
-        in_form = (*shown.in_form, *(key for key in shown.edited if field_name(key) in calculated))
-        too_long = result.too_long_to_edit(state) if is_pending else set()
-        in_form = tuple(key for key in in_form if field_name(key) not in too_long)
-        return page | {
-            "too_long": too_long,
-            "not_recalculated": _stored_numbers(shown),
-            "calculated": calculated,
-            "body": markdown(result.description(state)),
-            "released": markdown(result.rendered(shown, formats, in_form, numbered=True), None),
-            "recalculated": is_pending and shown.is_correctable and '"readOnly"' in shown.types,
-            "is_current": True,
-        }
-    is_over = request.status is RequestStatus.OVER
-    snapshot = _outcome_snapshot(request) if is_over else None
+        return page | _of_result(state, shown, formats, is_pending=is_pending)
+    return _of_snapshot(request, formats) or page | _of_body(request, row.body, is_pending=is_pending)
+
+
+def _of_result(
+    state: RequestState, shown: ShownResult, formats: Formats, *, is_pending: bool
+) -> dict[str, Any]:
+    calculated = _calculated_columns(shown, state.question.form, formats) if is_pending else {}
+    in_form = (*shown.in_form, *(key for key in shown.edited if field_name(key) in calculated))
+    too_long = result.too_long_to_edit(state) if is_pending else set()
+    in_form = tuple(key for key in in_form if field_name(key) not in too_long)
+    return {
+        "too_long": too_long,
+        "not_recalculated": _stored_numbers(shown),
+        "calculated": calculated,
+        "body": markdown(result.description(state)),
+        "released": markdown(result.rendered(shown, formats, in_form, numbered=True), None),
+        "recalculated": is_pending and shown.is_correctable and '"readOnly"' in shown.types,
+        "is_current": True,
+    }
+
+
+def _of_snapshot(request: OpenRequest, formats: Formats) -> dict[str, Any]:
+    """Return the content of a finished task's request, if the audit log has all of it."""
+    snapshot = _outcome_snapshot(request) if request.status is RequestStatus.OVER else None
     snapshot = snapshot and snapshots.complete(request.record, snapshot)
-    if snapshot and snapshot.types is not None and not snapshot.truncated:
-        submitted = markdown(snapshots.values_as_markdown(snapshot, formats))
-        return {"body": markdown(snapshots.description(snapshot)), "submitted": submitted, "is_current": True}
+    if not snapshot or snapshot.types is None or snapshot.truncated:
+        return {}
+    submitted = markdown(snapshots.values_as_markdown(snapshot, formats))
+    return {"body": markdown(snapshots.description(snapshot)), "submitted": submitted, "is_current": True}
+
+
+def _of_body(request: OpenRequest, row_body: str | None, *, is_pending: bool) -> dict[str, Any]:
+    state = request.state
     # For a callback, the row's body includes the latest progress update.
-    body = (row.body if state and state.callback else request.question.body) or ""
+    body = (row_body if state and state.callback else request.question.body) or ""
     limit = MAX_CHARS if is_pending else _MAX_ROW_CHARS
-    page["body"] = markdown(body if state or is_pending else _VOTE_COUNT.sub("", body), limit)
-    return page | {"truncated": len(body) > limit}
+    shown = body if state or is_pending else _VOTE_COUNT.sub("", body)
+    return {"body": markdown(shown, limit), "truncated": len(body) > limit}
 
 
 def _stored_numbers(shown: ShownResult) -> list[str]:
@@ -116,14 +131,19 @@ def _calculated_columns(
             continue
         columns = {column: one for column, one in kind.item.members.items() if one.schema.get("readOnly")}
         rows = [{column: cell for column, cell in row.items() if column not in columns} for row in value[key]]
-        is_table = isinstance(Form({name: form[name]}, formats).controls[name], Table)
-        nested = [cell for row in rows for cell in row.values() if isinstance(cell, dict | list)]
-        if is_table and rows == form[name].value and tables.fits_control(nested):
+        if _shows_rows(form[name], rows, formats):
             found[name] = {
                 label: [tables.cell_text(columns[column], row.get(column), formats) for row in value[key]]
                 for column, label in tables.labels(columns).items()
             }
     return found
+
+
+def _shows_rows(field: FormField, rows: list[dict[str, Any]], formats: Formats) -> bool:
+    """Return whether a field's controls are a table that shows exactly these rows."""
+    is_table = isinstance(Form({field.name: field}, formats).controls[field.name], Table)
+    nested = [cell for row in rows for cell in row.values() if isinstance(cell, dict | list)]
+    return is_table and rows == field.value and tables.fits_control(nested)
 
 
 def _outcome_snapshot(request: OpenRequest) -> entries.Snapshot | None:
