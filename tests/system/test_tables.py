@@ -98,17 +98,25 @@ def test_two_approvers_correct_two_thousand_invoices_at_the_same_time(run, axe):
 def test_a_link_without_javascript_keeps_a_removed_row(run, axe):
     """Excluding the removal of a row releases it."""
     with Browser() as browser:
-        browser.open(link_of(run, "review"))
+        link = link_of(run, "review")
+        browser.open(link)
         arrive(browser, "Removed 3")
         check(browser, "table-comparison", axe)
         browser.scripts(run=False)
-        browser.open(link_of(run, "review"))
+        browser.open(link)
+        browser.click("button[aria-label='Filter Number']")
+        browser.press(*"inv-410", ENTER)
+        browser.until("the matches", lambda: "Number contains" in browser.text())
         go(browser, "Removed 3", "3 of 3")
         enter(browser, "Exclude the change to INV-4101", True)
         go(browser, "Approve…", "You approve 238 rows")
         enter(browser, "why-1", "Still open")
         go(browser, "Approve 238 rows", "Answer saved")
-    assert run.wait_run() == "success"
+        assert run.wait_run() == "success"
+        browser.scripts(run=True)
+        browser.open(link)
+        assert ("Approved by" in browser.text(), "INV-" in browser.text()) == (True, False)
+        check(browser, "link-outcome", axe)
     assert run.xcom("publish") == [f"INV-{number}" for number in (*range(4103, 4340), 4101)]
 
 

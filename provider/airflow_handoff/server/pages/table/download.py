@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Collection
 from typing import Any
 
 from starlette.responses import Response
 
 from airflow_handoff import workbook
+from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.table.selection import Selection
 from airflow_handoff.server.services import files
 
+log = logging.getLogger(__name__)
 #: The file extension for each value of the download buttons.
 FORMATS = {"rows": "csv", "rows.xlsx": "xlsx"}
 
@@ -39,4 +42,10 @@ def of(selection: Selection, name: str, wanted: str, unsent: Collection[str] = (
     )
     write = workbook.as_csv if FORMATS[wanted] == "csv" else workbook.as_xlsx
     suffix = "" if selection.is_everything else "-matches"
-    return files.download(f"{name}{suffix}.{FORMATS[wanted]}", write(columns | dict.fromkeys(notes), rows))
+    try:
+        content = write(columns | dict.fromkeys(notes), rows)
+    except OSError as error:
+        log.error("Could not write the temporary files of a download: %s", error)
+        text = "The API server cannot write temporary files. Download the rows as CSV instead."
+        raise ApiError(503, text) from None
+    return files.download(f"{name}{suffix}.{FORMATS[wanted]}", content)
