@@ -146,7 +146,7 @@ def compared(requested: Rows, before: Rows, after: Rows, formats: Formats) -> li
         for group in sorted({name for one in sums for name in one.by_group}, key=values.text_rank):
             numbers = [one.by_group.get(group, Decimal(0)) for one in sums]
             change = _EXACT.subtract(numbers[2], numbers[1])
-            difference = _text(index, column, change, formats) if change else ""
+            difference = _text(index, column, change, formats)
             label = ", ".join(filter(None, (index.review.labels[column], group)))
             first, second, third = (_text(index, column, number, formats) for number in numbers)
             lines.append(
